@@ -1,10 +1,11 @@
-"""The start page of a demo, with its sign-ins, its clock and a tour. No other portal has this page."""
+"""The start page of a demo, with its picture, its tour and its sign-ins. No other portal has this page."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date
 from enum import StrEnum
 from ipaddress import ip_address
 from typing import Final, NamedTuple, cast
+from urllib.parse import urlsplit
 
 import msgspec
 from flask import (
@@ -22,12 +23,14 @@ from flask import (
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_portal
+from market.portal.context import Portal, the_portal
 from market.portal.people.access import current_account, public, start_session
 from market.portal.people.accounts import Role
 from market.portal.people.sign_in import wanted_page
+from market.portal.tour_picture import Neighbourhood, NewestBlocks, neighbourhood_of, newest_blocks
+from market.portal.tour_skips import bill_of_last_trade, next_session_or_bill
 from market.portal.tour_steps import TourLink, TourStep, tour_steps
-from market.town.agenda import Duty, Event, agenda
+from market.town.agenda import Event
 
 bp = Blueprint("tour", __name__)
 
@@ -69,6 +72,7 @@ class DemoState:
     neighbour_code : the trading code of the simulated neighbour, once that home answers offers
     ends_s : the time of the last bill, with which the demo ends
     skips_to : the duty to which a visitor has asked to skip; a portal sets it, and the run then clears it
+    portals : one for each utility, so that each can draw the whole neighbourhood
     """
 
     speed: float
@@ -81,6 +85,7 @@ class DemoState:
     shared_day: date | None = None
     ends_s: int = 0
     skips_to: Event | None = None
+    portals: list[Portal] = field(default_factory=list)
 
     @property
     def offer_path(self) -> str:
@@ -89,12 +94,13 @@ class DemoState:
         return code and f"/market/private/new?side=sell&code={code}&neighbour={NEIGHBOUR_NAME}"
 
 
-class DemoSignIn(msgspec.Struct, frozen=True, kw_only=True):
-    """An account that the demo has made."""
+class DemoSignIn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """An account that the demo has made; `is_cooled` marks that of the neighbour whose house is cooled."""
 
     role: Role
     name: str
     password: str
+    is_cooled: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +123,8 @@ class Demo:
     def attach(self, app: Flask) -> None:
         """Add the start page to a portal's application, and the banner to its other pages."""
         app.extensions[EXTENSION] = self
+        with app.app_context():
+            self.state.portals.append(the_portal())
         app.jinja_env.globals["demo_state"] = self.state
         app.before_request_funcs[None].insert(0, _lead_to_tour)  # before the redirect to the sign-in form
         app.before_request(_wait_until_ready)
@@ -132,6 +140,7 @@ class TourPage(msgspec.Struct, frozen=True, kw_only=True):
     now_s : the simulated time of the market's last duty, or else of its opening
     speed : the multiple of real time at which the clock runs once the past is replayed
     sign_ins, other_portal : empty unless the request comes directly from the demo's own machine
+    ledger : None until the demo runs, because reading blocks would slow its start; or if no gateway answers
     """
 
     phase: Phase
@@ -142,26 +151,33 @@ class TourPage(msgspec.Struct, frozen=True, kw_only=True):
     sign_ins: list[DemoSignIn]
     other_portal: str
     steps: list[TourStep]
+    neighbourhood: Neighbourhood
+    ledger: NewestBlocks | None
 
 
 @bp.get("/demo", endpoint="show")
 @bp.get("/demo.json", endpoint="as_json")
 @public
 def tour() -> PageResponse[TourPage]:
-    """Show the demo's progress and clock, how to sign in, and the tour."""
+    """Show the simulated neighbourhood and the tour. After a skip, lead on to the bill of the day `bill`."""
     demo = _the_demo()
     state = demo.state
+    if state.skips_to is None and (day := request.args.get("bill", type=date.fromisoformat)):
+        abort(redirect(url_for("money.day", day=day), code=303))
+    now_s = int(the_portal().now_s())
     is_local = _is_local(demo.address)
     other_portal = demo.other_url if is_local else ""
     figures = TourPage(
         phase=state.phase,
         past_days=state.past_days,
         replayed_percent=state.percent,
-        now_s=int(the_portal().now_s()),
+        now_s=now_s,
         speed=state.speed,
         sign_ins=demo.sign_ins if is_local else [],
         other_portal=other_portal,
         steps=_steps(),
+        neighbourhood=neighbourhood_of(state.portals, _accounts_by_party() if is_local else {}, at_s=now_s),
+        ledger=newest_blocks() if state.phase is Phase.RUNNING else None,
     )
     return show("tour.html", figures)
 
@@ -173,13 +189,15 @@ class Banner(NamedTuple):
     ----------
     skips_to : the duty to which the demo is skipping now
     next_stop : the tour's page after the last one that the visitor has seen; None at the end
-    skip : the next session or bill, if the visitor may skip to it
+    skip : the session or bill to which the visitor may skip
+    is_own_bill : whether that bill has the visitor's own trade
     """
 
     now_s: int
     skips_to: Event | None
     next_stop: TourLink | None
     skip: Event | None
+    is_own_bill: bool
 
 
 @bp.app_template_global()
@@ -187,12 +205,14 @@ def demo_banner() -> Banner:
     """Return the content of the banner, and remember the page if it is a stop of the tour."""
     now_s = int(the_portal().now_s())
     stops = _stops()
-    if request.path in stops and session.get("tour") != request.path:
-        session["tour"] = request.path
+    here = [path for path, stop in stops.items() if urlsplit(path).path == request.path and _can_open(stop)]
+    if here and session.get("tour") not in here:
+        session["tour"] = here[0]
     following = dict(zip([None, *stops], stops.values(), strict=False))
     skips_to = _the_demo().state.skips_to
-    skip = _next_duty(now_s) if _may_skip() and skips_to is None else None
-    return Banner(now_s, skips_to, following.get(session.get("tour")), skip)
+    own_bill = _own_bill(now_s)
+    skip = (own_bill or _next_duty(now_s)) if _may_skip() and skips_to is None else None
+    return Banner(now_s, skips_to, following.get(session.get("tour")), skip, own_bill is not None)
 
 
 @bp.get("/demo/banner")
@@ -208,25 +228,27 @@ def open_stop() -> ResponseReturnValue:
     """Open the tour's page `path`; on the demo's own machine, first sign in with the account for it."""
     demo = _the_demo()
     stop = _stops().get(request.args.get("path", "")) or abort(404)
-    if g.account and g.account.role is stop.role:
-        return redirect(stop.path, code=303)
-    for each in demo.sign_ins if _is_local(demo.address) else ():
-        account = the_portal().accounts.sign_in(each.name, each.password) if each.role is stop.role else None
-        if account is not None and not account.needs_code:
-            start_session(account)
-            return redirect(stop.path, code=303)
-    return redirect(url_for("tour.show", _anchor="sign-ins"), code=303)
+    if not _can_open(stop) and not (_is_local(demo.address) and _sign_in_for(stop)):
+        return redirect(url_for("tour.show", _anchor="sign-ins"), code=303)
+    session["tour"] = stop.path
+    return redirect(stop.path, code=303)
 
 
 @bp.post("/demo/skip")
 @public
 def skip() -> ResponseReturnValue:
-    """Skip to the next session or bill, if that is due at `to_s`, and return to the page `next`."""
+    """Skip to the duty that is due at `to_s`, and go to the visitor's own bill or else to the page `next`."""
     if not _may_skip():
         abort(403)
+    state = _the_demo().state
+    now_s = int(the_portal().now_s())
     # A second click, or one on an old page, must not skip further than the button has said.
-    if (duty := _next_duty(int(the_portal().now_s()))) and duty.at_s == request.args.get("to_s", type=int):
-        _the_demo().state.skips_to = _the_demo().state.skips_to or duty
+    to_s = request.args.get("to_s", type=int)
+    if (bill := _own_bill(now_s)) and bill.at_s == to_s and state.skips_to in (None, bill):
+        state.skips_to = bill
+        return redirect(url_for("tour.show", bill=the_portal().local(bill.subject_s).date()), code=303)
+    if (duty := _next_duty(now_s)) and duty.at_s == to_s:
+        state.skips_to = state.skips_to or duty
     return redirect(wanted_page() or url_for("tour.show"), code=303)
 
 
@@ -242,15 +264,39 @@ def _steps() -> list[TourStep]:
         shared_day=state.shared_day,
         statement_month=state.statement_month,
         offer_path=state.offer_path if is_trusted else "",
+        has_cooling=any(each.is_cooled for each in _the_demo().sign_ins),
     )
 
 
 def _stops() -> dict[str, TourLink]:
-    """Return the tour's pages in order by their path without a query; each page counts only once."""
-    stops: dict[str, TourLink] = {}
-    for link in (link for step in _steps() for link in step.links):
-        stops.setdefault(link.path.partition("?")[0], link)
-    return stops
+    """Return the tour's pages in order, by their path."""
+    return {link.path: link for step in _steps() for link in step.links}
+
+
+def _can_open(stop: TourLink) -> bool:
+    """Tell whether the visitor is signed in with the kind of account that a stop of the tour needs."""
+    account = g.get("account")
+    if account is None or account.role is not stop.role:
+        return False
+    cooled_names = [each.name for each in _the_demo().sign_ins if each.is_cooled]
+    return stop.is_cooled == (account.name in cooled_names)
+
+
+def _sign_in_for(stop: TourLink) -> bool:
+    """Sign in with the demo's account for a stop; return False if the visitor has changed its sign-in."""
+    for known in _the_demo().sign_ins:
+        if known.role is stop.role and known.is_cooled == stop.is_cooled:
+            account = the_portal().accounts.sign_in(known.name, known.password)
+            if account is not None and not account.needs_code:
+                start_session(account)
+                return True
+    return False
+
+
+def _accounts_by_party() -> dict[str, str]:
+    portal = the_portal()
+    accounts = (portal.accounts.account(known.name) for known in _the_demo().sign_ins)
+    return {portal.town.party(account.home): account.name for account in accounts if account and account.home}
 
 
 def _may_skip() -> bool:
@@ -259,11 +305,20 @@ def _may_skip() -> bool:
 
 
 def _next_duty(now_s: int) -> Event | None:
-    """Return the next session or bill of a running demo, unless the demo would end with it."""
-    events = agenda(the_portal().town.settings, after=(now_s, max(Duty)))
-    duty = next(each for each in events if each.duty in (Duty.SESSION, Duty.BILL))
+    return _within_run(next_session_or_bill(the_portal(), now_s))
+
+
+def _own_bill(now_s: int) -> Event | None:
+    account = g.get("account")
+    if account is None or account.role is not Role.HOME or _the_demo().state.phase is not Phase.RUNNING:
+        return None
+    return _within_run(bill_of_last_trade(the_portal(), account.home, now_s))
+
+
+def _within_run(duty: Event | None) -> Event | None:
+    """Return a duty of a running demo, unless the demo would end with it."""
     state = _the_demo().state
-    return duty if state.phase is Phase.RUNNING and duty.at_s < state.ends_s else None
+    return duty if duty and state.phase is Phase.RUNNING and duty.at_s < state.ends_s else None
 
 
 def _lead_to_tour() -> ResponseReturnValue | None:

@@ -12,11 +12,12 @@ LOAD_TEST: Final = "wattloom loadtest run orders"
 
 
 class TourLink(msgspec.Struct, frozen=True, kw_only=True):
-    """A page of the tour, and the role of the account that can open it."""
+    """A page of the tour, and the role of the account that can open it; `is_cooled` asks for that home's."""
 
     label: str
     path: str
     role: Role
+    is_cooled: bool = False
 
 
 class TourStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,10 +31,16 @@ class TourStep(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def tour_steps(
-    *, signed_day: date | None, shared_day: date | None, statement_month: date | None, offer_path: str
+    *,
+    signed_day: date | None,
+    shared_day: date | None,
+    statement_month: date | None,
+    offer_path: str,
+    has_cooling: bool,
 ) -> list[TourStep]:
     """Return the tour. A link or step is left out if the argument that it needs is empty."""
     return [
+        *_home_steps(has_cooling=has_cooling),
         *_market_steps(offer_path),
         *_billing_steps(signed_day),
         *([_utilities_step(statement_month, shared_day)] if statement_month else []),
@@ -41,104 +48,91 @@ def tour_steps(
     ]
 
 
-def _market_steps(offer_path: str) -> list[TourStep]:
+def _home_steps(*, has_cooling: bool) -> list[TourStep]:
+    cooled = TourLink(label=gettext("Cooled home"), path="/today#devices", role=Role.HOME, is_cooled=True)
     return [
         TourStep(
             name="home",
-            title=gettext("A home and its neighbours"),
-            text=gettext(
-                "See where your home's energy flows now, and how its agent plans to use the battery, the car "
-                "and the heat pump."
-            ),
+            title=gettext("A home's day"),
+            text=gettext("An agent steers battery, car and heat pump."),
             links=[
-                _family(gettext("See your home's day"), "/today"),
-                _family(gettext("See the whole community"), "/market/community"),
+                _family(gettext("Your home"), "/today"),
+                _family(gettext("Community"), "/market/community"),
             ],
         ),
         TourStep(
-            name="admm",
-            title=gettext("Joint plans by ADMM"),
-            text=gettext(
-                "Every day at noon, the homes plan the next day together. They answer prices with their best "
-                "plans, and a contract on the ledger adjusts the prices until supply meets demand."
-            ),
-            links=[_staff(gettext("Watch the iterations"), "/console/session")],
-        ),
-        TourStep(
-            name="auction",
-            title=gettext("The CE-SDT auction"),
-            text=gettext(
-                "Each time slot has an order book. The simulated families, including yours, place small bids "
-                "and asks, and you can add your own."
-            ),
+            name="devices",
+            title=gettext("Cooling and appliances"),
+            text=gettext("They run when energy is cheap."),
             links=[
-                _family(gettext("Open the order book"), "/market/book"),
-                _family(gettext("Request energy, or answer a request"), "/market/requests"),
-            ],
-        ),
-        TourStep(
-            name="escrow",
-            title=gettext("Private trades by SPB"),
-            text=gettext(
-                "Two neighbours agree on a price, and the buyer's money is held in escrow until the meter "
-                "confirms the delivery. Simulated neighbours answer at once, whether you make an offer or "
-                "buy from their public offer. You pay only for what your home then draws, which on a sunny "
-                "day may be nothing."
-            ),
-            links=[
-                _family(gettext("See your trades and the public offers"), "/market/private"),
-                *([_family(gettext("Sell to the neighbour"), offer_path)] if offer_path else []),
-                _staff(gettext("See the escrow's totals"), "/console/escrow"),
+                *([cooled] if has_cooling else []),
+                _family(gettext("Washing machine"), "/home/appliances"),
             ],
         ),
     ]
 
 
+def _market_steps(offer_path: str) -> list[TourStep]:
+    offer = [_family(gettext("Sell to Robin"), offer_path)] if offer_path else []
+    return [
+        TourStep(
+            name="admm",
+            title=gettext("Joint plans by ADMM"),
+            text=gettext("A contract moves prices until supply meets demand."),
+            links=[_staff(gettext("Iterations"), "/console/session")],
+        ),
+        TourStep(
+            name="auction",
+            title=gettext("The CE-SDT auction"),
+            text=gettext("Make a trade, then skip ahead to its bill."),
+            links=[_family(gettext("Market"), "/market")],
+        ),
+        TourStep(
+            name="escrow",
+            title=gettext("Private trades by SPB"),
+            text=gettext("Escrow holds the money until delivery."),
+            links=[_family(gettext("Your trades"), "/market/private"), *offer],
+        ),
+    ]
+
+
 def _billing_steps(signed_day: date | None) -> list[TourStep]:
-    signed = [_family(gettext("Open a signed bill"), f"/money/day/{signed_day}")] if signed_day else []
+    signed = [_family(gettext("Signed bill"), f"/money/day/{signed_day}")] if signed_day else []
     return [
         TourStep(
             name="meter",
-            title=gettext("A certified meter and its Merkle tree"),
-            text=gettext(
-                "Your meter has a certificate from its manufacturer, and signs its readings. With its "
-                "certificate of existence, it confirms a delivery without revealing which meter it is."
-            ),
-            links=[_family(gettext("See the meter's certificates"), "/home/meter"), *signed],
+            title=gettext("Certified meters"),
+            text=gettext("They sign readings, and confirm deliveries anonymously."),
+            links=[
+                _family(gettext("Certificates"), "/home/meter"),
+                _staff(gettext("Merkle tree"), "/console/escrow#existence"),
+                *signed,
+            ],
         ),
         TourStep(
             name="invoices",
             title=gettext("Invoices and the bank"),
-            text=gettext(
-                "The ledger bills each day. On the 2nd of each month, the utility writes the invoices, and "
-                "it then matches the payments on its bank statement to them. Both lists are empty until the "
-                "market has reached such a day."
-            ),
+            text=gettext("Daily bills become monthly invoices."),
             links=[
-                _family(gettext("See your bills"), "/money"),
-                _staff(gettext("See all invoices"), "/office/invoices"),
-                _staff(gettext("See the booked payments"), "/office/bank/movements"),
+                _family(gettext("Bills"), "/money"),
+                _staff(gettext("Invoices"), "/office/invoices"),
+                _staff(gettext("Payments"), "/office/bank/movements"),
             ],
         ),
     ]
 
 
 def _utilities_step(month: date, shared_day: date | None) -> TourStep:
-    bill = _family(gettext("Open a bill with shared energy"), f"/money/day/{shared_day}")
+    bill = _family(gettext("Shared energy"), f"/money/day/{shared_day}")
     return TourStep(
         name="utilities",
-        title=gettext("One community across two utilities"),
-        text=gettext(
-            "The utilities have signed a charter, so their homes plan in one session and share their solar "
-            "power. Each utility keeps its readings and bills its own homes, and once a month one pays the "
-            "other."
-        ),
+        title=gettext("Two utilities, one community"),
+        text=gettext("Their homes plan and share together."),
         links=[
-            _staff(gettext("Read the charter"), "/console/charters"),
-            _staff(gettext("Watch the joint session"), "/console/session"),
+            _staff(gettext("Charter"), "/console/charters"),
             *([bill] if shared_day else []),
-            _staff(gettext("Open the utilities' statement"), f"/console/utilities?month={month:%Y-%m}"),
-            _staff(gettext("Watch the validators"), "/console/network"),
+            _staff(gettext("Monthly statement"), f"/console/utilities?month={month:%Y-%m}"),
+            _staff(gettext("Validators"), "/console/network"),
         ],
     )
 
@@ -148,22 +142,16 @@ def _ledger_steps() -> list[TourStep]:
         TourStep(
             name="ledger",
             title=gettext("Contracts and blocks"),
-            text=gettext(
-                "The market's rules are smart contracts. Every order, iteration and bill is a signed "
-                "transaction in a block."
-            ),
+            text=gettext("Every order and bill is a signed transaction."),
             links=[
-                _staff(gettext("List the contracts"), "/console/contracts"),
-                _staff(gettext("List the blocks"), "/console/blocks"),
+                _staff(gettext("Contracts"), "/console/contracts"),
+                _staff(gettext("Blocks"), "/console/blocks"),
             ],
         ),
         TourStep(
             name="load-test",
             title=gettext("A load test with Locust"),
-            text=gettext(
-                "This command starts a separate ledger, and measures how many orders it takes from simulated "
-                "users. In a checkout, type “make loadtest” instead, which also installs Locust."
-            ),
+            text=gettext("In a checkout, type “make loadtest”. Otherwise:"),
             command=LOAD_TEST,
         ),
     ]

@@ -50,19 +50,21 @@ class OrderingFamilies:
     """Places the hosted homes' orders for each slot that begins after `after_s`.
 
     Every family orders some hours ahead. Those whose agent places no orders do so again in the slot before
-    delivery, when their plan knows more.
+    delivery, when their plan knows more. Nothing is ordered for the home `visitor`, so that its bill shows
+    only the visitor's own trades.
     """
 
-    def __init__(self, market: Market, *, after_s: int) -> None:
+    def __init__(self, market: Market, *, after_s: int, visitor: str) -> None:
         self._market = market
+        self._visitor = visitor
         self._ordered_s = after_s
         self._looked_s = 0
         self._requesting: list[Household] = []
         self._sharing: dict[int, SharingEstimate] = {}
 
-    def begin_requests(self, visitor: str) -> None:
+    def begin_requests(self) -> None:
         """Let the visitor's neighbours publish requests from now on, and let their agents answer requests."""
-        self._requesting = [each for each in self._market.homes if each.is_hosted and each.home != visitor]
+        self._requesting = self._neighbours()
         for each in self._requesting:
             self._market.records.change_household(each.home, agent_answers=True)
 
@@ -80,7 +82,7 @@ class OrderingFamilies:
             return
         starts = range(max(self._ordered_s, now_s) + slot_s, now_s + AHEAD_S + 1, slot_s)
         self._ordered_s, self._looked_s = now_s + AHEAD_S, now_s
-        homes = [each for each in market.homes if each.is_hosted]
+        homes = self._neighbours()
         plans = market.records.plans()
         self._sharing = {}
         with suppress(ClientError):  # the orders then fail too, and log that
@@ -94,6 +96,9 @@ class OrderingFamilies:
         if self._requesting and now_s % REQUEST_EVERY_S < slot_s:
             orders.append(self._request(plans, now_s + REQUEST_AHEAD_S))
         await asyncio.gather(*orders)
+
+    def _neighbours(self) -> list[Household]:
+        return [home for home in self._market.homes if home.is_hosted and home.home != self._visitor]
 
     async def _request(self, plans: Mapping[str, Plan], start_s: int) -> None:
         """Publish a request of the home that plans to draw the most, and only log a failure."""

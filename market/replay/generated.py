@@ -30,10 +30,12 @@ def generated_homes(
     traded_from: date | None = None,
     is_lopsided: bool = False,
     sunshine: Callable[[date], float] = lambda _: 1,
+    warming_k: Callable[[date], float] = lambda _: 0,
 ) -> Path:
     """Return a file of generated homes beside a town's folder, long enough to trade for `days` days.
 
-    `traded_from` is the first of those days, if it matters. See `write_generated` for the other options.
+    `traded_from` is the first of those days, if it matters. `warming_k` returns how much warmer than in
+    spring a day is. See `write_generated` for the other options.
     Raises `SettingsError` if the file exists already, with fewer homes or with other days.
     """
     first = FIRST if traded_from is None else traded_from - timedelta(days=LOAD_DAYS + 1)
@@ -50,7 +52,7 @@ def generated_homes(
     else:
         file.parent.mkdir(parents=True, exist_ok=True)
         days += LOAD_DAYS + 1
-        _write_weather(weather_beside(file), first=first, days=days)
+        _write_weather(weather_beside(file), first=first, days=days, warming_k=warming_k)
         write_generated(file, homes=homes, first=first, days=days, is_lopsided=is_lopsided, sunshine=sunshine)
     return file
 
@@ -86,12 +88,13 @@ def write_generated(
                 rows.writerow((f"{start:%Y-%m-%dT%H:%M}+02:00", home.home_id, f"{load:.4f}", f"{pv:.4f}"))
 
 
-def _write_weather(file: Path, *, first: date, days: int) -> None:
+def _write_weather(file: Path, *, first: date, days: int, warming_k: Callable[[date], float]) -> None:
     """Write cool days of spring: about 7 °C at three in the night, and 17 °C in the afternoon."""
     rows = ["slot_start,temp_c"]
     for hour in range(24 * days):
         start = datetime.combine(first, time()) + timedelta(hours=hour)
         temp_c = 12 - 5 * math.cos(math.tau * (hour - 3) / 24) + 1.5 * math.sin(hour / 20)
+        temp_c += warming_k(start.date())
         rows.append(f"{start:%Y-%m-%dT%H:%M}+02:00,{temp_c:.1f}")
     file.write_text("\n".join(rows) + "\n", encoding="utf-8")
 

@@ -157,6 +157,7 @@ def _moment(seen: Telemetry) -> PowerNow:
         **drawn_w,
         charge_w=round(seen.battery_w or 0),
         stored_wh=round(seen.stored_wh or 0),
+        indoor_c=seen.indoor_c,
         neighbours_w=0,
         grid_w=round(seen.grid_w),
     )

@@ -207,7 +207,7 @@ def _serving_portal(
     shown: "Replayed", place: int, addresses: list[str], state: "DemoState", ledger: "Future[Endpoint]"
 ) -> Iterator[None]:
     """Make the accounts of the utility at `place` in `addresses`, and serve its portal with the tour."""
-    from market.commands.market.example import NAMES, PASSWORD, STAFF, let_in
+    from market.commands.market.example import COOLED, NAMES, PASSWORD, STAFF, cooled_homes, let_in
     from market.portal.people.accounts import Role
     from market.portal.tour import Demo, DemoSignIn
     from network.client import NotAnswered
@@ -215,6 +215,8 @@ def _serving_portal(
     let_in(shown, NAMES[place])
     accounts = {Role.HOME: NAMES[place], Role.STAFF: STAFF}
     sign_ins = [DemoSignIn(role=role, name=name, password=PASSWORD) for role, name in accounts.items()]
+    if cooled_homes(shown):
+        sign_ins.append(DemoSignIn(role=Role.HOME, name=COOLED, password=PASSWORD, is_cooled=True))
     other_url = _urls(addresses)[place - 1] if len(addresses) > 1 else ""
     site = Demo(state, addresses[place], sign_ins, opens_s=shown.start_s, other_url=other_url)
     with portal_beside(shown.town, site.address, ledger=ledger.result, demo=site) as server:

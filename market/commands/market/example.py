@@ -61,6 +61,9 @@ A session starts from the previous day's prices, so they move only while the for
 cloudy weeks, each day's forecast has more surplus than the last.
 """
 
+SUMMER_K: Final = 9
+"""How much warmer the sunny days are, so that no home heats by day while its neighbour cools."""
+
 SHOWN_FROM_H: Final = 11
 """By then the previous day is billed, and the sun is up."""
 
@@ -157,6 +160,7 @@ def _generated(path: Path, homes: int, past_days: int, *, is_lopsided: bool = Fa
     return generate(
         traded_from=PRESENT - timedelta(days=past_days),
         sunshine=lambda day: roof * (CLOUDY if day < SUNNY_FROM else SUNNY),
+        warming_k=lambda day: 0 if day < SUNNY_FROM else SUMMER_K,
     )
 
 
@@ -207,6 +211,7 @@ def prepare_for_visit(examples: Sequence[Replayed], past_days: int, urls: Sequen
     for place, (each, name, url) in enumerate(zip(examples, NAMES, urls, strict=False)):
         with closing(each.town.records()) as records:
             homes = _sunny_first(each, records)
+            records.choose_orders(homes[0], allowed=False)  # the visitor's bill shows only their own trades
         write_customers(
             each.town, homes, first_name=name.capitalize(), place=place, since=each.first, portal_url=url
         )

@@ -105,13 +105,16 @@ async def show(
                 )
         if has_story:
             await replay_until(from_s - LEAD_S)
-            families = [_families(market, from_s - LEAD_S) for market in markets]
+            families = [
+                _families(market, example.cast_of(shown)[0], from_s - LEAD_S)
+                for shown, market in zip(examples, markets, strict=True)
+            ]
             for at_s in range(from_s - LEAD_S, from_s, slots.step):
                 await asyncio.gather(*(family.order() for family in families))
                 await replay_until(at_s + slots.step)
-            for each, market, family in zip(examples, markets, families, strict=True):
+            for market, family in zip(markets, families, strict=True):
                 await _book_payment(market, from_s)
-                family.begin_requests(example.cast_of(each)[0])  # not earlier, which would slow the start
+                family.begin_requests()  # not earlier, which would slow the start
                 await family.order()
                 await stack.enter_async_context(running(family.keep_ordering()))
         if state.neighbour_code and (await markets[0].utility.describe()).rules_version >= OFFER_KEYS:
@@ -176,10 +179,10 @@ def _has_passed(market: Market, at_s: int) -> bool:
     return last is not None and last.at_s > at_s
 
 
-def _families(market: Market, from_s: int) -> OrderingFamilies:
+def _families(market: Market, visitor: str, from_s: int) -> OrderingFamilies:
     """Return the families that order from a time on; in a resumed market they have ordered ahead already."""
     after_s = int(market.clock.seconds()) + AHEAD_S if _has_passed(market, from_s) else from_s
-    return OrderingFamilies(market, after_s=market.settings.calendar.start_of(after_s))
+    return OrderingFamilies(market, after_s=market.settings.calendar.start_of(after_s), visitor=visitor)
 
 
 async def _book_payment(market: Market, at_s: int) -> None:

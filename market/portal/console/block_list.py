@@ -113,12 +113,12 @@ def _read_page(reader: Reader, before: int | None, contract: str) -> BlockList:
     names = validator_names(reader.client, ledger)
     oldest_kept = None
     try:
-        rows = _rows(reader, ledger, spans, names)
+        rows = block_rows(reader, ledger, spans, names)
     except Refused as refusal:
         if refusal.code != NOT_KEPT:
             raise
         oldest_kept = reader.oldest_kept(ledger, pruned=first)
-        rows = _rows(
+        rows = block_rows(
             reader, ledger, [range(max(each.start, oldest_kept), each.stop) for each in spans], names
         )
     return BlockList(
@@ -145,9 +145,10 @@ def _spans(last: int, contract: str) -> tuple[int, list[range]]:
     return heights[-1] if len(heights) == PAGE else first, [range(each, each + 1) for each in heights[::-1]]
 
 
-def _rows(
+def block_rows(
     reader: Reader, ledger: Description, spans: list[range], names: Callable[[bytes], str]
 ) -> list[BlockRow]:
+    """Read the blocks at some heights; `names` gives a validator's name by its address."""
     rows = list[BlockRow]()
     for span in spans:
         height = span.start

@@ -1,20 +1,25 @@
 """Totals of the escrow: payments from the ledger, and open and expired holds from the market's hold node."""
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
 from flask import Blueprint
+from msgspec.structs import replace
 
 from chaincode.api import NotFound
-from chaincode.escrow.records import PageOfPayments, Paid, PurseRef, PurseView, Term, TermRef
+from chaincode.api.records import decode
+from chaincode.escrow.records import PageOfPayments, Paid, PurseRef, PurseView, Settle, Term, TermRef
 from market.holds.database import SqlBooks
 from market.holds.rule import BookEntry
 from market.office.home_copies import hold_database
 from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.context import Portal, the_portal
+from market.portal.key_tree import KeyPath, key_path_of
 from market.portal.language import gettext
+from market.read_model.blocks import Reader
 from market.read_model.search import IndexEntry
 from network.client import Client, ClientError, Refused, list_all
 from wattloom import DAY_S
@@ -61,6 +66,7 @@ class EscrowPage(msgspec.Struct, frozen=True, kw_only=True):
     at_s : the ledger's time, by which holds expire
     holds : None without a term or a hold node, or if `hold_problem` says why its database cannot be read
     settlements : the newest ones of the last seven days
+    key_path : from the receipt of the newest of them that was paid; None if its block is pruned
     problem : why the ledger gives no answer; nothing else is set then
     """
 
@@ -71,6 +77,7 @@ class EscrowPage(msgspec.Struct, frozen=True, kw_only=True):
     holds: Holds | None = None
     hold_problem: str = ""
     settlements: list[IndexEntry] = []
+    key_path: KeyPath | None = None
     problem: str = ""
 
 
@@ -81,6 +88,7 @@ def escrow() -> PageResponse[EscrowPage]:
     try:
         with read_ledger() as reader:
             figures = _read_totals(the_portal(), reader.client)
+            figures = replace(figures, key_path=_newest_key_path(reader, figures.settlements))
     except ClientError as error:
         figures = EscrowPage(problem=unanswered(error))
     return show("escrow.html", figures)
@@ -103,6 +111,17 @@ def _read_totals(portal: Portal, client: Client) -> EscrowPage:
         hold_problem=hold_problem,
         settlements=portal.views.search.calls_of("escrow:settle", most=LATEST, since_s=since_s),
     )
+
+
+def _newest_key_path(reader: Reader, settlements: Sequence[IndexEntry]) -> KeyPath | None:
+    paid = next((entry for entry in settlements if not entry.refusal), None)
+    if paid is None or paid.place is None:
+        return None
+    with suppress(Refused):  # the block is pruned
+        [block] = reader.blocks(reader.client.describe(), paid.height, paid.height)
+        if signed := block.calls[paid.place].signed:
+            return key_path_of(decode(signed.arguments, Settle).receipt)
+    return None
 
 
 def _newest_terms(client: Client) -> list[Term]:

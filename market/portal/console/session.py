@@ -124,7 +124,9 @@ def session() -> PageResponse[SessionPage]:
                 figures = _with_ledger(figures, found, reader)
         except ClientError as error:
             figures = replace(figures, problem=unanswered(error))
-    return show("session.html", figures, chosen=_chosen(figures), log_chart=log_chart)
+    period = portal.views.period(found.slot_start_s) if found else None
+    is_plan = period is not None and bool(period.session_id)
+    return show("session.html", figures, chosen=_chosen(figures), is_plan=is_plan, log_chart=log_chart)
 
 
 def _chosen(figures: SessionPage) -> Iteration | None:

@@ -14,11 +14,13 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.home.custody import custody_of
 from market.portal.home.meter_certificates import Existence, MeterChain, chain_of, existence_of
+from market.portal.key_tree import draw_tree
 from market.portal.signing import client_of
 from network.client import ClientError, Refused
 from network.transactions import Signer
 
 bp = Blueprint("meter", __name__)
+bp.add_app_template_global(draw_tree)
 
 LOOKS_BACK: Final = timedelta(days=60)
 

@@ -64,6 +64,7 @@ class EpochState(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
+    depth : the levels of its Merkle tree below the root
     witnesses : how many other meters must sign it
     requested, published : the certificates of all meters; the ledger cannot tell whose are published
     """
@@ -73,6 +74,7 @@ class EpochState(msgspec.Struct, frozen=True, kw_only=True):
     ends_at_s: int
     is_running: bool
     state: ExistenceState
+    depth: int
     witnesses: int
     requested: int
     published: int
@@ -125,6 +127,7 @@ def existence_of(client: Client, lfdi: str) -> Existence:
                 ends_at_s=epoch.ends_at_s,
                 is_running=epoch.starts_at_s <= now_s,
                 state=_without_request(client, epoch, lfdi) or state_of_request(epoch, tally),
+                depth=epoch.depth,
                 witnesses=epoch.needed,
                 requested=sum(tally.requested.values()),
                 published=tally.published,

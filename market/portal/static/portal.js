@@ -5,6 +5,7 @@ import "./passkeys.js";
 const RETRY_MS = 3000;
 const SPREAD_MS = 50000; // after a restart, 1,000 pages come back at 20 a second
 const TYPING_MS = 20000; // so long after a key an update waits: it would close the phone's keyboard
+const LEAVING_MS = 20000; // a form that only downloads a file leaves the page open
 const main = document.getElementById("main");
 document.documentElement.classList.add("scripts");
 
@@ -16,13 +17,23 @@ for (const kind of ["focusin", "input"]) {
   });
 }
 
+// A form may change the account. This page then looks lost, but a reload would cancel the way to the next one.
+let leavesUntil = 0;
+addEventListener("submit", ({ defaultPrevented }) => {
+  if (!defaultPrevented) leavesUntil = performance.now() + LEAVING_MS;
+});
+
+function reload() {
+  if (performance.now() >= leavesUntil) location.reload();
+}
+
 async function renew() {
   const answer = await fetch(location.href, { cache: "reload" });
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
   const fresh = page.getElementById("main");
   if (main.dataset.pollS && answer.status >= 500) {
     if (!fresh?.dataset.pollS) throw new Error(answer.statusText); // a proxy's answer would not ask again; the console's does
-  } else if (!answer.ok || answer.redirected) return location.reload();
+  } else if (!answer.ok || answer.redirected) return reload();
   if (fresh.dataset.pollS) main.dataset.pollS = fresh.dataset.pollS; // a running session asks more often
   document.title = page.title; // the console counts its faults there
   clearTimeout(postponed);
@@ -35,7 +46,7 @@ async function renew() {
   const focused = main.contains(document.activeElement) && nameOf(document.activeElement);
   for (const summary of fresh.querySelectorAll("summary")) summary.parentElement.open = opened.includes(nameOf(summary));
   main.replaceChildren(...fresh.childNodes);
-  [...main.querySelectorAll("a, summary, button, .scrolls")].find((each) => nameOf(each) === focused)?.focus({ preventScroll: true });
+  [...main.querySelectorAll("a, summary, button, .scrolls, [data-frames]")].find((each) => nameOf(each) === focused)?.focus({ preventScroll: true });
 }
 
 // Tells what is the same thing before and after an update, wherever it stands then.
@@ -61,7 +72,7 @@ function listen() {
 // A stream does not tell why it was refused.
 async function leaveIfSignedOut() {
   const answer = await fetch("/account.json", { method: "HEAD" }).catch(() => null);
-  if (answer?.status === 401) location.reload();
+  if (answer?.status === 401) reload();
 }
 
 // The page of an agent at home has new telemetry every few seconds, so it asks while somebody looks at it.
@@ -85,6 +96,15 @@ function showChosen() {
     for (const text of document.getElementById(list.dataset.shows).children) text.hidden = text.dataset.for !== list.value;
   }
 }
+
+// The server draws a frame for each value of a slider. The address keeps the value, so that an update does too.
+main.addEventListener("input", ({ target }) => {
+  if (!target.matches("[data-frames]")) return;
+  for (const frame of main.querySelectorAll("[data-frame]")) frame.toggleAttribute("hidden", frame.dataset.frame !== target.value);
+});
+main.addEventListener("change", ({ target }) => {
+  if (target.matches("[data-frames]")) history.replaceState(null, "", `?${new URLSearchParams(new FormData(target.form))}`);
+});
 
 const CHARTS = "[data-reads], [data-values]";
 main.addEventListener("pointermove", read);

@@ -25,8 +25,10 @@ def shown_loads(curve: Curve) -> list[ShownLoad]:
     found = []
     for kind, day_w in curve.by_load.items():
         words = WORDS_OF[kind.name]()
-        name = (curve.is_cooling and words.cooling_name) or words.chart_name
-        found.append(ShownLoad(kind, LOADS.index(kind), name, words.chart_class, day_w))
+        cools = curve.is_cooling and bool(words.cooling_name)
+        name = words.cooling_name if cools else words.chart_name
+        css_class = "cool" if cools else words.chart_class
+        found.append(ShownLoad(kind, LOADS.index(kind), name, css_class, day_w))
     return found
 
 

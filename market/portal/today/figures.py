@@ -30,6 +30,7 @@ class PowerNow(msgspec.Struct, frozen=True, kw_only=True):
     neighbours_w, grid_w : what comes into the home from there; negative: what goes there
     expected_shared_w : an estimate of the part of `grid_w` that the bill will show as shared with neighbours;
         None without recent bills, and at home
+    indoor_c : the room temperature, if a thermostat has reported it
     """
 
     from_s: int
@@ -43,6 +44,7 @@ class PowerNow(msgspec.Struct, frozen=True, kw_only=True):
     neighbours_w: int
     grid_w: int
     expected_shared_w: int | None = None
+    indoor_c: float | None = None
 
     def with_sharing(self) -> "PowerNow":
         """Return the flows with the estimated shared power moved from the grid to the neighbours."""

@@ -51,6 +51,7 @@ def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int
         **{kind.power_field: watts(row) for kind, row in loads_wh(household, reading).items()},
         charge_w=net_w + sun_w - load_w,
         stored_wh=reading.stored_wh[-1] if reading.stored_wh else 0,
+        indoor_c=reading.indoor_c[last] if last < len(reading.indoor_c) else None,
         neighbours_w=traded_w,
         grid_w=net_w - traded_w,
         expected_shared_w=expected_shared_w(portal, household.home, at_s=slot.start, grid_w=net_w - traded_w),

@@ -10,7 +10,7 @@ from market.agents.plan.reasons import Action, ActionReason
 from market.agents.store import Plan
 from market.households.household import Household
 from market.households.kinds import LOADS, DeviceName
-from market.portal.formats import clock, degrees, price
+from market.portal.formats import clock, date_of, degrees, price
 from market.portal.language import gettext
 from market.portal.today.device_words import WORDS_OF, cools_because
 
@@ -65,6 +65,19 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
         faults=[each.sentence for each in plan.faults],
         pledges=[each for each in plan.pledges if each.event.end_s > at_s],
     )
+
+
+def next_action(action: Action, at_s: int) -> str:
+    """Say in a few words what a device does, and from or until when."""
+    if action.device == "heat_pump":
+        verb = gettext("Cools") if action.is_cooling else gettext("Heats")
+    else:
+        verb = gettext("Charges") if action.energy_wh > 0 else gettext("Discharges")
+    if action.from_s <= at_s:
+        return gettext("%(does)s until %(time)s", does=verb, time=clock(action.until_s))
+    if date_of(action.from_s) > date_of(at_s):
+        return gettext("%(does)s tomorrow from %(time)s", does=verb, time=clock(action.from_s))
+    return gettext("%(does)s from %(time)s", does=verb, time=clock(action.from_s))
 
 
 def action_because(action: Action, why: Why) -> str:

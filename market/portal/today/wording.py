@@ -21,7 +21,7 @@ from market.portal.today.day_table import day_table, shown_loads, use_layers
 from market.portal.today.device_words import WORDS_OF, device_name
 from market.portal.today.energy import sum_of_days
 from market.portal.today.figures import PowerNow, TodayPage
-from market.portal.today.why import action_because
+from market.portal.today.why import action_because, next_action
 
 SILENT_S: Final = 2 * 3600
 """Time without readings after which the page shows a warning, s."""
@@ -32,6 +32,7 @@ def speak(app: Flask) -> None:
     sentences = (
         battery_does,
         action_because,
+        next_action,
         device_name,
         flow_sentence,
         silence,

@@ -38,6 +38,11 @@ def check_settlement_names_no_meter(street, auditor, buyer):
         with open_meter(device_folder(portal.town, each.lfdi)) as meter:
             anonymous.update(meter.roots(receipt["epoch"]))
     assert receipt["root"] in anonymous
+    drawn = auditor.get("/console/escrow.json").json["key_path"]
+    root, *steps = drawn["steps"]
+    assert (root["hash"], drawn["index"], drawn["is_verified"]) == (receipt["root"], receipt["index"], True)
+    assert [step["beside"] for step in reversed(steps)] == [b64decode(it).hex() for it in receipt["path"]]
+    assert f">{receipt['root'][:6]}</code>" in auditor.get("/console/escrow").text
     names = {name for each in meters for name in (each.lfdi, each.serial)}
     names |= {it.town.party(each.home) for it, _ in street.apps for each in it.records.households()}
 
@@ -71,6 +76,7 @@ def check_settlement_names_no_meter(street, auditor, buyer):
     running = answer.json["existence"]["epochs"][0]
     assert (running["state"], running["published"], running["is_running"]) == ("published", len(meters), True)
     assert "Certified: all requested certificates" in page
+    assert f"one of {2 ** len(receipt['path'])} keys" in page
 
     shown = re.sub(
         r'<details class="binary">.*?</details>', "", auditor.get(settlement).text, flags=re.DOTALL

@@ -33,7 +33,7 @@ from tests.releases.shell import attempt
 from wattloom.ports import free_address
 
 PASSWORD = example.PASSWORD
-STEPS = ["home", "admm", "auction", "escrow", "meter", "invoices", "ledger", "load-test"]
+STEPS = ["home", "devices", "admm", "auction", "escrow", "meter", "invoices", "ledger", "load-test"]
 
 SIZES = [
     pytest.param(["--homes", "4", "--past-days", "2"], 4, 2, id="short", marks=pytest.mark.long),
@@ -54,12 +54,20 @@ def follow_tour(url):
         assert PASSWORD in page.inner_text("#sign-ins")
         assert "2026" in page.inner_text("#clock")
         assert "wattloom loadtest run" in page.inner_text(".tour > li:last-child")
-        steps = page.request.get(f"{url}/demo.json").json()["steps"]
+        figures = page.request.get(f"{url}/demo.json").json()
+        assert page.locator("#street .houses li").count() == len(figures["neighbourhood"]["homes"]) > 1
+        assert page.locator(".validators li").count() == (4 if figures["other_portal"] else 1)
+        assert page.locator(".blocks li").count() == 4
+        steps = figures["steps"]
         for link in (link for step in steps for link in step["links"]):
             with page.expect_navigation() as opened:
                 page.locator(".tour").get_by_text(link["label"], exact=True).click()
             assert opened.value.status == 200
             assert page.url == url + link["path"]
+            if link["is_cooled"]:
+                assert re.search(r"\d\d\.\d °C", page.inner_text(".devices .cool"))
+            if link["path"] == "/console/escrow#existence":
+                page.locator("#existence").get_by_text("leads to the root").wait_for()
             if link["path"] == "/office/invoices":
                 page.get_by_role("button", name="Preview").click()
                 preview = page.inner_text("#preview")
@@ -70,7 +78,34 @@ def follow_tour(url):
             )
             with page.expect_navigation():
                 page.get_by_role("link", name="Back to the tour").click()
+        page.locator("#admm").get_by_role("button").click()
+        move_slider(page)
+        if not figures["other_portal"]:
+            take_slow_next_step(page)
     return [step["name"] for step in steps]
+
+
+def move_slider(page):
+    """Go to a session's first iteration by keyboard."""
+    page.get_by_role("slider").press("Home")
+    assert page.locator("#prices h2:visible").all_inner_texts() == ["Prices after iteration 1"]
+    assert page.url.endswith("&iteration=1")
+
+
+def take_slow_next_step(page):
+    """Press "Next step" in the console, which updates itself as the family before the next page arrives."""
+    held = []
+    page.route("**/demo/open?*", lambda route: held.append(route))
+    with page.expect_response(lambda answer: answer.status == 404):
+        page.get_by_role("button", name="Next step").click(no_wait_after=True)
+        while not held:
+            time.sleep(0.05)
+            page.context.cookies()  # lets Playwright deliver the request
+        signed_in_as_family = held[0].fetch(max_redirects=0)
+    time.sleep(0.5)  # a reload would have begun by now
+    with page.expect_navigation():
+        held[0].fulfill(response=signed_in_as_family)
+    assert page.url.endswith("/market")
 
 
 def check_past(url, family_name, *, homes, past_days):
@@ -110,6 +145,14 @@ def skip_to(visit, duty):
         wait_for(lambda: time.sleep(0.5) or "Skipping" not in visit("/demo/banner"), "the skip ends")
 
 
+def skip_to_own_bill(visit):
+    """Press the banner's button for the bill of the visitor's trade; return the last billed day."""
+    button = re.search('formaction="([^"]+)">Skip to my trade', visit("/demo/banner"))
+    assert "Your bill opens then" in visit(unescape(button[1]), pressed="yes")
+    wait_for(lambda: time.sleep(0.5) or "Skipping" not in visit("/demo/banner"), "the skip ends")
+    return visit("/today.json")["saving"]["day"]
+
+
 @pytest.mark.timeout(1_200)
 @pytest.mark.parametrize(("options", "homes", "past_days"), SIZES)
 def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, homes, past_days):
@@ -129,12 +172,11 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, 
         assert told["service"] == "runs"
         assert [each for each in told["checks"] if each["state"] == "failing"] == []
 
-        skip_to(anna, "session")
-        skip_to(anna, "bill")
-        wait_for(
-            lambda: (anna("/today.json")["saving"] or {}).get("day", "") > "2026-06-01",
-            "the present day is billed",
-        )
+        day = skip_to_own_bill(anna)
+        assert day > "2026-06-01"
+        assert anna(f"/money/day/{day}.json")["day"] == day
+        saving = anna("/today.json")["saving"]
+        assert (saving["bought_wh"], saving["sold_wh"]) == (0, 0), "the demo has ordered nothing for her"
 
 
 @pytest.mark.timeout(2_400)
@@ -156,7 +198,7 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
         skip_to(signed_in(north, "anna", PASSWORD), "session")
         check_past(north, "anna", homes=homes // 2, past_days=past_days)
         check_past(east, "ben", homes=homes // 2, past_days=past_days)
-        assert follow_tour(north) == [*STEPS[:6], "utilities", *STEPS[6:]]
+        assert follow_tour(north) == [*STEPS[:7], "utilities", *STEPS[7:]]
         wait_for(lambda: stage() in ("held", "delivered", "paid"), "east's neighbour has put the money aside")
 
         console = signed_in(north, "staff", PASSWORD)

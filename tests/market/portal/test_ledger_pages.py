@@ -122,7 +122,12 @@ def test_a_running_session_shows_each_iteration_with_its_prices_and_block(site):
         assert text in page
     assert all(f'href="/console/blocks/{height}"' in page for height in site.heights)
     assert "solved off the ledger" not in page
-    assert "Preise nach Iteration 1" in site.get("/console/session?iteration=1", headers=GERMAN).text
+    assert 'type="range" name="iteration" min="1" max="2" value="2"' in page
+    first = site.get("/console/session?iteration=1", headers=GERMAN).text
+    assert "Preise nach Iteration 1" in first
+    # Each iteration has a heading, a curve of prices and a mark among the residuals.
+    assert re.findall(r'data-frame="(\d)" hidden', page) == ["1"] * 3
+    assert re.findall(r'data-frame="(\d)" hidden', first) == ["2"] * 3
 
 
 def test_a_session_that_was_solved_off_the_ledger_says_so(site):
@@ -130,6 +135,10 @@ def test_a_session_that_was_solved_off_the_ledger_says_so(site):
     page = site.get(f"/console/session?id={name}").text
     assert "This session was solved off the ledger" in page
     assert "refresh" not in page
+    prices = site.get(f"/console/session.json?id={name}").json["session"]["prices_nano_per_wh"]
+    shown = re.search(r'id="session-price".*?<dd>([\d.]+) . ([\d.]+) ct', page).groups()
+    assert list(map(float, shown)) == pytest.approx([min(prices) / 10_000, max(prices) / 10_000], abs=0.05)
+    assert "nobody pays this price" in page
 
 
 def test_a_pruned_session_keeps_its_residuals(site, monkeypatch):

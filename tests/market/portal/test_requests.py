@@ -235,8 +235,8 @@ def test_a_neighbour_can_offer_all_the_energy_that_a_request_shows(street):
 
 
 def test_the_demos_neighbours_ask_for_energy_and_let_their_agents_answer(street):
-    ann, families = street.browser("ann"), OrderingFamilies(street.market, after_s=NOON_S)
-    families.begin_requests("ann")
+    ann, families = street.browser("ann"), OrderingFamilies(street.market, after_s=NOON_S, visitor="ann")
+    families.begin_requests()
     street.wait(families.order())
     assert [each["is_open"] for each in board(ann)["neighbours"]] == [True]
     assert [each.home for each in street.portal.records.households() if each.agent_answers] == ["bob", "cid"]

@@ -5,10 +5,13 @@ from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
 
+import pytest
 from msgspec import structs
 
+from market.agents.plan.reasons import Action, ActionReason
 from market.data.curves.quality import Quality
-from market.households.devices import HomeCar
+from market.households.cooling import Cooling
+from market.households.devices import HeatPump, HomeCar
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.portal.people.accounts import Role
@@ -174,3 +177,28 @@ def test_today_and_a_week_add_up_the_readings_and_prefer_the_meter(sign_in, own_
 
     records.change_household("sums", own_agent="ab")
     assert tiles("week") == ["6.0 kWh"], "only the meter counts once the devices report elsewhere"
+
+
+@pytest.mark.parametrize(("is_cooling", "kind", "verb"), [(False, "heat", "Heats"), (True, "cool", "Cools")])
+def test_a_heat_pump_shows_the_room_temperature_and_its_next_run(sign_in, own_portal, is_cooling, kind, verb):
+    records = own_portal.records
+    slots = own_portal.slots_of(own_portal.today())
+    records.change_household("home0001", heat_pump=HeatPump(cooling=Cooling()))
+    told = Reading(net_wh=[500, 500], load_wh=[500, 500], sun_wh=[0, 0], indoor_c=[20.0, 23.46])
+    records.put_readings(slots.start, {"home0001": told}, source=Source.LIVE)
+    run = Action(
+        device="heat_pump",
+        reason=ActionReason.SUN,
+        from_s=slots[22],
+        until_s=slots[23],
+        energy_wh=900,
+        nano_per_wh=0,
+        is_cooling=is_cooling,
+    )
+    plan = structs.replace(records.plans()["home0001"], actions=[run], is_cooling=is_cooling)
+    records.put_plans({"home0001": plan})
+    page = sign_in("home0001").get("/today").text
+    tile = re.search(f'<li class="{kind}">(.*?)</li>', page, re.DOTALL)[1]
+    assert "23.5 °C" in tile
+    assert f"{verb} from 22:00" in tile
+    assert re.findall('<li class="area (heat|cool)"', page) == [kind]

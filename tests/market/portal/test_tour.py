@@ -1,14 +1,22 @@
 """The start page of a demo, and the banner on its other pages."""
 
+# ruff: noqa: F811 - fixtures of other files
 import re
+from datetime import timedelta
 from html import unescape
+from types import SimpleNamespace
 
 import pytest
 
+from chaincode.auction.records import Side
+from market.households.readings import Reading, Source
 from market.portal.people.accounts import Role
 from market.portal.tour import Demo, DemoSignIn, DemoState, Phase
 from market.town.agenda import Duty
+from market.town.folder import Town
 from tests.market.portal.conftest import PASSWORD
+from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
+from wattloom import DAY_S
 
 SECRET = "words of the demo"
 DIRECT = {"base_url": "http://localhost:8470"}
@@ -67,6 +75,28 @@ def test_other_visitors_get_the_tour_without_sign_ins(app, browser, address, ask
         assert [each for each in (SECRET, "anna", "CODE-OF-NEIGHBOUR") if each in text] == []
 
 
+def test_the_picture_shows_what_the_meters_have_counted_and_only_in_a_simulation(
+    app, browser, own_portal, monkeypatch
+):
+    as_demo(app)
+    settings = own_portal.town.settings
+    midnight_s, place = settings.calendar.place(int(own_portal.now_s()) - settings.slot_s)
+    net_wh = {"home0001": -900, "home0002": 200, "home0003": 400}
+    readings = {home: Reading(net_wh=[0] * place + [wh]) for home, wh in net_wh.items()}
+    own_portal.records.put_readings(midnight_s, readings, source=Source.METER)
+    assert settings.slot_s == 3_600
+    street = browser.get("/demo.json").json["neighbourhood"]
+    assert {home["home"]: home["net_w"] for home in street["homes"]} == net_wh
+    assert (street["shared_w"], street["grid_w"]) == (600, -300)
+    page = browser.get("/demo").text
+    assert re.findall('<li class="(feeds|draws)"', page) == ["feeds", "draws", "draws"]
+    assert "<b>0.3 kW</b>to grid" in page
+
+    monkeypatch.setattr(Town, "is_simulated", False)
+    assert browser.get("/demo.json").json["neighbourhood"]["homes"] == []
+    assert 'id="street"' not in browser.get("/demo").text
+
+
 def test_the_link_to_the_neighbour_carries_a_name(app, browser):
     as_demo(app)
     steps = browser.get("/demo.json", **DIRECT).json["steps"]
@@ -121,6 +151,7 @@ def test_the_next_step_follows_the_last_stop_and_signs_in_only_a_local_visitor(a
     family = sign_in("home0001")
     assert family.post(button(family.get("/today"), "Next step")).location == "/market/community"
     family.get("/market/community")
+    assert family.post(button(family.get("/account"), "Next step")).location == "/home/appliances"
     to_session = button(family.get("/account"), "Next step")
     assert family.post(to_session, base_url="http://localhost:8080").location == "/demo#sign-ins"
     assert family.get("/homes.json").status_code == 404
@@ -146,3 +177,25 @@ def test_a_visitor_skips_to_the_duty_that_the_button_names_and_no_further(app, b
     assert button(banner, "Skip") is None
     state.skips_to, state.ends_s = None, state.skips_to.at_s
     assert button(family.get("/money"), "Skip") is None, "the demo would end"
+
+
+def test_a_visitor_skips_to_the_bill_of_their_last_order_which_then_opens(app, portal, sign_in):
+    state = as_demo(app)
+    state.phase = Phase.RUNNING
+    state.ends_s = 2**40
+    family = sign_in("home0001")
+    assert button(family.get("/money"), "Skip to my") is None
+    tomorrow = portal.today() + timedelta(days=1)
+    evening_s = portal.slots_of(tomorrow)[-2]
+    terms = SimpleNamespace(side=Side.BUY, energy_wh=200, price_nano_per_wh=150_000)
+    portal.accounts.orders.add("home0001", evening_s, SimpleNamespace(order_id="a", terms=terms))
+    portal.accounts.orders.add("home0001", evening_s + DAY_S, SimpleNamespace(order_id="b", terms=terms))
+    portal.accounts.orders.mark_withdrawn("home0001", "b")
+
+    waiting = family.post(button(family.get("/money"), "Skip to my trade")).location
+    assert state.skips_to.duty == Duty.BILL
+    assert state.skips_to.subject_s == portal.slots_of(tomorrow).start
+    assert "Your bill opens then" in family.get(waiting).text
+    state.skips_to = None
+    assert family.get(waiting).location == f"/money/day/{tomorrow}"
+    assert family.get("/demo?bill=soon").status_code == 200

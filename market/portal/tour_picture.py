@@ -1,0 +1,109 @@
+"""The picture on a demo's start page: its simulated homes, and its ledger's newest blocks.
+
+Only simulated markets are drawn, because the picture shows what each single home draws or feeds in.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from market.households.readings import Reading, Source
+from market.portal.console.block_list import BlockRow, block_rows
+from market.portal.console.blocks import validator_names
+from market.portal.console.ledger import read_ledger
+from market.portal.context import Portal
+from network.client import ClientError
+
+NEWEST_BLOCKS: Final = 4
+
+
+class SimulatedHome(msgspec.Struct, frozen=True, kw_only=True):
+    """A home in the last time slot that has ended.
+
+    Fields
+    ------
+    account : the demo's account for this home, if it has one
+    net_w : what its meter has counted; negative: it has fed in
+    has_panels : whether it has generated or fed in on that day
+    battery_percent : None without a battery, or if the home's agent runs at home
+    """
+
+    utility: str
+    home: str
+    account: str
+    net_w: int
+    has_panels: bool
+    battery_percent: int | None
+
+
+class Neighbourhood(msgspec.Struct, frozen=True, kw_only=True):
+    """The simulated homes of all utilities.
+
+    Fields
+    ------
+    shared_w : the part of the homes' surplus that other homes have drawn in the same slot
+    grid_w : what they have drawn from the grid together; negative: what they have fed in
+    """
+
+    homes: list[SimulatedHome]
+    shared_w: int
+    grid_w: int
+
+
+class NewestBlocks(msgspec.Struct, frozen=True, kw_only=True):
+    """The ledger's newest blocks in ascending order, and whether each validator (if any) signs."""
+
+    validators: dict[str, bool]
+    blocks: list[BlockRow]
+
+
+def neighbourhood_of(portals: Sequence[Portal], accounts: Mapping[str, str], *, at_s: int) -> Neighbourhood:
+    """Return the homes of the simulated markets among `portals`; `accounts` are keyed by party ID."""
+    simulated = [portal for portal in portals if portal.town.is_simulated]
+    homes = [home for portal in simulated for home in _homes_of(portal, accounts, at_s)]
+    drawn_w = sum(home.net_w for home in homes if home.net_w > 0)
+    fed_in_w = -sum(home.net_w for home in homes if home.net_w < 0)
+    return Neighbourhood(homes=homes, shared_w=min(drawn_w, fed_in_w), grid_w=drawn_w - fed_in_w)
+
+
+def newest_blocks() -> NewestBlocks | None:
+    """Read the newest blocks; return None if the ledger does not answer."""
+    try:
+        with read_ledger() as reader:
+            ledger = reader.client.describe()
+            node = reader.client.describe_node()
+            heights = range(max(1, ledger.height - NEWEST_BLOCKS + 1), ledger.height + 1)
+            blocks = block_rows(reader, ledger, [heights], validator_names(reader.client, ledger))
+    except ClientError:
+        return None
+    validators = node.validators if node else ()
+    return NewestBlocks(validators={each.node: each.signs for each in validators}, blocks=blocks)
+
+
+def _homes_of(portal: Portal, accounts: Mapping[str, str], at_s: int) -> list[SimulatedHome]:
+    settings = portal.town.settings
+    midnight_s, place = settings.calendar.place(settings.calendar.start_of(at_s) - settings.slot_s)
+    metered = _readings(portal, midnight_s, Source.METER)
+    reported = _readings(portal, midnight_s, Source.LIVE)
+    homes = []
+    for household in portal.records.households():
+        net_wh = metered.get(household.home, Reading(net_wh=[])).net_wh[: place + 1] or [0]
+        devices = reported.get(household.home, Reading(net_wh=[]))
+        battery_percent = None
+        if household.battery and devices.stored_wh:
+            battery_percent = round(devices.stored_wh[-1] / household.battery.capacity_kwh / 10)
+        home = SimulatedHome(
+            utility=settings.organisation,
+            home=household.home,
+            account=accounts.get(portal.town.party(household.home), ""),
+            net_w=net_wh[-1] * 3_600 // settings.slot_s,
+            has_panels=any(devices.sun_wh) or min(net_wh) < 0,
+            battery_percent=battery_percent,
+        )
+        homes.append(home)
+    return homes
+
+
+def _readings(portal: Portal, midnight_s: int, source: Source) -> dict[str, Reading]:
+    return portal.records.readings(midnight_s, midnight_s + 1, source=source).get(midnight_s, {})
