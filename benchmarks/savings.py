@@ -67,6 +67,7 @@ class Sessions(StandaloneLedger):
     windows : the limits of all homes together
     limited : each day's limits with its plan, and each home's planned flow
     sums : those behind each day's bills
+    traded_wh : each day's firm trades, (N, T), if a study makes any
     """
 
     planned: dict[date, tuple[Ints, Period]] = field(default_factory=dict)
@@ -74,6 +75,13 @@ class Sessions(StandaloneLedger):
     limited: dict[date, tuple[DayLimits, dict[str, list[int]]]] = field(default_factory=dict)
     sums: dict[date, Sums] = field(default_factory=dict)
     usual: dict[date, UsualFlow | None] = field(default_factory=dict)
+    traded_wh: dict[date, Ints] = field(default_factory=dict)
+
+    async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
+        """Return the day's firm trades."""
+        if day in self.traded_wh:
+            return self.traded_wh[day]
+        return await StandaloneLedger.trades(self, homes, day)
 
     async def usual_flow(self, day: date, /, *, ask: bool = True) -> UsualFlow | None:  # noqa: ARG002 - the port's
         """Return what the community's meters have shown before a day."""

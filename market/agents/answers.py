@@ -1,7 +1,7 @@
 """How an agent answers its neighbours' requests for energy, whether it is hosted or runs at home.
 
 An agent answers in the last slot before a request closes, when its forecast is best. It offers only surplus
-that it expects and has not promised elsewhere, at a price above what sharing would probably pay.
+that it expects and has not promised elsewhere, at a price above the whole range of what sharing may pay.
 """
 
 from collections.abc import AsyncIterator
@@ -39,8 +39,8 @@ async def closing_requests(
 
 
 def asking_price(asked: RequestSummary, sharing: SharingEstimate) -> int | None:
-    """Return the price halfway between sharing and a request's limit; None unless it beats sharing."""
-    lowest = max(sharing.sell_nano_per_wh, asked.lowest_nano_per_wh)
+    """Return the price halfway between the top of sharing's range and a request's higher limit, or None."""
+    lowest = max(sharing.cautious().sell_nano_per_wh, asked.lowest_nano_per_wh)
     gain = (asked.highest_nano_per_wh - lowest) // 2 // STEP_NANO_PER_WH * STEP_NANO_PER_WH
     return lowest + gain if gain > 0 else None
 

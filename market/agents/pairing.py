@@ -219,6 +219,7 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     services_nano : what the day's services to the grid cost, beside that; negative: they have earned
     on_invoice : what the day adds to the invoice, with VAT; a utility of release 0.2.0 does not say
     self_billed : whether the home gets VAT for what it supplies
+    trading_gain_nano : the estimated gain of its trades against not trading; None without trades
     """
 
     day: date
@@ -231,6 +232,7 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     services_nano: int = 0
     on_invoice: InvoiceShare | None = None
     self_billed: bool = False
+    trading_gain_nano: int | None = None
 
 
 class KnownBills(msgspec.Struct, frozen=True, kw_only=True):

@@ -10,7 +10,7 @@ from chaincode.auction.messages import ExposureRef, RequestSummary
 from chaincode.auction.records import Exposure
 from chaincode.registry.records import Client, PageOfAgents
 from market.agents.answers import asking_price, closing_requests, offer_for, requested_slots
-from market.agents.forecast.sharing_prices import SharingEstimate, read_estimates
+from market.agents.forecast.sharing_prices import SharingEstimate, own_readings, read_basis
 from market.agents.private.desk import PRIVATE, TradeDesk
 from market.agents.private.surplus import unsold_surplus_wh
 from market.at_home.link import MarketLink
@@ -48,7 +48,7 @@ async def answer_requests(link: MarketLink, *, follows_plan: Callable[[int, int]
         if asked.request_id in answered or not may_sell:
             continue
         if day not in estimates:
-            estimates[day] = await read_estimates(link.client, facts.organisation, calendar, day, now_s=now_s)
+            estimates[day] = await _own_estimates(link, day, now_s)
         sharing = estimates[day].get(start_s)
         if sharing is None or (price := asking_price(asked, sharing)) is None:
             continue
@@ -72,6 +72,15 @@ async def answer_requests(link: MarketLink, *, follows_plan: Callable[[int, int]
             log.info("an offer for a neighbour's request is refused", code=refusal.code)
         else:
             log.info(f"offered {offer.energy_wh} Wh for a neighbour's request")
+
+
+async def _own_estimates(link: MarketLink, day: date, now_s: int) -> dict[int, SharingEstimate]:
+    """Return what sharing would probably pay the home in each slot of a day; nothing if it is not open."""
+    calendar = link.facts.calendar
+    basis = await read_basis(link.client, link.facts.organisation, calendar, day, now_s=now_s)
+    return (
+        {} if basis is None else basis.estimates(own_readings(link.store, calendar, link.store.known, now_s))
+    )
 
 
 def _reliable_surplus_wh(link: MarketLink, asked: RequestSummary, now_s: int) -> float:

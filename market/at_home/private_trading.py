@@ -17,9 +17,14 @@ from chaincode.api import Page, Record
 from chaincode.auction.records import Exposure
 from chaincode.escrow.offers import PageOfOffers, PublicOffer
 from chaincode.existence.records import Spend
-from chaincode.metering.records import Period, PeriodRef, Sums
+from chaincode.metering.records import Period, PeriodRef
 from identity.credentials import AgentIdentity
-from market.agents.forecast.sharing_prices import SharingEstimate, estimate_sharing, read_compared_sums
+from market.agents.forecast.sharing_prices import (
+    SharingBasis,
+    SharingEstimate,
+    own_readings,
+    read_compared_sums,
+)
 from market.agents.pairing import Nothing
 from market.agents.private import facts
 from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
@@ -60,7 +65,7 @@ class OwnTrading:
         self._balance_at = float("-inf")
         self._offers: list[PublicOffer] | None = None
         self._auction_sales_wh: dict[int, int] = {}
-        self._sharing: tuple[list[Period], list[Sums]] = [], []
+        self._sharing: list[SharingBasis] = []
         self._sharing_s = self._wound_up_s = 0
 
     async def close(self) -> None:
@@ -86,7 +91,7 @@ class OwnTrading:
             may_change=True,
             portal_url=link.settings.portal.rstrip("/"),
             ledger_offers=self._last_offers,
-            sharing=self._estimate_sharing,
+            sharing=self.estimate_sharing,
             auction_sales_wh=lambda: self._auction_sales_wh,
         )
 
@@ -104,7 +109,13 @@ class OwnTrading:
     async def step(self) -> None:
         """Refresh the page's figures if needed, and run one step of the trader. May raise `WattloomError`."""
         link = self._link
-        if not self._facts.servers or not link.clock.is_known or link.clock.problem():
+        if not link.clock.is_known or link.clock.problem():
+            return
+        if link.clock.now_s() > self._sharing_s + SHARING_S:
+            self._sharing_s = link.clock.now_s()
+            with suppress(ClientError):  # the job that follows the ledger reports that
+                self._sharing = await self._read_sharing()
+        if not self._facts.servers:
             return
         if self._is_looked_at and time.monotonic() > self._balance_at + BALANCE_S:
             self._is_looked_at = False
@@ -117,10 +128,6 @@ class OwnTrading:
                 self._auction_sales_wh = await self._read_auction_sales()
             except ClientError:
                 self._balance_nano = self._offers = None
-        if link.clock.now_s() > self._sharing_s + SHARING_S:
-            self._sharing_s = link.clock.now_s()
-            with suppress(ClientError):  # the job that follows the ledger reports that
-                self._sharing = await self._read_sharing()
         if not (self._desk.path / "keys").exists():
             return
         if self._trader is None or self._made_for != (self._facts, link.client):
@@ -199,12 +206,14 @@ class OwnTrading:
         self._is_looked_at = True
         return self._offers
 
-    def _estimate_sharing(self, _starts_s: Iterable[int]) -> dict[int, SharingEstimate]:
-        (periods, earlier), calendar = self._sharing, self._link.facts.calendar
-        return dict(item for each in periods for item in estimate_sharing(each, earlier, calendar).items())
+    def estimate_sharing(self, _starts_s: Iterable[int]) -> dict[int, SharingEstimate]:
+        """Return the home's estimated prices of today and the next days; any thread may call this."""
+        link = self._link
+        own = own_readings(link.store, link.facts.calendar, link.store.known, link.clock.now_s())
+        return dict(item for basis in self._sharing for item in basis.estimates(own).items())
 
-    async def _read_sharing(self) -> tuple[list[Period], list[Sums]]:
-        """Return the periods in which a trade may begin, and the latest sums of the days before."""
+    async def _read_sharing(self) -> list[SharingBasis]:
+        """Return the basis of the estimates for each day on which a trade may begin."""
         calendar, organisation = self._link.facts.calendar, self._link.facts.organisation
         now_s = self._link.clock.now_s()
         periods = []
@@ -213,7 +222,8 @@ class OwnTrading:
             asked = PeriodRef(organisation=organisation, slot_start_s=start_s)
             if (period := await self._find("metering:read_period", asked, Period)) is not None:
                 periods.append(period)
-        return periods, await read_compared_sums(self._link.client, organisation, calendar, now_s)
+        earlier = await read_compared_sums(self._link.client, organisation, calendar, now_s)
+        return [SharingBasis.of(each, earlier, calendar) for each in periods]
 
     async def _read_auction_sales(self) -> dict[int, int]:
         link, market_id = self._link, self._facts.market_id

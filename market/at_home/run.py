@@ -211,6 +211,7 @@ class HomeProcess(AgentProcess[MarketLink]):
             traded_slots=lambda: asyncio.run_coroutine_threadsafe(self._traded_slots(), self._loop).result(),
             portal_url=link.settings.portal,
             private=None if self._dry_run else self._trading.site,
+            sharing=self._trading.estimate_sharing,
             handed_over_s=link.store.note(HANDED_OVER, int) or 0,
             balance_worth=lambda: link.facts.balance_worth,
         )

@@ -97,6 +97,12 @@ def stacked_areas(rows: Sequence[Sequence[int]], *, slots: int, top: int, bottom
     return paths
 
 
+def between(ranges: Sequence[tuple[int, int]], *, slots: int, top: int, bottom: int = 0) -> str:
+    """Return the area between a low and a high value in each slot."""
+    rows = [[low - bottom for low, _ in ranges], [high - low for low, high in ranges]]
+    return stacked_areas(rows, slots=slots, top=top - bottom)[1]
+
+
 def stacked_bars(rows: Sequence[Sequence[int]], *, slots: int, top: int, bottom: int = 0) -> list[str]:
     """Return the bars of each row, which stand on those of the rows before it."""
     width = WIDTH / slots

@@ -16,7 +16,7 @@ from chaincode.transactive.grid_records import DayLimits
 from identity.credentials import AgentIdentity
 from market import inventory
 from market.agents.forecast.community import KnownFlow, UsualFlow
-from market.agents.forecast.sharing_prices import SharingEstimate, read_estimates
+from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate, own_readings, read_basis
 from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.ledger import shared_prices_of, tariffs_of
 from market.billing.bills.billed import read_traded
@@ -204,11 +204,21 @@ class Market:
         rows = [plans.get(each.home, nothing) for each in (self.homes if homes is None else homes)]
         return np.array(rows, dtype=np.int64).reshape(len(rows), len(slots))
 
-    async def sharing_estimates(self, day: date) -> dict[int, SharingEstimate]:
-        """Return what sharing would probably pay in each slot of a day; nothing if the day is not open."""
+    async def sharing_basis(self, day: date) -> SharingBasis | None:
+        """Return the public basis of a day's estimated prices; None if the day is not open."""
         settings = self.settings
         now_s = int(self.clock.seconds())
-        return await read_estimates(self.reader, settings.organisation, settings.calendar, day, now_s=now_s)
+        return await read_basis(self.reader, settings.organisation, settings.calendar, day, now_s=now_s)
+
+    def own_estimates(self, basis: SharingBasis, home: Household) -> dict[int, SharingEstimate]:
+        """Return a home's estimates for each slot of a day, which allow for its own sun. This blocks."""
+        now_s = int(self.clock.seconds())
+        return basis.estimates(own_readings(self.records, self.settings.calendar, home, now_s))
+
+    async def sharing_estimates(self, day: date) -> dict[int, SharingEstimate]:
+        """Return the estimates of a home without panels for each slot of a day; none if it is not open."""
+        basis = await self.sharing_basis(day)
+        return {} if basis is None else basis.estimates()
 
     async def period(self, day: date, *, to_bill: bool = False) -> Period | None:
         """Return the metering period of a day; None if it began before anybody opened it.

@@ -1,29 +1,48 @@
 """Estimate what a kWh would earn or cost a home that makes no trade, and only shares with its neighbours.
 
 A trade takes its energy out of sharing, so this is the price that a trade has to beat. The estimate applies a
-day's own prices to the community's supply and demand at the same time on earlier days. It uses only the
-public sums of the ledger, so it is the same for all homes, and ignores a home's fixed part in a sharing key.
+day's own prices to the community's supply and demand at the same time on earlier days, and corrects them by
+today's sun on the home's own panels. Of the neighbours, it uses only the public sums of the ledger. It
+ignores a home's fixed part in a sharing key.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from itertools import count
 from statistics import fmean
 from typing import Final, NamedTuple, Self
 
 import msgspec
+import numpy as np
+from msgspec.structs import replace
 
-from chaincode.metering.prices import Prices, community_price, prices_of
-from chaincode.metering.records import Period, PeriodRef, Rule, Sums, SumsRef
-from chaincode.metering.sharing import NANO_KWH_PER_WH, sold_nano_kwh
+from chaincode.metering.prices import Prices, prices_of
+from chaincode.metering.records import Period, PeriodRef, Sums, SumsRef
+from market.agents.forecast.balances import Balances, rebates
 from market.agents.forecast.community import find_record
 from market.agents.forecast.forecasts import by_clock
+from market.agents.forecast.todays_sun import sun_evidence
+from market.agents.store import Store
 from market.endpoint import LedgerClient
+from market.homes.checks import FloatArray
+from market.households.consent import Purpose
+from market.households.household import Household
+from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar
 from wattloom import DAY_S
 
 COMPARED_DAYS: Final = 7
-"""The number of earlier days on which estimates and suggested prices are based."""
+"""The number of earlier days on which suggested prices are based."""
+
+SHARING_DAYS: Final = 14
+"""The number of earlier days on which estimates are based."""
+
+OUTSIDE: Final = 0.1
+"""The share of the scenarios that lie beyond each end of an estimate's range."""
+
+SUPPLY_DOUBT, DOUBT_OF_ONE_DAY = 0.1, 1.0
+"""Scenarios also vary each day's supply, by a factor whose logarithm is the first figure plus the second
+divided by the number of days. So the range is wide while few days are known."""
 
 STEP_NANO_PER_WH: Final = 100
 """Estimates and suggested prices are in hundredths of a cent per kWh, like the order book's."""
@@ -38,12 +57,25 @@ class SharingEstimate(msgspec.Struct, frozen=True, kw_only=True):
     buy_nano_per_wh : what its demand costs, with the grid fee
     fee_nano_per_wh : the grid fee that a buyer pays on top of a neighbour's price
     days : the number of earlier days behind it; with none, it assumes that supply meets demand
+    sell_between, buy_between : the ranges in which about 80 % of the prices turn out to lie
     """
 
     sell_nano_per_wh: int
     buy_nano_per_wh: int
     fee_nano_per_wh: int
     days: int
+    sell_between: tuple[int, int] | None = None
+    buy_between: tuple[int, int] | None = None
+
+    @property
+    def sell_range(self) -> tuple[int, int]:
+        """The lowest and the highest probable price of its surplus."""
+        return self.sell_between or (self.sell_nano_per_wh, self.sell_nano_per_wh)
+
+    @property
+    def buy_range(self) -> tuple[int, int]:
+        """The lowest and the highest probable price of its demand."""
+        return self.buy_between or (self.buy_nano_per_wh, self.buy_nano_per_wh)
 
     @classmethod
     def mean(cls, slots: Sequence[Self]) -> Self:
@@ -53,7 +85,22 @@ class SharingEstimate(msgspec.Struct, frozen=True, kw_only=True):
             buy_nano_per_wh=_rounded(fmean(each.buy_nano_per_wh for each in slots)),
             fee_nano_per_wh=round(fmean(each.fee_nano_per_wh for each in slots)),
             days=min(each.days for each in slots),
+            sell_between=_mean_range([each.sell_range for each in slots]),
+            buy_between=_mean_range([each.buy_range for each in slots]),
         )
+
+    def cautious(self) -> Self:
+        """Return the estimate at the best ends of its ranges; a trade that beats them gains across both."""
+        return replace(self, sell_nano_per_wh=self.sell_range[1], buy_nano_per_wh=self.buy_range[0])
+
+    def gain_nano_per_wh(self, price_nano_per_wh: int, *, buys: bool) -> tuple[int, int, int]:
+        """Return a trade's least, expected and greatest gain against sharing, by its price before fees."""
+        if buys:
+            low, high = self.buy_range
+            paid = price_nano_per_wh + self.fee_nano_per_wh
+            return low - paid, self.buy_nano_per_wh - paid, high - paid
+        low, high = self.sell_range
+        return price_nano_per_wh - high, price_nano_per_wh - self.sell_nano_per_wh, price_nano_per_wh - low
 
     def loss_nano_per_wh(self, price_nano_per_wh: int, *, buys: bool) -> int:
         """Return how much worse than sharing a trade is, or zero. The price is without the grid fee."""
@@ -77,45 +124,69 @@ class SharingEstimate(msgspec.Struct, frozen=True, kw_only=True):
         return min(max(round((lowest + highest) // 2, -3), lowest), highest) if lowest <= highest else None
 
 
-class _Balance(NamedTuple):
-    """The community's untraded energy in a slot, and its rebate from other utilities' homes."""
+class SharingBasis(NamedTuple):
+    """The public part of a day's estimates, which is the same for all homes.
 
-    drawn_wh: int
-    spare_wh: int
-    shared_wh: float
-    joint_wh: int = 0
-    joint_rebate_nano: int = 0
+    Attributes
+    ----------
+    days_s : when each of the D earlier days began
+    earlier : their balances in the day's T slots, by the clock, (D, T); without any, one even day
+    prices : the day's stated prices, as the rows of `Prices`, (4, T)
+    """
 
+    period: Period
+    calendar: SlotCalendar
+    days_s: list[int]
+    earlier: Balances
+    prices: FloatArray
 
-_EVEN: Final = _Balance(drawn_wh=1, spare_wh=1, shared_wh=1)
+    @classmethod
+    def of(cls, period: Period, earlier: Mapping[int, Sums], calendar: SlotCalendar) -> Self:
+        """Build it from earlier sums by their day's start. Days with a change of clocks do not count."""
+        days = {at_s: sums for at_s, sums in earlier.items() if len(sums.surplus_wh) * period.slot_s == DAY_S}
+        balances = Balances.even(period.slots)
+        if days:
+            balances = Balances.of(period, list(days.values())).at(by_clock(period.starts(), calendar.zone))
+        return cls(period, calendar, list(days), balances, np.array(prices_of(period), dtype=np.float64).T)
+
+    def estimates(self, own: Mapping[int, Reading] | None = None) -> dict[int, SharingEstimate]:
+        """Return the estimate for each slot by its start. `own` is from `own_readings`."""
+        starts = self.period.starts()
+        weights, more_spare_wh = sun_evidence(
+            own or {}, self.days_s, self.earlier.spare_wh, starts, self.calendar
+        )
+        spare_wh = np.maximum(self.earlier.spare_wh + more_spare_wh, 0)
+        doubt = SUPPLY_DOUBT + DOUBT_OF_ONE_DAY / max(len(self.days_s), 0.25)
+        factors = np.exp([0, -doubt, doubt])[:, None, None]
+        gained, saved = rebates(self.period, self.prices, self.earlier.with_supply(factors * spare_wh))
+        shortfall, surplus, _, fee = self.prices
+        sells = (surplus + _summary(gained, weights)).astype(int).T.tolist()
+        buys = (shortfall - _summary(saved, weights)).astype(int).T.tolist()
+        return {
+            start_s: SharingEstimate(
+                sell_nano_per_wh=sell[1],
+                buy_nano_per_wh=buy[1],
+                fee_nano_per_wh=int(fee_nano_per_wh),
+                days=len(self.days_s),
+                sell_between=(sell[0], sell[2]),
+                buy_between=(buy[2], buy[0]),
+            )
+            for start_s, sell, buy, fee_nano_per_wh in zip(starts, sells, buys, fee, strict=True)
+        }
 
 
 def compared_days(today: date) -> list[date]:
     """Return the days whose sums an estimate uses, the oldest first."""
-    return [today - timedelta(days=ago) for ago in range(COMPARED_DAYS, 0, -1)]
+    return [today - timedelta(days=ago) for ago in range(SHARING_DAYS, 0, -1)]
 
 
-def estimate_sharing(
-    period: Period, earlier: Sequence[Sums], calendar: SlotCalendar
-) -> dict[int, SharingEstimate]:
-    """Return the estimate for each slot of a day by its start. Days with a change of clocks do not count."""
-    days = [
-        list(_balances(period, each)) for each in earlier if len(each.surplus_wh) * period.slot_s == DAY_S
-    ]
-    stated = prices_of(period)
-    places = by_clock(period.starts(), calendar.zone).tolist()
-    plans = period.plan_nano_per_wh or [price.inside for price in stated]
-    estimates = {}
-    for start_s, place, price, plan in zip(period.starts(), places, stated, plans, strict=True):
-        balances = [day[place] for day in days] or [_EVEN]
-        gained, saved = zip(*(_rebates(period, price, plan, each) for each in balances), strict=True)
-        estimates[start_s] = SharingEstimate(
-            sell_nano_per_wh=price.surplus + _rounded(fmean(gained)),
-            buy_nano_per_wh=price.shortfall - _rounded(fmean(saved)),
-            fee_nano_per_wh=price.fee,
-            days=len(days),
-        )
-    return estimates
+def own_readings(store: Store, calendar: SlotCalendar, home: Household, now_s: int) -> dict[int, Reading]:
+    """Return what a home's devices have reported today and on the compared days, by midnight."""
+    if not home.allows(Purpose.DEVICES):
+        return {}
+    first_s = calendar.slots_of(compared_days(calendar.day(now_s))[0]).start
+    found = store.readings(first_s, now_s + 1, source=Source.LIVE, home=home.home)
+    return {start_s: by_home[home.home] for start_s, by_home in found.items()}
 
 
 def fair_prices(price: Prices, sharing: SharingEstimate | None) -> tuple[int, int]:
@@ -131,86 +202,52 @@ def fair_prices(price: Prices, sharing: SharingEstimate | None) -> tuple[int, in
     return sell, buy
 
 
-async def read_estimates(
+async def read_basis(
     client: LedgerClient, organisation: str, calendar: SlotCalendar, day: date, *, now_s: int
-) -> dict[int, SharingEstimate]:
-    """Return a day's estimates from the ledger, which equal the portal's; none if the day is not open."""
+) -> SharingBasis | None:
+    """Return the basis of a day's estimates from the ledger, as the portal has it; None if it is not open."""
     ref = PeriodRef(organisation=organisation, slot_start_s=calendar.slots_of(day).start)
     if (period := await find_record(client, "metering:read_period", ref, Period)) is None:
-        return {}
-    return estimate_sharing(period, await read_compared_sums(client, organisation, calendar, now_s), calendar)
+        return None
+    return SharingBasis.of(period, await read_compared_sums(client, organisation, calendar, now_s), calendar)
 
 
 async def read_compared_sums(
     client: LedgerClient, organisation: str, calendar: SlotCalendar, now_s: int
-) -> list[Sums]:
-    """Return the latest version of the sums of each compared day that has any."""
-    earlier: list[Sums] = []
+) -> dict[int, Sums]:
+    """Return the latest version of the sums of each compared day that has any, by the day's start."""
+    earlier = {}
     for day in compared_days(calendar.day(now_s)):
-        versions: list[Sums] = []
+        start_s = calendar.slots_of(day).start
         for version in count(1):
-            ref = SumsRef(
-                organisation=organisation, slot_start_s=calendar.slots_of(day).start, version=version
-            )
+            ref = SumsRef(organisation=organisation, slot_start_s=start_s, version=version)
             if (sums := await find_record(client, "metering:read_sums", ref, Sums)) is None:
                 break
-            versions.append(sums)
-        earlier += versions[-1:]
+            earlier[start_s] = sums
     return earlier
 
 
-def forgone_rebate_nano(period: Period, sums: Sums, traded_wh: Sequence[int]) -> int:
-    """Estimate the rebate that a home's traded energy in each slot of a billed day would have earned.
+def _summary(rebate_nano: FloatArray, weights: FloatArray) -> FloatArray:
+    """Return the low, the expected and the high rebate, (3, T), of the scenarios (S, D, T).
 
-    Without the trade, the home and its partner would both have added that energy to the community's sums.
+    The first scenario of each day has its supply unvaried. `weights` are the days', (D, T).
     """
-    stated = prices_of(period)
-    rebate_nano = 0.0
-    plans = period.plan_nano_per_wh or [price.inside for price in stated]
-    for bought_wh, price, plan, balance in zip(
-        traded_wh, stated, plans, _balances(period, sums), strict=True
-    ):
-        more_wh = abs(bought_wh)
-        untraded = balance._replace(
-            drawn_wh=balance.drawn_wh + more_wh,
-            spare_wh=balance.spare_wh + more_wh,
-            shared_wh=balance.shared_wh + more_wh,
-        )
-        gained, saved = _rebates(period, price, plan, untraded)
-        rebate_nano += more_wh * (saved if bought_wh > 0 else gained)
-    return round(rebate_nano)
+    expected = np.average(rebate_nano[0], axis=0, weights=weights)
+    scenarios = np.concatenate(rebate_nano)
+    order = scenarios.argsort(axis=0)
+    ordered = np.take_along_axis(scenarios, order, axis=0)
+    reached = np.take_along_axis(np.tile(weights, (len(rebate_nano), 1)), order, axis=0).cumsum(axis=0)
+    slots = np.arange(len(expected))
+    low, high = (
+        ordered[(reached >= share * reached[-1]).argmax(axis=0), slots] for share in (OUTSIDE, 1 - OUTSIDE)
+    )
+    rows = np.array([np.minimum(low, expected), expected, np.maximum(high, expected)])
+    return np.asarray(np.rint(rows / STEP_NANO_PER_WH) * STEP_NANO_PER_WH)
 
 
-def _balances(period: Period, sums: Sums) -> Iterator[_Balance]:
-    """Yield the balance of each slot of an earlier day, which is taken to have had the period's key."""
-    is_by_use = period.sharing is not None and period.sharing.rounds[-1] is Rule.USE
-    for slot, (spare_wh, sold) in enumerate(zip(sums.surplus_wh, sold_nano_kwh(sums), strict=True)):
-        drawn = sold  # a key of fixed parts alone does not tell how much more the homes needed
-        if sums.shortfall_wh:
-            drawn = sums.shortfall_wh[slot] * NANO_KWH_PER_WH
-        elif is_by_use and sums.rounds:
-            drawn += max(sums.rounds[-1].weights[slot] - sums.rounds[-1].given_nano_kwh[slot], 0)
-        joint = (sums.joint.energy_wh[slot], sums.joint.rebate_nano[slot]) if sums.joint else (0, 0)
-        yield _Balance(drawn // NANO_KWH_PER_WH, spare_wh, sold / NANO_KWH_PER_WH, *joint)
-
-
-def _rebates(period: Period, price: Prices, plan_nano_per_wh: int, balance: _Balance) -> tuple[float, float]:
-    """Return the mean rebate of a Wh that is fed in, and of one that is drawn, in nano."""
-    if period.sharing is None or not price.is_worth_sharing:
-        return 0, 0
-    drawn_wh, spare_wh = balance.drawn_wh, balance.spare_wh
-    if period.has_community_price:
-        inside = community_price(price, plan_nano_per_wh, drawn_wh=drawn_wh, spare_wh=spare_wh)
-        price = price._replace(inside=inside)
-    # A home that is alone on its side shares all of its energy, if there is anybody on the other side.
-    gained = price.gained * (min(balance.shared_wh / spare_wh, 1) if spare_wh else drawn_wh > 0)
-    saved = price.saved * (min(balance.shared_wh / drawn_wh, 1) if drawn_wh else spare_wh > 0)
-    if balance.joint_wh < 0 and spare_wh:
-        gained += balance.joint_rebate_nano / spare_wh
-    if balance.joint_wh > 0 and drawn_wh:
-        saved += balance.joint_rebate_nano / drawn_wh
-    most = price.highest - price.surplus  # the earlier day's joint rebate may come from higher prices
-    return min(gained, most), min(saved, most)
+def _mean_range(ranges: Sequence[tuple[int, int]]) -> tuple[int, int]:
+    lows, highs = zip(*ranges, strict=True)
+    return _rounded(fmean(lows)), _rounded(fmean(highs))
 
 
 def _rounded(nano_per_wh: float) -> int:

@@ -19,7 +19,7 @@ from market.households.consent import Purpose
 from market.households.household import Household
 from market.households.kinds import LOADS
 from market.portal.home.house_card import HouseCard, house_card
-from market.portal.today.ahead import prices_ahead
+from market.portal.today.ahead import prices_ahead, with_sharing
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import home_day, live_days
 from market.portal.today.why import LATE_SLOTS
@@ -39,6 +39,7 @@ class BilledDay(msgspec.Struct, frozen=True, kw_only=True):
     services_nano : what the day's services to the grid cost, beside `paid_nano`; negative: they have earned
     on_invoice : what the day adds to the invoice, with VAT; None if the utility has not said
     saved_vat_nano : the VAT that the home saves beside `saved_nano`
+    trading_gain_nano : as on the day's bill in the portal
     """
 
     day: date
@@ -50,6 +51,7 @@ class BilledDay(msgspec.Struct, frozen=True, kw_only=True):
     services_nano: int = 0
     on_invoice: InvoiceShare | None = None
     saved_vat_nano: int = 0
+    trading_gain_nano: int | None = None
 
 
 class Rebates(msgspec.Struct, frozen=True, kw_only=True):
@@ -104,7 +106,7 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
         now=None if seen is None else _moment(seen),
         price_nano_per_wh=prices,
         saving=None,
-        ahead=prices_ahead(source.tariff(), calendar, at_s),
+        ahead=with_sharing(prices_ahead(source.tariff(), calendar, at_s), source.sharing),
     )
     if figures.car is not None and (taken_wh := source.car_wh()) is not None:
         figures = replace(figures, car=replace(figures.car, taken_wh=taken_wh))
@@ -192,6 +194,7 @@ def _cost(source: PageBackend, household: Household, bill: SettledDay) -> Billed
         services_nano=bill.services_nano,
         on_invoice=bill.on_invoice,
         saved_vat_nano=vat_nano,
+        trading_gain_nano=bill.trading_gain_nano,
     )
 
 

@@ -1,6 +1,6 @@
 """The data and callbacks that the agent's process gives to its page."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, tzinfo
 
@@ -8,6 +8,7 @@ import msgspec
 
 from chaincode.services.records import EventRef
 from market.agents.control.override import Override
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.pairing import BalanceWorth, SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Store
@@ -83,6 +84,7 @@ class PageBackend:
     handed_over_s : start of the last day on which the utility's agent ran the home, wholly or in part
     check : the check of the running agent's devices; None without devices
     private : the home's private trades; None if the agent makes none
+    sharing : the home's estimated prices in some slots, by their start; none without a market
     balance_worth : the utility's estimate for the community
     own_savings : the estimated savings of a home without a market; None in a market
     link : the name of the link to the devices; empty without one
@@ -112,6 +114,7 @@ class PageBackend:
     link: str = ""
     set_appliances: Callable[[tuple[Appliance, ...]], None] = lambda _appliances: None
     wake: Callable[[], object] = lambda: None
+    sharing: Callable[[range], Mapping[int, SharingEstimate]] = lambda _starts: {}
 
     @property
     def zone(self) -> tzinfo:

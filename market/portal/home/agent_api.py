@@ -40,7 +40,7 @@ from market.households.household import Household
 from market.households.readings import Source
 from market.portal.context import Portal, the_portal
 from market.portal.home import custody, moving
-from market.portal.money.home_bills import earned_by_day, share_of, slot_figures, vat_rates
+from market.portal.money.home_bills import earned_by_day, share_of, slot_figures, trading_gain_nano, vat_rates
 from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
 from market.service.private_trading import desk_of, trading_facts
@@ -175,6 +175,7 @@ def bills() -> Response:
                     services_nano=-earned_nano[day],
                     on_invoice=share_of(portal, household, bill, rates, earned_nano[day]),
                     self_billed=bool(rates.supplied),
+                    trading_gain_nano=trading_gain_nano(portal, household.home, [bill]),
                 )
             )
     return answer(pairing.NewBills(days=days))

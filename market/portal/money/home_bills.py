@@ -5,7 +5,7 @@ Energy is in whole Wh, positive: bought; money in 1e-9 of the currency (nano), p
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import date, timedelta
 from enum import StrEnum
 from functools import lru_cache
@@ -23,6 +23,7 @@ from market.households.household import Household
 from market.local_time import Ints
 from market.office.customers import customer_of
 from market.portal.context import Portal
+from market.portal.money.trading_result import gains_by_trading_nano
 from market.read_model.records import AccountMovement, BillRecord, Fact, MovementKind
 from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
 from market.tariffs.private_energy import PrivateSlot, PrivateTotals, Shortfall
@@ -86,6 +87,8 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     unused, undelivered : why the bill counts less than the home has bought, or sold, in private
     from_other_utilities_wh, to_other_utilities_wh : the part of the shared energy that came from, or went to,
         the homes of other utilities in a joint community
+    trading_gain_nano : the estimated gain of its trades against not trading; negative: a loss. None if it has
+        no trade with a known price
     """
 
     day: date
@@ -107,6 +110,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     to_other_utilities_wh: int = 0
     unused: Shortfall | None = None
     undelivered: Shortfall | None = None
+    trading_gain_nano: int | None = None
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
@@ -145,11 +149,13 @@ class MonthWithRebate(MonthBill, frozen=True, kw_only=True):
 
     `services_nano` is what its services to the grid cost, beside the total; negative: they have earned.
     `on_invoice` is what its billed days add to the invoice; None while a bill is being corrected.
+    `trading_gain_nano` is the sum of its bills' figures.
     """
 
     rebate_nano: int | None
     services_nano: int = 0
     on_invoice: InvoiceShare | None = None
+    trading_gain_nano: int | None = None
 
 
 class _NotKnown(Exception):
@@ -206,7 +212,33 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         undelivered=Shortfall.of(private or (), is_purchase=False),
         from_other_utilities_wh=int(joint_wh.clip(min=0).sum()),
         to_other_utilities_wh=-int(joint_wh.clip(max=0).sum()),
+        trading_gain_nano=trading_gain_nano(portal, household.home, bills),
     )
+
+
+def trading_gain_nano(portal: Portal, home: str, bills: Iterable[BillRecord]) -> int | None:
+    """Return what trading gained on some bills; None without trades, or while one is being corrected."""
+    try:
+        gains_nano = [nano for bill in bills for nano in _trading_gains_nano(portal, home, bill).values()]
+    except _NotKnown:
+        return None
+    return sum(gains_nano) if gains_nano else None
+
+
+def trading_gains_nano(portal: Portal, home: str, bill: BillRecord) -> Mapping[int, int]:
+    """Return what trading gained in each slot with a trade; nothing while the bill is being corrected."""
+    try:
+        return _trading_gains_nano(portal, home, bill)
+    except _NotKnown:
+        return {}
+
+
+@lru_cache(32_000)  # as for rebates
+def _trading_gains_nano(portal: Portal, home: str, bill: BillRecord) -> Mapping[int, int]:
+    figures, _ = _figures(portal, home, bill)
+    if (basis := portal.views.basis(bill)) is None:
+        raise _NotKnown
+    return gains_by_trading_nano(basis.period, basis.sums, figures)
 
 
 def private_slots_in(portal: Portal, home: str, delivery: range) -> list[PrivateSlot]:
@@ -293,6 +325,7 @@ def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month
         services_nano=-earned_nano.total(),
         on_invoice=on_invoice,
         on_invoice_nano=None if on_invoice is None else on_invoice.total_nano,
+        trading_gain_nano=trading_gain_nano(portal, household.home, bills),
     )
 
 

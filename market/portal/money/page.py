@@ -29,7 +29,7 @@ from market.office.yearly_statements import yearly_statements
 from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
-from market.portal.formats import exact_price, is_nothing, short_day
+from market.portal.formats import as_shown, exact_price, is_nothing, short_day
 from market.portal.language import gettext, locale
 from market.portal.money.cost_chart import Bar, HourCost, hour_bars, hour_costs, week_bars, week_costs
 from market.portal.money.home_bills import (
@@ -159,11 +159,11 @@ def money() -> PageResponse[Money]:
     bills = portal.views.bills(party, portal.slots_of(first).start, now_s)
     months = month_bills(portal, household, first, month_end(today))[::-1]
     saved = _saved_in(months[0].month) if months else None
-    latest = with_rebate(portal, household, months[0]) if months else None
+    latest = _as_invoiced(with_rebate(portal, household, months[0])) if months else None
     if latest is not None:
         sent = invoices_of(_folder(), household.home)
         months = [
-            replace(months[0], on_invoice_nano=latest.on_invoice_nano),
+            replace(months[0], on_invoice_nano=latest.on_invoice_nano, is_invoiced=latest.is_invoiced),
             *(_with_total(each, sent) for each in months[1:]),
         ]
     balance_nano = portal.views.balance_nano(party)
@@ -239,7 +239,7 @@ def savings() -> PageResponse[Savings]:
 @bp.get("/money/month/<month>.json", endpoint="month_as_json")
 def month(month: str) -> PageResponse[MonthWithRebate]:
     """Show what each day of a month cost."""
-    figures = with_rebate(the_portal(), own_household(), _month(month))
+    figures = _as_invoiced(with_rebate(the_portal(), own_household(), _month(month)))
     has_invoice = any(each.month == figures.month for each in _invoices(own_household().home))
     by_tariff = [
         each for each in _tariff_days(own_household().home) if each.day.replace(day=1) == figures.month
@@ -320,6 +320,12 @@ def day_bars(month: MonthBill) -> list[Bar]:
 
 
 @bp.app_template_global()
+def days_as_shown_nano(month: MonthBill) -> int:
+    """Return the sum of a month's days after each is rounded to cents."""
+    return sum(as_shown(shown_nano(each)) for each in month.days)
+
+
+@bp.app_template_global()
 def month_bars(months: Sequence[MonthBill]) -> list[Bar]:
     """Return a label, the name and the cost of the twelve months that end with the first of `months`."""
     costs = {each.month: shown_nano(each) for each in months}
@@ -355,7 +361,9 @@ def line_name(line: BillLine) -> str:
 def line_price(line: BillLine, shown: Callable[[int], str] = exact_price) -> str:
     """Format the price of a bill line's energy; for a private trade, the price paid from the purse."""
     if line.way is not TradeKind.PRIVATE:
-        return gettext("at %(price)s", price=shown(line.nano_per_wh))
+        # A rounded amount, or a mean of several prices, would show digits that nobody has agreed on.
+        is_exact = line.amount_nano == line.nano_per_wh * line.energy_wh
+        return gettext("at %(price)s", price=shown(round(line.nano_per_wh, 0 if is_exact else -2)))
     if line.private_nano_per_wh is None:
         agreed = gettext("at a price that your utility does not know")
     else:
@@ -455,6 +463,13 @@ def _month(month: str) -> MonthBill:
     first = date_of_address(f"{month}-01")
     found = month_bills(the_portal(), own_household(), first, month_end(first))
     return found[0] if found else abort(404)
+
+
+def _as_invoiced(month: MonthWithRebate) -> MonthWithRebate:
+    """Return a month with its invoice's total, if it has an invoice."""
+    if standing := standing_of(invoices_of(_folder(), own_household().home), month.month):
+        return replace(month, on_invoice_nano=standing.total_cents * NANO_PER_CENT, is_invoiced=True)
+    return month
 
 
 def _with_total(month: MonthBill, sent: Sequence[IssuedInvoice]) -> MonthBill:

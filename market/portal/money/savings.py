@@ -8,13 +8,13 @@ from datetime import date
 from functools import cache, lru_cache, partial
 
 import msgspec
-import numpy as np
 from msgspec.structs import replace
 
 from market.agents.saving import steering_nano
 from market.households.household import Household
 from market.portal.context import Portal
-from market.portal.money.home_bills import earned_by_day, slot_figures, vat_rates
+from market.portal.money.home_bills import earned_by_day, slot_figures, trading_gain_nano, vat_rates
+from market.portal.money.trading_result import gains_on_tariff_nano, net_purses_nano
 from market.read_model.records import BillRecord
 from market.tariffs.invoice_share import VatRates
 
@@ -30,6 +30,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     devices_nano : estimate of what devices gained at the tariff by running otherwise, battery wear included
     earned_nano : by services to the grid, less penalties; what devices cost for them is in `devices_nano`
     vat_nano : the VAT that the home saves besides
+    trading_gain_nano : what trades have gained against not trading; a part of the rebate and `trades_nano`
     """
 
     saved_nano: int
@@ -38,6 +39,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     devices_nano: int
     earned_nano: int = 0
     vat_nano: int = 0
+    trading_gain_nano: int = 0
 
 
 class SavedDay(Saved, frozen=True, kw_only=True):
@@ -113,20 +115,15 @@ def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord,
     if slots is None or basis is None:
         raise _BeingCorrected
     buy, sell = slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh
-    private_nano = slots.private_wh * np.where(slots.private_wh > 0, buy - slots.fee_nano_per_wh, sell)
-    # Purses and the return of their price bear no VAT. A trade without a known price counts as no gain.
-    untaxed_nano = (slots.purses_nano + slots.private_nano) * slots.has_private_price
-    unpriced_nano = private_nano * (1 - slots.has_private_price)
-    by_slot_nano = slots.tariff_nano - slots.total_nano + slots.private_nano - untaxed_nano - unpriced_nano
-    if not basis.period.by_meter:  # rules 1 leave this fee to the invoice
-        by_slot_nano -= np.maximum(slots.agreed_wh, 0) * slots.fee_nano_per_wh
+    by_slot_nano = gains_on_tariff_nano(basis.period, slots)
     on_bill_nano = int(by_slot_nano.sum())
     rebate_nano = int(slots.rebate_nano.sum())
     devices_nano, devices_gross_nano = (
         steering_nano(household, portal.records, portal.slots_of(day), *prices)
         for prices in ((buy, sell), rates.gross(buy, sell))
     )
-    taxed_nano = by_slot_nano + untaxed_nano + slots.unkept_nano  # unkept trades have no VAT either
+    # Purses, the return of their price, and unkept trades bear no VAT.
+    taxed_nano = by_slot_nano + net_purses_nano(slots) + slots.unkept_nano
     energy_vat_nano = rates.on(taxed_nano, slots.metered_wh)
     return SavedDay(
         day=day,
@@ -135,6 +132,7 @@ def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord,
         trades_nano=on_bill_nano - rebate_nano,
         devices_nano=devices_nano,
         vat_nano=energy_vat_nano + devices_gross_nano - devices_nano,
+        trading_gain_nano=trading_gain_nano(portal, household.home, [bill]) or 0,
     )
 
 

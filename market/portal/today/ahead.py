@@ -1,13 +1,14 @@
 """The next 24 hours of a home: prices, the battery's planned level, and charging from the grid."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from itertools import groupby
+from itertools import groupby, takewhile
 from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.store import Plan
 from market.households.household import Household
 from market.local_time import SlotCalendar
@@ -28,6 +29,7 @@ class Ahead(msgspec.Struct, frozen=True, kw_only=True):
     ------
     price_nano_per_wh : of the utility's energy
     known_prices : how many of these prices are published; the later ones are what the plan assumes
+    sharing : what the home probably pays and gets without a trade; empty without a market
     stored_wh : what the battery will hold at the end of each slot
     battery_from_grid_w, car_from_grid_w : the part of their charging power that the home's sun does not cover
     """
@@ -40,6 +42,12 @@ class Ahead(msgspec.Struct, frozen=True, kw_only=True):
     stored_wh: list[int] = []
     battery_from_grid_w: list[int] = []
     car_from_grid_w: list[int] = []
+    sharing: list[SharingEstimate] = []
+
+    @property
+    def own_nano_per_wh(self) -> list[int]:
+        """What the home probably pays in each slot; the utility's price where there is no estimate."""
+        return [each.buy_nano_per_wh for each in self.sharing] + self.price_nano_per_wh[len(self.sharing) :]
 
 
 class CheapPeriod(NamedTuple):
@@ -74,6 +82,13 @@ def prices_ahead(
     )
 
 
+def with_sharing(ahead: Ahead, estimates_of: Callable[[range], Mapping[int, SharingEstimate]]) -> Ahead:
+    """Add the home's own prices, as far as the utility's are published and the days are open."""
+    starts = range(ahead.start_s, ahead.start_s + ahead.known_prices * ahead.slot_s, ahead.slot_s)
+    estimates = estimates_of(starts)
+    return replace(ahead, sharing=[estimates[each] for each in takewhile(estimates.__contains__, starts)])
+
+
 def with_plan(
     ahead: Ahead,
     household: Household,
@@ -104,8 +119,8 @@ def with_plan(
 
 
 def cheap_periods(ahead: Ahead) -> list[CheapPeriod]:
-    """Return the cheapest periods among the published prices, in order of time; none if all are equal."""
-    prices = ahead.price_nano_per_wh[: ahead.known_prices]
+    """Return the home's cheapest periods with published prices, in order of time; none if all are equal."""
+    prices = ahead.own_nano_per_wh[: ahead.known_prices]
     if len(set(prices)) < 2:
         return []
     limit = min(prices) + CHEAP * (max(prices) - min(prices))

@@ -108,6 +108,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     on_invoice : what the day adds to the invoice, with VAT; None while its bill is being corrected
     saved_vat_nano : the VAT that the home saves beside `saved_nano`
     private : the day's private trades, which purses have paid for beside `paid_nano`
+    trading_gain_nano : as on the day's bill
     """
 
     day: date
@@ -126,6 +127,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     on_invoice: InvoiceShare | None = None
     saved_vat_nano: int = 0
     private: PrivateTotals | None = None
+    trading_gain_nano: int | None = None
 
 
 class TodayPage(msgspec.Struct, frozen=True, kw_only=True):

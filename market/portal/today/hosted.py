@@ -3,11 +3,11 @@
 from market.households.household import Household
 from market.households.readings import Reading
 from market.portal.context import Portal
-from market.portal.today.ahead import prices_ahead
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import heard_until, home_day, live_days, loads_wh
 from market.portal.today.saving import saving_of
 from market.portal.today.sharing import expected_shared_w
+from market.portal.trading.sharing import price_ahead
 
 
 def hosted_day(portal: Portal, household: Household) -> TodayPage:
@@ -26,7 +26,7 @@ def hosted_day(portal: Portal, household: Household) -> TodayPage:
         now=None if heard_s is None else _moment(portal, household, days[max(days)], heard_s),
         price_nano_per_wh=portal.prices(calendar.slots_of(day)).utility.tolist(),
         saving=saving_of(portal, household, day),
-        ahead=prices_ahead(portal.tariff, calendar, at_s, portal.prices),
+        ahead=price_ahead(portal, household),
     )
 
 

@@ -90,6 +90,7 @@ def _saving_by(portal: Portal, household: Household, bill: BillRecord) -> Saving
         on_invoice=billed.on_invoice,
         saved_vat_nano=0 if saved is None else saved.vat_nano,
         private=billed.private,
+        trading_gain_nano=billed.trading_gain_nano,
     )
 
 

@@ -8,11 +8,10 @@ from typing import Final
 import msgspec
 from flask import Blueprint
 
-from market.agents.forecast.sharing_prices import SharingEstimate, forgone_rebate_nano
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.money.home_bills import DayBill, TradeKind
 from market.portal.periods import Period, asked_period
 from market.portal.trading.price_days import DayPrices, price_days
 from market.portal.trading.sharing import sharing_estimates
@@ -111,18 +110,6 @@ def market() -> PageResponse[MarketDays]:
         days=price_days(portal, period, day),
     )
     return show("market.html", figures)
-
-
-@bp.app_template_global()
-def forgone_rebate(bill: DayBill) -> int:
-    """Return what sharing would have gained on a bill's traded energy, in nano; zero if that is unknown."""
-    views = the_portal().views
-    slots = the_portal().slots_of(bill.day)
-    period = views.period(slots.start)
-    sums = views.latest_sums(slots.start, slots.stop)
-    kinds = TradeKind.AGREED, TradeKind.PRIVATE
-    traded_wh = [sum(line.energy_wh for line in slot.lines if line.way in kinds) for slot in bill.slots]
-    return forgone_rebate_nano(period, sums[0], traded_wh) if period is not None and sums else 0
 
 
 def _day(portal: Portal, household: Household, day: date) -> TradingDay:

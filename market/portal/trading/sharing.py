@@ -1,20 +1,45 @@
-"""What sharing would probably pay or cost in a slot, from the read model; `sharing.html` shows it."""
+"""What a home probably pays and gets without a trade, from the read model and its own readings."""
 
 from collections.abc import Iterable
+from datetime import date
+from functools import lru_cache
 
-from market.agents.forecast.sharing_prices import SharingEstimate, compared_days, estimate_sharing
+from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate, compared_days, own_readings
+from market.households.household import Household
 from market.portal.context import Portal
+from market.portal.today.ahead import Ahead, prices_ahead, with_sharing
+from market.read_model.records import ViewPosition
 
 
-def sharing_estimates(portal: Portal, starts_s: Iterable[int]) -> dict[int, SharingEstimate]:
-    """Return the estimates of slots by their start, leaving out days that the utility has not opened yet."""
+def sharing_estimates(
+    portal: Portal, starts_s: Iterable[int], household: Household | None = None
+) -> dict[int, SharingEstimate]:
+    """Return the estimates of slots by their start, leaving out days that the utility has not opened yet.
+
+    With a `household`, they allow for today's sun on its panels.
+    """
     wanted = set(starts_s)
     calendar = portal.town.settings.calendar
-    today = portal.today()
-    first_s, end_s = (portal.slots_of(day).start for day in (compared_days(today)[0], today))
-    earlier = portal.views.latest_sums(first_s, end_s)
+    own = None
+    if household is not None and household.is_hosted:
+        own = own_readings(portal.records, calendar, household, int(portal.now_s()))
+    position = portal.views.standing()
     estimates: dict[int, SharingEstimate] = {}
     for day in {calendar.day(start_s) for start_s in wanted}:
-        if (period := portal.views.period(portal.slots_of(day).start)) is not None:
-            estimates |= estimate_sharing(period, earlier, calendar)
+        if (basis := _basis(portal, day, portal.today(), position)) is not None:
+            estimates |= basis.estimates(own)
     return {start_s: estimates[start_s] for start_s in sorted(wanted & estimates.keys())}
+
+
+def price_ahead(portal: Portal, household: Household) -> Ahead:
+    """Return a home's prices for the next 24 hours, which `price_curve.html` draws."""
+    tariff = prices_ahead(portal.tariff, portal.town.settings.calendar, int(portal.now_s()), portal.prices)
+    return with_sharing(tariff, lambda starts_s: sharing_estimates(portal, starts_s, household))
+
+
+@lru_cache(8)  # all homes ask for the same days, and only a new block can change them
+def _basis(portal: Portal, day: date, today: date, _position: ViewPosition | None) -> SharingBasis | None:
+    if (period := portal.views.period(portal.slots_of(day).start)) is None:
+        return None
+    first_s, end_s = (portal.slots_of(each).start for each in (compared_days(today)[0], today))
+    return SharingBasis.of(period, portal.views.sums_by_start(first_s, end_s), portal.town.settings.calendar)

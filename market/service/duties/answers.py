@@ -17,9 +17,7 @@ from market.agents.answers import (
     offer_for,
     requested_slots,
 )
-from market.agents.forecast.sharing_prices import (
-    SharingEstimate,
-)
+from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate
 from market.agents.private.surplus import unsold_surplus_wh
 from market.households.household import Household
 from market.negotiation.errors import Unreadable
@@ -49,40 +47,37 @@ async def answer_requests(market: Market, at_s: int) -> DutyResult:
 
 
 class _Answers:
-    """Makes the offers of one slot's duty, and computes each home's surplus and each day's prices once."""
+    """Makes the offers of one slot's duty, and computes each home's surplus and prices once."""
 
     def __init__(self, market: Market, slots: range) -> None:
         self.slots = slots
         self.failures = Counter[str]()
         self._market = market
-        self._sharing: dict[date, dict[int, SharingEstimate]] = {}
+        self._sharing: dict[date, SharingBasis | None] = {}
+        self._estimates: dict[tuple[str, int], SharingEstimate] = {}
         self._surplus_wh: dict[str, dict[int, int]] = {}
 
     async def answer(self, asked: RequestSummary, homes: Sequence[Household]) -> None:
-        """Let one home after another offer, until the need is covered; each request has another order."""
+        """Let one home after another offer, at its own price; each request has another order of homes."""
         market = self._market
         day = self._market.day(asked.slot_start_s)
         if day not in self._sharing:
-            self._sharing[day] = await market.sharing_estimates(day)
-        sharing = self._sharing[day].get(asked.slot_start_s)
-        if sharing is None or (price := asking_price(asked, sharing)) is None:
+            self._sharing[day] = await market.sharing_basis(day)
+        if (basis := self._sharing[day]) is None:
             return
         page = PageOfOffers(market_id=asked.market_id, request_id=asked.request_id)
         auditor = market.member("auditor")  # a utility may not list the offers in another utility's market
         offers = [each async for each in list_all_async(auditor, "auction:list_offers", page, Offer)]
-        wanted_wh = asked.need_wh - sum(each.energy_wh for each in offers if each.price_nano_per_wh <= price)
         have_offered = {each.party_id for each in offers}
         # An agent that places orders sells its surplus there, one slot before delivery.
         is_late = asked.until_s >= asked.slot_start_s - self.slots.step
         for home in sorted(
             homes, key=lambda each: sha256(f"{asked.request_id}/{each.home}".encode()).digest()
         ):
-            if wanted_wh < SMALLEST_ORDER_WH:
-                return
             is_taken = market.town.party(home.home) in have_offered or (is_late and home.agent_orders)
             if home.trades_on(day) and not is_taken:
                 try:
-                    wanted_wh -= await self._offer(home, asked, wanted_wh, price)
+                    offers += await self._offer(home, asked, basis, offers)
                 except Refused as refusal:
                     self.failures[refusal.code] += 1
                 except KeyFileError:
@@ -90,14 +85,25 @@ class _Answers:
                 except Unreadable:
                     self.failures[UNREADABLE_TRADE] += 1
 
-    async def _offer(self, home: Household, asked: RequestSummary, wanted_wh: int, price: int) -> int:
-        """Place a home's offer within its surplus and its agent's mandate; return the energy offered."""
+    async def _offer(
+        self, home: Household, asked: RequestSummary, basis: SharingBasis, rivals: Sequence[Offer]
+    ) -> list[Offer]:
+        """Offer what cheaper `rivals` leave open, within a home's surplus and mandate; return that offer."""
         market = self._market
+        slot = home.home, asked.slot_start_s
+        if slot not in self._estimates:
+            estimates = await asyncio.to_thread(market.own_estimates, basis, home)
+            self._estimates[slot] = estimates[asked.slot_start_s]
+        if (price := asking_price(asked, self._estimates[slot])) is None:
+            return []
+        wanted_wh = asked.need_wh - sum(each.energy_wh for each in rivals if each.price_nano_per_wh <= price)
+        if wanted_wh < SMALLEST_ORDER_WH:
+            return []
         if home.home not in self._surplus_wh:
             self._surplus_wh[home.home] = await asyncio.to_thread(self._expected_surplus_wh, home)
         surplus_wh = home.boldness.share * self._surplus_wh[home.home].get(asked.slot_start_s, 0)
         if surplus_wh < SMALLEST_ORDER_WH:
-            return 0
+            return []
         key = AgentIds(client_ids=[market.agent_key(home.home).client_id])
         [mandate] = (await market.utility.evaluate("registry:read_mandates", key, Mandates)).mandates
         own = ExposureRef(
@@ -114,9 +120,8 @@ class _Answers:
             slot_s=self.slots.step,
         )
         if offer is None:
-            return 0
-        await market.agent(home.home).submit("auction:place_offer", offer)
-        return offer.energy_wh if offer.price_nano_per_wh == price else 0  # a neighbour may still ask less
+            return []
+        return [(await market.agent(home.home).submit("auction:place_offer", offer, Offer)).result]
 
     def _expected_surplus_wh(self, home: Household) -> dict[int, int]:
         market = self._market

@@ -1,5 +1,6 @@
 """Place the hosted homes' orders for one slot, and report those that did not get into the book."""
 
+import asyncio
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
@@ -13,7 +14,8 @@ from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from identity.errors import KeyFileError
 from market.agents.answers import SMALLEST_ORDER_WH
-from market.agents.forecast.sharing_prices import fair_prices
+from market.agents.forecast.sharing_prices import SharingEstimate, fair_prices
+from market.households.household import Household
 from market.service.duties.order_amounts import UNREADABLE_TRADE, untraded_wh
 from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
@@ -67,31 +69,47 @@ async def place_orders(
 async def _orders_of(
     market: Market, slot_start_s: int, wanted_wh: Mapping[str, int]
 ) -> dict[str, PlaceOrder]:
-    """Build an order for each home that trades, priced like energy that is shared among neighbours."""
+    """Build an order for each home that trades, at the price between neighbours.
+
+    If a home's orders follow sharing, their price moves until they gain across the range of its estimate.
+    """
     day = market.day(slot_start_s)
     period = await market.period(day)
     if period is None:
         return {}
     price = prices_of(period)[market.place(slot_start_s)[1]]
-    sell_nano_per_wh = buy_nano_per_wh = price.inside
-    if any(each.orders_follow_sharing for each in market.homes):
-        sharing = (await market.sharing_estimates(day)).get(slot_start_s)
-        sell_nano_per_wh, buy_nano_per_wh = fair_prices(price, sharing)
+    homes = [
+        each
+        for each in market.homes
+        if abs(wanted_wh.get(each.home, 0)) >= SMALLEST_ORDER_WH and each.trades_on(day)
+    ]
+    sharing = await _cautious_estimates(
+        market, slot_start_s, [it for it in homes if it.orders_follow_sharing]
+    )
     orders: dict[str, PlaceOrder] = {}
-    for each in market.homes:
-        energy_wh = wanted_wh.get(each.home, 0)
-        if abs(energy_wh) >= SMALLEST_ORDER_WH and each.trades_on(day):
-            fair = buy_nano_per_wh if energy_wh > 0 else sell_nano_per_wh
-            before_fee = fair if each.orders_follow_sharing else price.inside
-            terms = OrderTerms(
-                side=Side.BUY if energy_wh > 0 else Side.SELL,
-                energy_wh=abs(energy_wh),
-                price_nano_per_wh=before_fee + (price.fee if energy_wh > 0 else 0),
-            )
-            orders[each.home] = PlaceOrder(
-                market_id=market.settings.market_id, slot_start_s=slot_start_s, terms=terms
-            )
+    for each in homes:
+        energy_wh = wanted_wh[each.home]
+        sell_nano_per_wh, buy_nano_per_wh = fair_prices(price, sharing.get(each.home))
+        terms = OrderTerms(
+            side=Side.BUY if energy_wh > 0 else Side.SELL,
+            energy_wh=abs(energy_wh),
+            price_nano_per_wh=buy_nano_per_wh + price.fee if energy_wh > 0 else sell_nano_per_wh,
+        )
+        orders[each.home] = PlaceOrder(
+            market_id=market.settings.market_id, slot_start_s=slot_start_s, terms=terms
+        )
     return orders
+
+
+async def _cautious_estimates(
+    market: Market, slot_start_s: int, homes: Sequence[Household]
+) -> dict[str, SharingEstimate]:
+    """Return the prices that each home's trade has to beat in a slot."""
+    if not homes or (basis := await market.sharing_basis(market.day(slot_start_s))) is None:
+        return {}
+    return await asyncio.to_thread(
+        lambda: {each.home: market.own_estimates(basis, each)[slot_start_s].cautious() for each in homes}
+    )
 
 
 async def _send(market: Market, home: str, order: PlaceOrder, until_s: int) -> Receipt[Order]:

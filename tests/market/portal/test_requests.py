@@ -2,7 +2,7 @@
 
 import re
 from datetime import date
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
@@ -68,10 +68,14 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
         assert browser.get(f"/money/day/{DAY}.json").json["total_nano"] == by_hand_cents[name] * CENT_NANO
         assert "The amount is right." in browser.get(f"/money/day/{DAY}/check").text
     page = bob.get(f"/money/day/{DAY}").text
-    assert "€0.08 better for you than your tariff alone" in page
-    # Sharing 2 kWh with a need of 2.5 kWh pays (3 * (0.8 * 11 + 0.2 * 16) + 11) / 4 = 11.75 ct, not 6.
-    [forgone_cents] = re.findall(r"sharing that energy would have gained you about €0\.(1[12]) over", page)
-    assert f"So you lost about €0.0{int(forgone_cents) - 8} by trading instead of sharing." in page
+    # Sharing 2 kWh with a need of 2.5 kWh pays (3 * (0.8 * 11 + 0.2 * 16) + 11) / 4 = 11.75 ct, not 10.
+    gain_nano = bob.get(f"/money/day/{DAY}.json").json["trading_gain_nano"]
+    assert gain_nano == pytest.approx(2 * (10 - 11.75) * CENT_NANO, abs=10)
+    for path in ("/today", "/money", f"/money/month/{DAY:%Y-%m}", f"/money/day/{DAY}"):
+        shown = bob.get(path).text.partition("<details")[0]
+        assert re.search(r'compared with not trading: <b class="bad">€0\.0[34] worse off', shown), path
+        assert "better off" not in shown
+    assert re.search(r'not trading</dt><dd><b class="bad">€0\.0[34] worse', bob.get("/money/savings").text)
     assert 'id="netted"' not in page
     assert 'id="agreed">This bill includes what was paid in advance for requests' in page
     assert 'Taken in full</b></span><b class="good">you get €0.20' in bob.get("/market/requests").text
@@ -80,6 +84,13 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
     totals = {each.home: each.invoice.total_cents for each in issued}
     assert totals == {"ann": round(51 * 1.2), "bob": -20 - 4 * 6, "cid": -9}
     assert "The amount is right." in ann.get(f"/money/month/{DAY:%Y-%m}/check").text
+    # Her day adds 61.2 ct. A month shows the total of its invoice, whatever the days add up to.
+    with patch("market.portal.money.page.standing_of", return_value=Mock(total_cents=63, days=[])):
+        for path in ("/money", f"/money/month/{DAY:%Y-%m}"):
+            page = ann.get(path).text
+            assert 'Your invoice, with VAT<br><span class="big">€0.63<' in page
+            assert "other items on the invoice</dt><dd><b>€0.02<" in page
+    assert ann.get(f"/money/month/{DAY:%Y-%m}.json").json["on_invoice_nano"] == 61 * CENT_NANO
 
 
 def test_a_home_that_buys_and_sells_in_one_slot_is_warned_and_its_bill_explains_the_net_line(street):
@@ -116,15 +127,9 @@ def test_a_home_that_buys_and_sells_in_one_slot_is_warned_and_its_bill_explains_
     assert folded.partition("</details>")[0].count("own-request") == 2
     assert '<details id="past-offers">' in folded
 
-    # Ann's bill is 0.6 * 6 ct with her tariff alone, and her trades bring 5.425 ct more. That prints as 5 ct.
-    for forgone_cents, sentence in (
-        (6.6, "lost about €0.02"),
-        (2.6, "gained about €0.02"),
-        (4.6, "trading and sharing come to about the same"),
-    ):
-        with patch("market.portal.trading.page.forgone_rebate_nano", return_value=forgone_cents * CENT_NANO):
-            page = ann.get(f"/money/day/{DAY}").text
-        assert sentence in page
+    # Her trades brought 9.025 ct. Shared, her 0.6 kWh would have met the only need, at 11 ct.
+    assert ann.get(f"/money/day/{DAY}.json").json["trading_gain_nano"] == (9_025 - 6_600) * CENT_NANO // 1_000
+    assert 'not trading: <b class="good">€0.02 better off' in ann.get(f"/money/day/{DAY}").text
 
 
 def test_an_agent_offers_only_if_allowed_and_only_expected_surplus_above_the_price_of_sharing(street):

@@ -1,6 +1,7 @@
 """The estimate of what sharing pays, against figures worked out by hand and against the contract's bills."""
 
 from datetime import date
+from types import SimpleNamespace
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -8,8 +9,11 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.metering.billing import NO_TRADE, HomeEnergy, costs_of, sums_of
+from chaincode.metering.prices import prices_of
 from chaincode.metering.records import JointSums, Period, Rule, Sharing
-from market.agents.forecast.sharing_prices import SharingEstimate, estimate_sharing
+from market.agents.answers import asking_price
+from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate, fair_prices
+from market.households.readings import Reading
 from market.local_time import SlotCalendar
 
 CALENDAR = SlotCalendar(ZoneInfo("Europe/Vienna"), 3_600)
@@ -45,8 +49,16 @@ def homes_of(period, *noon_wh):
     ]
 
 
-def cents(period, days, slot=12):
-    estimate = estimate_sharing(period, days, CALENDAR)[period.starts()[slot]]
+def estimate_of(period, days, slot=12, suns_wh=()):
+    """Return a slot's estimate; `suns_wh` is the home's sun on each of the `days`, and then today so far."""
+    starts_s = range(period.slot_start_s - len(days) * 86_400, period.slot_start_s + 1, 86_400)
+    own = {at_s: Reading(net_wh=row, sun_wh=row) for at_s, row in zip(starts_s, suns_wh, strict=False)}
+    basis = SharingBasis.of(period, dict(zip(starts_s, days, strict=False)), CALENDAR)
+    return basis.estimates(own)[period.starts()[slot]]
+
+
+def cents(period, days, slot=12, suns_wh=()):
+    estimate = estimate_of(period, days, slot, suns_wh)
     return estimate.sell_nano_per_wh / CENT, estimate.buy_nano_per_wh / CENT
 
 
@@ -71,6 +83,46 @@ def test_a_day_like_the_one_before_is_billed_at_the_estimated_community_price(fe
     sums = sums_of(period, homes)
     billed = [costs_of(period, sums, home)[12] / home.metered_wh[12] / CENT for home in (seller, buyer)]
     assert cents(period, [sums]) == pytest.approx(billed, abs=0.006)
+
+
+def test_todays_sun_on_the_homes_own_panels_moves_the_estimate_and_its_range_covers_both_kinds_of_day():
+    period = period_of()
+    days = [sums_of(period, homes_of(period, wh, 1_000)) for wh in (-4_000, -250)] * 4
+    bright, dark = ([0] * 8 + [wh] * 8 + [0] * 8 for wh in (2_000, 125))
+    suns_wh = [bright, dark] * 4
+    unknown, sunny, dull = (
+        estimate_of(period, days, suns_wh=[*suns_wh, today]) for today in (dark[:6], bright[:11], dark[:11])
+    )
+    # A sunny noon costs 16 ct. At a dull one, neighbours cover a quarter, which makes 26.5 ct.
+    assert unknown.buy_range[0] == 16 * CENT
+    assert unknown.buy_range[1] >= 26.5 * CENT
+    assert sunny.buy_nano_per_wh < 18 * CENT
+    assert dull.buy_nano_per_wh > 24 * CENT
+    assert dull.sell_nano_per_wh > sunny.sell_nano_per_wh
+
+
+def test_the_first_dull_day_after_sunny_ones_is_not_estimated_as_sunny():
+    period = period_of()
+    days = [sums_of(period, homes_of(period, -1_000, 1_000))] * 7
+    bright, dark = ([0] * 11 + [wh] * 2 + [0] * 11 for wh in (2_000, 100))
+    assert cents(period, days, suns_wh=[*[bright] * 7, bright[:12]])[1] == 16
+    assert cents(period, days, suns_wh=[*[bright] * 7, dark[:12]])[1] > 20
+
+
+def test_orders_and_answers_gain_across_the_whole_range():
+    estimate = SharingEstimate(
+        sell_nano_per_wh=9 * CENT,
+        buy_nano_per_wh=20 * CENT,
+        fee_nano_per_wh=4 * CENT,
+        days=7,
+        sell_between=(7 * CENT, 14 * CENT),
+        buy_between=(15 * CENT, 26 * CENT),
+    )
+    sell, buy = fair_prices(prices_of(period_of())[0], estimate.cautious())
+    assert estimate.gain_nano_per_wh(sell, buys=False) == (0, 5 * CENT, 7 * CENT)
+    assert estimate.gain_nano_per_wh(buy, buys=True) == (0, 5 * CENT, 11 * CENT)
+    asked = [SimpleNamespace(lowest_nano_per_wh=0, highest_nano_per_wh=each * CENT) for each in (13, 16)]
+    assert [asking_price(each, estimate) for each in asked] == [None, 15 * CENT]
 
 
 def test_days_are_compared_by_the_time_on_the_clock():

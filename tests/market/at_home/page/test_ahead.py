@@ -5,6 +5,9 @@ from datetime import timedelta
 from types import SimpleNamespace
 
 import numpy as np
+import dataclasses
+import re
+
 import pytest
 from msgspec.structs import replace
 
@@ -14,6 +17,7 @@ from market.agents.control.targets import BatteryTargets, SlotTargets
 from market.agents.ports import Weather
 from market.agents.store import Plan
 from market.at_home.alone.tariff import OwnFacts, OwnTariff
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.portal.today.ahead import Ahead, cheap_periods
 from market.tariffs.errors import NoPrice
 from tests.market.at_home.page.family import DAY, HOUSEHOLD, Family, at
@@ -85,6 +89,26 @@ def test_cheap_hours_are_those_still_to_come_among_the_published_prices(publishe
     assert period in page
     assert "costs the same" not in page
     assert ("price not published yet" in page) == (published_until == DAY)
+
+
+def test_in_a_market_the_curve_and_the_cheap_hours_are_the_familys_own_price():
+    def estimate(start_s):
+        buy = 140_000 if at(13) <= start_s < at(15) else 270_000
+        ranges = {"buy_between": (buy - 10_000, buy + 10_000)}
+        return SharingEstimate(
+            sell_nano_per_wh=90_000, buy_nano_per_wh=buy, fee_nano_per_wh=0, days=7, **ranges
+        )
+
+    family = planning_family()
+    family.source = dataclasses.replace(
+        family.source, sharing=lambda starts: {s: estimate(s) for s in starts}
+    )
+    page = family.browser().get("/today").text.replace("\xa0", " ")
+    assert re.findall(r"<dt>(.*?)</dt>", page.partition('id="cheap-hours"')[2].partition("</dl>")[0]) == [
+        "13:00 \N{EN DASH} 15:00"
+    ]
+    assert "14:00</th><td>14 ct</td><td>13\N{EN DASH}15 ct</td><td>9 ct</td>" in page
+    assert page.count('<path class="cheap"') == page.count('<path class="area range') == 1
 
 
 def test_the_three_cheapest_periods_are_listed_in_order_of_time():
