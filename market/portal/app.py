@@ -41,7 +41,7 @@ from market.portal.periods import UnknownPeriod
 from market.portal.tariff_changes import follow_tariff
 from market.portal.today import page as today
 from market.portal.today import wording
-from market.portal.trading import book_page, desk_pages, orders, private_trades, requests
+from market.portal.trading import book_page, desk_pages, orders, private_page, requests, trades_page
 from market.portal.trading import page as trading
 from market.town.folder import Town
 from wattloom.errors import WattloomError
@@ -49,10 +49,11 @@ from wattloom.errors import WattloomError
 PAGES: Final = (
     today.bp,
     trading.bp,
+    trades_page.bp,
     orders.bp,
     requests.bp,
     book_page.bp,
-    private_trades.bp,
+    private_page.bp,
     desk_pages.bp,
     money.bp,
     bill_pdf.bp,

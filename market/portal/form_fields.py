@@ -32,9 +32,10 @@ class FormError(Exception):
     """A form field is invalid; the message is meant for the user."""
 
 
-def read_number(name: str, units: Units) -> float | None:
-    """Read a number from the form, in the field's unit; None if it is invalid or has an unknown unit."""
-    text = request.form.get(name, "").strip().casefold().replace(",", ".").replace("\N{MINUS SIGN}", "-")
+def read_number(name: str, units: Units, fields: Mapping[str, str] | None = None) -> float | None:
+    """Read a number from the form or from `fields`, in the field's unit; None if it is invalid."""
+    typed = (request.form if fields is None else fields).get(name, "")
+    text = typed.strip().casefold().replace(",", ".").replace("\N{MINUS SIGN}", "-")
     found = NUMBER.fullmatch(text)
     if found is None:
         return None

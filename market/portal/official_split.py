@@ -11,7 +11,7 @@ from market.portal.language import REWORDED, catalogue
 
 OF_AGENTS: Final = frozenset(
     {
-        *("today", "trading", "orders", "requests", "book", "private_trades", "desk"),
+        *("today", "trading", "trades", "orders", "requests", "book", "private_trades", "desk"),
         *("home.go_away", "home.choose_orders"),
         *("console.session", "console.escrow"),
         *("devices", "meter", "services", "keys", "agent_place", "agent_api", "consent.follow_balance"),

@@ -1,4 +1,4 @@
-"""The figures of the order page: the books of the next slots, and how a home's own orders have ended."""
+"""The figures of a home's orders: the books of the next slots, and how a home's own orders have ended."""
 
 from datetime import timedelta
 from enum import StrEnum
@@ -169,7 +169,7 @@ def open_books(portal: Portal, household: Household) -> OpenBooks:
         with client_of(portal.town.member("auditor")) as client:  # the home's key may be in a browser
             starts = open_slots(portal, household, ledger_now_s(portal, client))
             misfit = find_misfit(client, portal.town.settings, starts[0]) if starts else ""
-            sharing = sharing_estimates(portal, starts)
+            sharing = sharing_estimates(portal, starts, household)
             books = [
                 _open_book(portal, client, party_id, each, by_people, sharing.get(each))
                 for each in ([] if misfit else starts)

@@ -98,6 +98,7 @@ class TradeFigures(msgspec.Struct, frozen=True, kw_only=True):
     waits_for : why the trade does not go on, or has ended
     expires_at_s : when money that was held and not paid is free again
     received_wh, paid_nano : what the buyer's meter has signed for, and its price
+    held_nano : the money that the hold nodes have reserved for it; None until they have
     is_from_offer : a buyer has started it from one of the home's public offers
     delivered_wh : the energy that the bills confirm; None unless they have this trade alone in its time
     """
@@ -118,6 +119,7 @@ class TradeFigures(msgspec.Struct, frozen=True, kw_only=True):
     is_held: bool
     is_declared: bool
     may_leave: bool
+    held_nano: int | None = None
     is_from_offer: bool = False
     delivered_wh: int | None = None
 
@@ -289,6 +291,7 @@ def trade_figures(trade: DeskTrade, now_s: int) -> TradeFigures:
     """Return what a page shows of a trade: neither keys nor purses."""
     stage = trade.stage(now_s)
     is_unheard = not trade.is_agreed and trade.left is None and is_unconfirmed(trade)
+    payment = trade.payment if trade.is_checked or trade.side is Side.BUYER else None
     return TradeFigures(
         trade_id=trade.trade_id,
         side=trade.side,
@@ -306,6 +309,7 @@ def trade_figures(trade: DeskTrade, now_s: int) -> TradeFigures:
         is_held=trade.is_checked or (trade.side is Side.BUYER and trade.payment is not None),
         is_declared=trade.is_declared,
         may_leave=trade.may_leave(now_s),
+        held_nano=None if payment is None else payment.held.commitment.amount_nano,
     )
 
 

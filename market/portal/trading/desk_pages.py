@@ -244,7 +244,7 @@ def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
         problem = gettext("This is not a neighbour's code. Copy all of it, or the link, from their page.")
         raise FormError(problem) from None
     except TooManyNegotiations:
-        problem = gettext("You have made many offers. Each counts until two days after its delivery.")
+        problem = gettext("You have made many proposals. Each counts until two days after its delivery.")
         raise FormError(problem) from None
 
 
@@ -289,6 +289,6 @@ def _answer(site: DeskSite, trade: DeskTrade) -> None:
     except OfferExceeded as error:
         raise FormError(desk_wording.rest_of_offer(error.free_wh)) from None
     except TooManyMessages:
-        raise FormError(gettext("There have been too many counter-offers. Accept or decline.")) from None
+        raise FormError(gettext("There have been too many counter-proposals. Accept or decline.")) from None
     except MessageRefused:
         raise FormError(gettext("The trade has changed meanwhile. This is how it stands now.")) from None

@@ -7,7 +7,7 @@ from babel.numbers import format_decimal
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.trade import Obstacle, TradeStage
 from market.negotiation.terms import Side
-from market.portal.formats import cent_price, clock, date_of, exact_money, money, weekday
+from market.portal.formats import cent_price, cent_sign, clock, date_of, exact_money, money, weekday
 from market.portal.language import gettext, locale
 from market.portal.money.private_notes import shortfall_reasons
 from market.portal.trading.desk_figures import (
@@ -18,7 +18,7 @@ from market.portal.trading.desk_figures import (
 )
 from market.portal.trading.listed_offers import ListedOffer, OfferStage, OwnOffer
 from market.tariffs.invoice_lines import NANO_PER_CENT
-from market.units import WH_PER_KWH
+from market.units import NANO, WH_PER_KWH
 
 
 def decimals(value: float) -> str:
@@ -39,6 +39,13 @@ def trade_time(trade: TradeFigures | ListedOffer | OwnOffer) -> str:
     return f"{_moment(trade.from_s)} \N{EN DASH} {clock(trade.until_s)}"
 
 
+def small_money(nano: int) -> str:
+    """Format a single trade's amount without its sign: in cents with one decimal, unless it is large."""
+    if abs(nano) >= NANO:
+        return money(abs(nano))
+    return f"{format_decimal(abs(nano) / NANO_PER_CENT, '0.#', locale=locale())} {cent_sign()}"
+
+
 def stage_name(trade: TradeFigures) -> str:
     """Return the word for a trade's stage, or for a shortfall that the bill has found."""
     if trade.delivered_wh is not None and trade.delivered_wh < (trade.received_wh or 0):
@@ -47,7 +54,7 @@ def stage_name(trade: TradeFigures) -> str:
         return gettext("Nothing paid")
     return {
         TradeStage.YOUR_TURN: gettext("Your turn"),
-        TradeStage.THEIR_TURN: gettext("Awaits an answer"),
+        TradeStage.THEIR_TURN: gettext("Their turn"),
         TradeStage.AGREED: gettext("Agreed"),
         TradeStage.HELD: gettext("Held"),
         TradeStage.DELIVERED: gettext("Delivered"),
@@ -75,7 +82,7 @@ def stage_sentence(trade: TradeFigures) -> str:
     energy = _kwh(trade.received_wh or 0)
     amount = exact_money(trade.paid_nano or 0)
     if trade.stage in {TradeStage.YOUR_TURN, TradeStage.THEIR_TURN}:
-        return gettext("The offer holds until delivery begins.")
+        return gettext("The proposal holds until delivery begins.")
     if trade.stage is TradeStage.AGREED:
         return gettext("The buyer's money must be held before delivery begins.")
     if trade.stage is TradeStage.HELD:
@@ -119,9 +126,10 @@ def offer_obstacle_sentence(offer: OwnOffer, funds: MoneyFigures) -> str:
 def _obstacle_name(obstacle: Obstacle) -> str:
     return {
         Obstacle.CONTACT: gettext(
-            "Your offer is on its way. If this stays, the code or the public offer may have been withdrawn."
+            "Your proposal is on its way. If this stays, the code or the public offer may have been "
+            "withdrawn."
         ),
-        Obstacle.NEIGHBOUR: gettext("The answer of the other side's agent is missing."),
+        Obstacle.NEIGHBOUR: gettext("The reply of the other side's agent is missing."),
         Obstacle.METER: gettext("A certified meter that can sign for the energy is missing."),
         Obstacle.MONEY: gettext("Money is missing, and credit buys no purse."),
         Obstacle.LARGER_PURSE: gettext("Your utility has no purse that is large enough for this price."),
@@ -224,6 +232,7 @@ WORDS: Final = (
     decimals,
     trade_terms,
     trade_time,
+    small_money,
     stage_name,
     offer_stage_name,
     stage_sentence,

@@ -1,6 +1,6 @@
-"""What the forms for orders, requests and offers share: reading the terms, confirming, and refusals."""
+"""What the forms for orders, requests and answers share: reading the terms, confirming, and refusals."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from typing import Final, TypeVar
 
@@ -8,8 +8,7 @@ import msgspec
 from flask import render_template, request
 
 from chaincode.api import Record
-from chaincode.auction.messages import ExposureRef
-from chaincode.auction.records import Exposure, Side
+from chaincode.auction.records import Side
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal import signing
@@ -21,10 +20,9 @@ from market.portal.language import gettext
 from market.portal.ledger_refusals import refusal_in_words
 from market.portal.signing import FormRefused
 from market.portal.trading.desk_figures import the_site
-from market.portal.trading.outlook import spare_wh
+from market.portal.trading.gains import exposure_in, slot_outlook
 from market.portal.trading.sharing import sharing_estimates
 from market.units import NANO, WH_PER_KWH
-from network.client import ClientError
 
 MOST_KWH: Final = 1_000
 MOST_PRICE: Final = 100_000
@@ -46,29 +44,47 @@ class Draft(msgspec.Struct, frozen=True, kw_only=True):
 
 def sharing_in(portal: Portal, start_s: int) -> SharingEstimate | None:
     """Return what sharing would probably pay and cost in one slot; None on a day that is not open."""
-    return sharing_estimates(portal, [start_s]).get(start_s)
+    return sharing_estimates(portal, [start_s], own_household()).get(start_s)
 
 
-def read_draft(portal: Portal, household: Household, start_s: int, side: Side, price: float | None) -> Draft:
-    """Read the form's energy, and check it with a price per kWh; raise `FormRefused` if either is wrong."""
-    energy = read_number("energy_kwh", KWH)
-    settings = portal.town.settings
+def takes_suggestion() -> bool:
+    """Tell whether the form asks for the suggested price. Market's buttons do unless a price was typed."""
+    if request.form.get("suggested") == "unless-typed":
+        return not request.form.get("price_ct", "").strip()
+    return "suggested" in request.form
+
+
+def read_energy_wh(portal: Portal, household: Household, fields: Mapping[str, str]) -> int:
+    """Read the energy of a trade in one slot; raise `FormRefused` if it is wrong."""
+    energy = read_number("energy_kwh", KWH, fields)
     if energy is None or not 1 / WH_PER_KWH <= energy <= MOST_KWH:
         raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
+    if energy > household.connection_kw * portal.town.settings.slot_s / 3600:
+        raise FormRefused(reason("BEYOND_CAPACITY"))
+    return round(energy * WH_PER_KWH)
+
+
+def checked_price(portal: Portal, start_s: int, price: float | None) -> int:
+    """Return the price of a kWh in nano per Wh; raise `FormRefused` unless the slot's book would take it."""
     if price is None or abs(price) > MOST_PRICE:
         raise FormRefused(gettext("Give the price of a kWh in %(cents)s, such as 20.", cents=cent_name()))
-    if energy > household.connection_kw * settings.slot_s / 3600:
-        raise FormRefused(reason("BEYOND_CAPACITY"))
     if portal.local(start_s).date() in portal.town.spot_prices.waiting_days():
         raise FormRefused(
             gettext("This day's prices are not known yet. They come at about 13:00 the day before.")
         )
-    wh = round(energy * WH_PER_KWH)
     nano_per_wh = round(price * NANO / WH_PER_KWH)
+    prices = portal.tariff.prices([start_s])
+    _check_price(nano_per_wh, int(prices.feed_in[0]), int(prices.utility[0]))
+    return nano_per_wh
+
+
+def read_draft(portal: Portal, household: Household, start_s: int, side: Side, price: float | None) -> Draft:
+    """Read the form's energy, and check it with a price per kWh; raise `FormRefused` if either is wrong."""
+    wh = read_energy_wh(portal, household, request.form)
+    nano_per_wh = checked_price(portal, start_s, price)
     prices = portal.tariff.prices([start_s])
     lowest = int(prices.feed_in[0])
     highest = int(prices.utility[0])
-    _check_price(nano_per_wh, lowest, highest)
     # At worst the energy is bought and not used, or sold and not there.
     worst = nano_per_wh - min(lowest, 0) if side == Side.BUY else max(highest, 0) - nano_per_wh
     return Draft(
@@ -85,11 +101,10 @@ def ask_to_confirm(template: str, call: signing.ContractCall, draft: Draft, **va
     """Render the page that confirms a draft. It fixes the price, because a suggestion may move meanwhile."""
     ticket = signing.ticket_for(call, custody_of(the_portal(), own_household().home).browser)
     price = f"{Decimal(draft.price_nano_per_wh * WH_PER_KWH) / NANO:f}"
-    if draft.side is Side.SELL:
-        start_s = draft.slot_start_s
-        slot_s = the_portal().town.settings.slot_s
-        values["surplus_wh"] = spare_wh(the_site(), range(start_s, start_s + slot_s, slot_s)).get(start_s)
-    values["opposite_wh"] = _opposite_wh(draft)
+    buys = draft.side is Side.BUY
+    exposure = exposure_in(draft.slot_start_s)
+    values["opposite_wh"] = exposure.selling_wh if buys else exposure.buying_wh
+    values["outlook"] = slot_outlook(the_site(), draft.slot_start_s, buys=buys)
     return render_template(template, draft=draft, typed_price=price, ticket=ticket, **values)
 
 
@@ -144,22 +159,6 @@ def reason(code: str) -> str:
     return reasons.get(code) or refusal_in_words(code)
 
 
-def _opposite_wh(draft: Draft) -> int:
-    """Return the energy that the home has traded or offered in a draft's slot, in the other direction."""
-    town = the_portal().town
-    own = ExposureRef(
-        market_id=town.settings.market_id,
-        slot_start_s=draft.slot_start_s,
-        party_id=town.party(own_household().home),
-    )
-    try:
-        with signing.client_of(town.member("auditor")) as client:  # the home's key may be in a browser
-            exposure = client.evaluate("auction:read_exposure", own, Exposure)
-    except ClientError:  # sending the draft reports what is wrong with the ledger
-        return 0
-    return exposure.selling_wh if draft.side is Side.BUY else exposure.buying_wh
-
-
 def _check_price(nano_per_wh: int, lowest: int, highest: int) -> None:
     if lowest > highest:
         raise FormRefused(gettext("At this time your utility pays more than it asks, so no order can gain."))
@@ -170,7 +169,7 @@ def _check_price(nano_per_wh: int, lowest: int, highest: int) -> None:
         lowest=cent_price(lowest),
         highest=cent_price(highest),
     )
-    in_other_unit = nano_per_wh * 100 if "price_ct" in request.form else nano_per_wh // 100
+    in_other_unit = nano_per_wh * 100 if "price_ct" in request.values else nano_per_wh // 100
     if lowest <= in_other_unit <= highest:
         problem += " " + gettext("Did you mean %(price)s?", price=cent_price(in_other_unit))
     raise FormRefused(problem)

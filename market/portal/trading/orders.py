@@ -1,7 +1,7 @@
-"""The Orders page, where people buy and sell energy by hand, signing with their agent's or their own key."""
+"""Orders that people place and withdraw by hand, signing with their agent's or their own key."""
 
 import msgspec
-from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from chaincode.auction.messages import OrderRef, PlaceOrder
@@ -28,22 +28,22 @@ from market.portal.trading.books import (
     suggest,
 )
 from market.portal.trading.order_forms import Draft
+from market.portal.trading.page import render_market
 from market.portal.trading.placed import Placed
+from market.portal.trading.trades_page import render_trades
 from market.town.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 
 bp = Blueprint("orders", __name__)
 
+bp.add_url_rule("/market/orders", "show", render_trades)
 
-@bp.get("/market/orders", endpoint="show")
+
 @bp.get("/market/orders.json", endpoint="as_json")
 def orders() -> PageResponse[OpenBooks]:
     """Show the books of the next slots."""
-    portal = the_portal()
-    household = own_household()
-    figures = open_books(portal, household)
-    return show("orders.html", figures, household=household, trading=portal.town.settings.trading)
+    return show("trades.html", open_books(the_portal(), own_household()))
 
 
 @bp.post("/market/orders")
@@ -59,7 +59,7 @@ def place() -> ResponseReturnValue:
         return order_forms.ask_to_confirm("order.html", call, draft)
     placed = order_forms.send_confirmed(call, Order)
     portal.accounts.orders.add(household.home, draft.slot_start_s, placed)
-    return redirect(url_for("orders.show", done="placed"), code=303)
+    return redirect(url_for("trades.show", done="placed"), code=303)
 
 
 @bp.post("/market/orders/withdraw")
@@ -86,7 +86,7 @@ def withdraw() -> ResponseReturnValue:
     ):
         return question
     portal.accounts.orders.mark_withdrawn(household.home, order.order_id)
-    return redirect(url_for("orders.show", done="withdrawn"), code=303)
+    return redirect(url_for("trades.show", done="withdrawn"), code=303)
 
 
 @bp.app_template_global()
@@ -103,13 +103,13 @@ def untraded_sentence(side: Side, untraded: Untraded) -> str:
     """Say why an order has not traded, or not in full."""
     if side is Side.BUY:
         sentences = {
-            UntradedReason.NO_COUNTERPART: gettext("Nobody offered energy for this time."),
+            UntradedReason.NO_COUNTERPART: gettext("Nobody wanted to sell at this time."),
             UntradedReason.NO_MATCH: gettext(
                 "No ask matched your bid. The cheapest would have cost you %(price)s."
             ),
             UntradedReason.PRICE: gettext("Buyers paid %(price)s, which is more than you bid."),
             UntradedReason.SOLD_OUT: gettext(
-                "Too little energy was offered at %(price)s. The highest bids were served first."
+                "Too little energy was for sale at %(price)s. The highest bids were served first."
             ),
         }
     else:
@@ -133,17 +133,9 @@ def untraded_sentence(side: Side, untraded: Untraded) -> str:
 @bp.errorhandler(FormRefused)
 def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
     """Say why an order was not placed or withdrawn."""
-    return _refuse(
-        order_forms.reason(error.code) if isinstance(error, Refused) else signing.problem_of(error)
-    )
-
-
-def _refuse(problem: str) -> ResponseReturnValue:
-    figures = open_books(the_portal(), own_household())
-    trading = the_portal().town.settings.trading
-    return render_template(
-        "orders.html", figures=figures, household=own_household(), trading=trading, problem=problem
-    ), 422
+    problem = order_forms.reason(error.code) if isinstance(error, Refused) else signing.problem_of(error)
+    render = render_trades if request.endpoint == "orders.withdraw" else render_market
+    return render(problem), 422
 
 
 def _read_draft(portal: Portal, household: Household) -> Draft:
@@ -158,7 +150,7 @@ def _read_draft(portal: Portal, household: Household) -> Draft:
             raise FormRefused(order_forms.reason("BOOK_CLOSED"))
         if find_misfit(client, settings, int(slot)):
             raise FormRefused(order_forms.reason("NO_TARIFF"))
-        if "suggested" in request.form:
+        if order_forms.takes_suggestion():
             sharing = order_forms.sharing_in(portal, int(slot))
             price = _suggested_price(suggest(portal, client, int(slot), sharing), Side(side))
     return order_forms.read_draft(portal, household, int(slot), Side(side), price)

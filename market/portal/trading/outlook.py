@@ -31,11 +31,7 @@ def beyond_demand(
 ) -> PurchaseBeyondDemand | None:
     """Compare a purchase with the home's expected demand; return None if that uses it up, or is unknown."""
     slots = delivery[:: site.calendar.slot_s]
-    others = [each for each in site.desk.trades() if each.trade_id != trade_id]
-    by_slot = unbought_demand_wh(
-        site.household, site.store, site.calendar, slots, trades=others, now_s=site.now_s
-    )
-    demand_wh = _in_each_slot(by_slot, slots)
+    demand_wh = _in_each_slot(needed_wh(site, slots, without=trade_id), slots)
     unused_wh = _excess_wh(energy_wh, demand_wh)
     return PurchaseBeyondDemand(demand_wh=sum(demand_wh), unused_wh=unused_wh) if unused_wh else None
 
@@ -63,11 +59,19 @@ def delivery_outlooks(site: DeskSite, starts_s: Sequence[int], duration_s: int) 
                 from_s=start_s,
                 until_s=slots.stop,
                 surplus_wh=sum(surplus_wh) if surplus_wh else None,
-                suggested_nano_per_wh=None if sharing is None else _fair_price(sharing),
+                suggested_nano_per_wh=None if sharing is None else fair_price(sharing),
                 sharing=sharing,
             )
         )
     return outlooks
+
+
+def needed_wh(site: DeskSite, slots: range, *, without: str = "") -> dict[int, int]:
+    """Return the expected import by slot, less the home's private purchases other than `without`."""
+    others = [each for each in site.desk.trades() if each.trade_id != without]
+    return unbought_demand_wh(
+        site.household, site.store, site.calendar, slots, trades=others, now_s=site.now_s
+    )
 
 
 def spare_wh(site: DeskSite, slots: range, *, without: str = "") -> dict[int, int]:
@@ -103,7 +107,7 @@ def _mean_sharing(by_slot: Mapping[int, SharingEstimate], slots: range) -> Shari
     return SharingEstimate.mean(estimates) if estimates else None
 
 
-def _fair_price(sharing: SharingEstimate) -> int | None:
+def fair_price(sharing: SharingEstimate) -> int | None:
     """Return the price at which both sides gain the same, if there is one that the form accepts."""
     middle = sharing.middle_price()
     return middle if middle is not None and middle >= CENT_NANO_PER_WH else None

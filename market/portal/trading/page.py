@@ -1,4 +1,4 @@
-"""The Market page: neighbours' trades and prices today and tomorrow, and the home's own trades."""
+"""Market, the one place to trade: the family's price, the ways to buy or sell, and the order book."""
 
 from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
@@ -6,15 +6,17 @@ from itertools import groupby
 from typing import Final
 
 import msgspec
-from flask import Blueprint
+from flask import Blueprint, render_template
 
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.periods import Period, asked_period
+from market.portal.today.ahead import Ahead
+from market.portal.trading.comparison import WayComparison, compare_ways
 from market.portal.trading.price_days import DayPrices, price_days
-from market.portal.trading.sharing import sharing_estimates
+from market.portal.trading.sharing import price_ahead, sharing_estimates
 from market.read_model.records import BookRecord, SessionRecord, Trades
 
 bp = Blueprint("trading", __name__)
@@ -71,6 +73,7 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     sharing : the probable prices of the home's untraded energy in the present slot; None on a day that is
         not open
     period, days : the period of today's price chart, and for a week or a month its days, the oldest first
+    ahead : the family's price in the next 24 hours
     """
 
     at_s: int
@@ -78,6 +81,8 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     tomorrow: TradingDay
     books: list[BookRecord]
     cleared_wh: list[int]
+    ahead: Ahead
+    comparison: WayComparison
     sharing: SharingEstimate | None = None
     period: Period = "day"
     days: list[DayPrices] = []
@@ -86,7 +91,19 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/market", endpoint="show")
 @bp.get("/market.json", endpoint="as_json")
 def market() -> PageResponse[MarketDays]:
-    """Show what neighbours trade, and the prices of a `period`: `day`, `week` or `month`."""
+    """Show the ways to trade, and the prices of a `period`: `day`, `week` or `month`.
+
+    `side` (`buy` or `sell`), `slot` (Unix seconds), `energy_kwh` and `price_ct` describe the trade.
+    """
+    return show("market.html", _market_days())
+
+
+def render_market(problem: str) -> str:
+    """Render Market with the values of a form that was refused, and the reason."""
+    return render_template("market.html", figures=_market_days(), problem=problem)
+
+
+def _market_days() -> MarketDays:
     portal = the_portal()
     household = own_household()
     period = asked_period()
@@ -98,18 +115,19 @@ def market() -> PageResponse[MarketDays]:
     slots = (range(each.slot_start_s, each.slot_start_s + each.slot_s, each.slot_s) for each in books)
     cleared_wh = [portal.views.trades(party, slot).orders.energy_wh[0] for slot in slots]
     start_s = portal.town.settings.calendar.start_of(at_s)
-    sharing = sharing_estimates(portal, [start_s]).get(start_s)
-    figures = MarketDays(
+    sharing = sharing_estimates(portal, [start_s], household).get(start_s)
+    return MarketDays(
         at_s=at_s,
         today=today,
         tomorrow=tomorrow,
         books=books,
         cleared_wh=cleared_wh,
+        ahead=price_ahead(portal, household),
+        comparison=compare_ways(portal, household),
         sharing=sharing,
         period=period,
         days=price_days(portal, period, day),
     )
-    return show("market.html", figures)
 
 
 def _day(portal: Portal, household: Household, day: date) -> TradingDay:

@@ -1,4 +1,4 @@
-"""The Private trades page: a hosted home's trades, neighbours' offers, and the home's declared trades.
+"""A home's private trades in the portal: a hosted home's trades, public offers, and declared trades.
 
 Offers are read under the utility's key, so no gateway sees who looks. Prices of declared trades are not read,
 because to ask for a home's payments together would link them. Negotiations of the command line never come
@@ -10,40 +10,31 @@ from functools import cache
 from typing import Final, TypeVar
 
 import msgspec
-from flask import Blueprint, redirect, render_template, request, url_for
-from flask.blueprints import BlueprintSetupState
-from flask.typing import ResponseReturnValue
+from flask import request
 
-from chaincode.api import AlreadyExists, Page, Record
+from chaincode.api import Page, Record
 from chaincode.auction.records import Exposure
 from chaincode.escrow.offers import Offered, PageOfOffers, PublicOffer
-from chaincode.escrow.statements import purpose_of
 from market.agents.private.desk import AskedOrder
 from market.agents.private.facts import TradingFacts
 from market.agents.private.surplus import coming_exposures
 from market.households.household import Household
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_account, the_portal
-from market.portal.formats import money
 from market.portal.home import custody
-from market.portal.language import gettext
 from market.portal.money.home_bills import private_slots_in
 from market.portal.people.accounts import Role
-from market.portal.people.passwords import require_password
-from market.portal.signing import ContractCall, FormRefused, client_of
-from market.portal.trading.desk_figures import SITE, DeskFigures, DeskSite, delivered_wh_of, desk_figures
+from market.portal.signing import client_of
+from market.portal.trading.desk_figures import DeskFigures, DeskSite, delivered_wh_of, desk_figures
 from market.portal.trading.listed_offers import fair_choice
 from market.portal.trading.sharing import sharing_estimates
 from market.service.duties.private_trades import declared_trades
 from market.service.private_trading import desk_of, trading_facts
 from market.tariffs.private_energy import PrivateSlot
 from market.town.meter_enrolment import certified_meter
-from network.client import ClientError, Refused
+from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-
-bp = Blueprint("private_trades", __name__)
 
 SHOWN: Final = 50
 
@@ -89,59 +80,8 @@ class PrivateTrades(msgspec.Struct, frozen=True, kw_only=True):
     asked_nano: int | None = None
 
 
-@bp.get("/market/private", endpoint="show")
-@bp.get("/market/private.json", endpoint="as_json")
-def private_trades() -> PageResponse[PrivateTrades]:
-    """Show neighbours' offers, and the home's negotiated trades with their state."""
-    site = _site()
-    return show("private_trades.html", _figures(site), site=site)
-
-
-@bp.post("/market/private/purse")
-def confirm_purse() -> ResponseReturnValue:
-    """Pay for the purse that the agent has ordered, with the home's key in the portal or the browser."""
-    portal = the_portal()
-    household = own_household()
-    home = household.home
-    asked = _asked_order(portal, household)
-    if asked is None or request.form.get("order", order_id := purpose_of(asked.order)) != order_id:
-        raise FormRefused(gettext("Your agent does not need this purse any more."))
-    call = ContractCall("escrow:order_purses", asked.order)
-    browser = custody.custody_of(portal, home).browser
-    if "confirmed" not in request.form:
-        sentence = gettext(
-            "%(amount)s go from your account into a purse.", amount=money(asked.order.total_nano)
-        )
-        return signing.ask_to_confirm(call, browser, gettext("Confirm the purse"), [sentence], order=order_id)
-    if browser is None:
-        require_password()
-        transaction = signing.signed_by_portal(call, portal.town.member(home))
-    else:
-        transaction = signing.signed_by_browser(call, browser)
-    try:
-        signing.send(transaction)
-    except Refused as refusal:
-        if refusal.code != AlreadyExists.code:
-            raise
-    desk_of(portal.town, home).ask_to_order(custody.agent_client_id(portal, household), None)
-    return redirect(url_for("private_trades.show"), code=303)
-
-
-@bp.errorhandler(ClientError)
-@bp.errorhandler(FormRefused)
-def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
-    """Say why a purse was not paid for."""
-    site = _site()
-    problem = signing.problem_of(error)
-    return render_template("private_trades.html", figures=_figures(site), site=site, problem=problem), 422
-
-
-@bp.record_once
-def _attach(state: BlueprintSetupState) -> None:
-    state.app.extensions[SITE] = _site
-
-
-def _site() -> DeskSite:
+def portal_site() -> DeskSite:
+    """Return the signed-in home as the pages of private trades see it."""
     portal = the_portal()
     household = own_household()
     try:
@@ -165,7 +105,7 @@ def _site() -> DeskSite:
         has_mandate=lambda: custody.has_mandate(portal, household),
         billed_in=_billed_in(portal, household.home),
         ledger_offers=cache(lambda: _list_offers(portal, "escrow:list_public_offers", Page[PublicOffer])),
-        sharing=lambda starts_s: sharing_estimates(portal, starts_s),
+        sharing=lambda starts_s: sharing_estimates(portal, starts_s, household),
         auction_sales_wh=cache(lambda: _auction_sales_wh(portal, household.home)),
     )
 
@@ -183,7 +123,7 @@ def _auction_sales_wh(portal: Portal, home: str) -> dict[int, int]:
         return {}
 
 
-def _asked_order(portal: Portal, household: Household) -> AskedOrder | None:
+def asked_order(portal: Portal, household: Household) -> AskedOrder | None:
     """Return the agent's pending order of a purse, or None if the agent's key has no mandate any more.
 
     The purse belongs to the key that ordered it, so a lost key must not get the money.
@@ -194,11 +134,12 @@ def _asked_order(portal: Portal, household: Household) -> AskedOrder | None:
     return asked if asked is not None and custody.has_mandate(portal, household) else None
 
 
-def _figures(site: DeskSite) -> PrivateTrades:
+def private_figures(site: DeskSite) -> PrivateTrades:
+    """Return the home's private trades, and the public offers on the ledger."""
     portal = the_portal()
     household = site.household
     desk = desk_figures(site)
-    asked = _asked_order(portal, household)
+    asked = asked_order(portal, household)
     try:
         trades = [_with_delivery(site, each) for each in declared_by(portal, household.home)[:SHOWN]]
     except WattloomError as error:

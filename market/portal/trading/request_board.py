@@ -1,4 +1,4 @@
-"""The figures of the page of requests: a home's requests and offers, and its neighbours' open requests."""
+"""The figures of requests: a home's requests and answers, and its neighbours' open requests."""
 
 from typing import Final
 
@@ -63,7 +63,7 @@ class RequestSlot(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RequestBoard(msgspec.Struct, frozen=True, kw_only=True):
-    """The data of the page of requests.
+    """A home's requests, and those of its neighbours. Pages call an offer for a request an answer.
 
     Fields
     ------
@@ -89,19 +89,21 @@ def offers_s(portal: Portal) -> int:
     return portal.town.settings.slot_s + EXTRA_WAIT_S
 
 
-def request_board(portal: Portal, household: Household) -> RequestBoard:
-    """Return the requests of the next slots, and those by which the home has traded in the last week."""
+def request_board(portal: Portal, household: Household, *, with_past: bool = True) -> RequestBoard:
+    """Return the requests of the next slots, and `with_past` the home's traded ones of the last week."""
     empty = RequestBoard(
         is_reached=False, offers_s=offers_s(portal), agent_answers=bool(household.agent_answers)
     )
     try:
         with client_of(portal.town.member("auditor")) as client:  # the home's key may be in a browser
-            return _filled(empty, portal, client, household)
+            return _filled(empty, portal, client, household, with_past=with_past)
     except ClientError:
         return empty
 
 
-def _filled(board: RequestBoard, portal: Portal, client: Client, household: Household) -> RequestBoard:
+def _filled(
+    board: RequestBoard, portal: Portal, client: Client, household: Household, *, with_past: bool
+) -> RequestBoard:
     settings = portal.town.settings
     party_id = portal.town.party(household.home)
     now_s = ledger_now_s(portal, client)
@@ -109,11 +111,9 @@ def _filled(board: RequestBoard, portal: Portal, client: Client, household: Hous
     misfit = find_misfit(client, settings, starts[0]) if starts else ""
     present_s = settings.calendar.start_of(now_s)
     past = range(present_s - SHOWN_S, present_s, settings.slot_s)
-    net = portal.views.request_trades(party_id, past)
-    sold = portal.views.offer_trades(party_id, past)
-    traded = [at_s for at_s, *wh in zip(past, net.energy_wh, sold.energy_wh, strict=True) if any(wh)]
+    traded = _traded_starts(portal, party_id, past) if with_past else []
     coming = range(present_s, max(starts, default=present_s) + 1, settings.slot_s)
-    sharing = sharing_estimates(portal, coming)
+    sharing = sharing_estimates(portal, coming, household)
     own, neighbours = [], []
     for start_s in [*traded[-SHOWN_ORDERS:], *coming]:
         for asked, offers in _read_requests(client, settings.market_id, start_s):
@@ -136,6 +136,13 @@ def _filled(board: RequestBoard, portal: Portal, client: Client, household: Hous
     return msgspec.structs.replace(
         board, is_reached=True, misfit=misfit, slots=slots, own=own[::-1], neighbours=neighbours
     )
+
+
+def _traded_starts(portal: Portal, party_id: str, slots: range) -> list[int]:
+    """Return the slots in which a request or an answer has traded energy for a home."""
+    net = portal.views.request_trades(party_id, slots)
+    sold = portal.views.offer_trades(party_id, slots)
+    return [at_s for at_s, *wh in zip(slots, net.energy_wh, sold.energy_wh, strict=True) if any(wh)]
 
 
 def _read_requests(client: Client, market_id: str, start_s: int) -> list[tuple[Request, list[Offer]]]:

@@ -1,14 +1,14 @@
-"""The page of requests, where a family asks its neighbours for energy, and answers their requests."""
+"""Requests for energy from neighbours, and answers to them, which the contract calls offers."""
 
 from datetime import date
 from typing import TypeVar
 
 import msgspec
-from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from chaincode.api import Record
-from chaincode.auction.messages import OfferRef, PlaceOffer, RequestEnergy, RequestRef, RequestSummary
+from chaincode.auction.messages import OfferRef, PlaceOffer, RequestEnergy, RequestRef
 from chaincode.auction.records import Offer, Request, RequestStatus, Side
 from market.portal import signing
 from market.portal.answers import PageResponse, show
@@ -20,7 +20,9 @@ from market.portal.signing import FormRefused
 from market.portal.trading import order_forms
 from market.portal.trading.books import ledger_now_s, open_slots
 from market.portal.trading.desk_wording import decimals
+from market.portal.trading.page import render_market
 from market.portal.trading.request_board import RequestBoard, offers_s, request_board
+from market.portal.trading.trades_page import render_trades
 from market.town.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
@@ -29,13 +31,13 @@ bp = Blueprint("requests", __name__)
 
 RecordT = TypeVar("RecordT", bound=Record)
 
+bp.add_url_rule("/market/requests", "show", render_trades)
 
-@bp.get("/market/requests", endpoint="show")
+
 @bp.get("/market/requests.json", endpoint="as_json")
 def board() -> PageResponse[RequestBoard]:
     """Show the home's requests with their offers and results, and its neighbours' open requests."""
-    household = own_household()
-    return show("requests.html", request_board(the_portal(), household), household=household)
+    return show("trades.html", request_board(the_portal(), own_household()))
 
 
 @bp.post("/market/requests")
@@ -52,14 +54,14 @@ def publish() -> ResponseReturnValue:
             raise FormRefused(_reason("NO_TARIFF"))
     sharing = order_forms.sharing_in(portal, start_s)
     price = read_price("price")
-    if "suggested" in request.form and sharing is not None:
-        price = sharing.buy_nano_per_wh * WH_PER_KWH / NANO
+    if order_forms.takes_suggestion() and sharing is not None:
+        price = sharing.cautious().buy_nano_per_wh * WH_PER_KWH / NANO
     draft = order_forms.read_draft(portal, household, start_s, Side.BUY, price)
     prices = portal.tariff.prices([start_s])
     if draft.price_nano_per_wh < (lowest := int(prices.feed_in[0] + prices.neighbours[0])):
         raise FormRefused(
             gettext(
-                "No neighbour may offer at this price. With the grid fee, the lowest is %(price)s.",
+                "No neighbour may answer at this price. With the grid fee, the lowest is %(price)s.",
                 price=cent_price(lowest),
             )
         )
@@ -73,7 +75,6 @@ def publish() -> ResponseReturnValue:
     )
     call = signing.ContractCall("auction:request_energy", need)
     if "confirmed" not in request.form:
-        period = portal.views.period(settings.calendar.place(start_s)[0])
         grid = int(prices.utility[0])
         return order_forms.ask_to_confirm(
             "request.html",
@@ -82,10 +83,9 @@ def publish() -> ResponseReturnValue:
             need=need,
             grid_nano_per_wh=grid,
             buys_rest=settings.market_id == settings.organisation and grid >= 0,
-            is_billed_by_meter=period is not None and bool(period.by_meter),
         )
     order_forms.send_confirmed(call, Request)
-    return redirect(url_for("requests.show", done="published"), code=303)
+    return redirect(url_for("trades.show", done="published"), code=303)
 
 
 @bp.post("/market/requests/offer")
@@ -117,17 +117,17 @@ def offer() -> ResponseReturnValue:
     if "confirmed" not in request.form:
         return order_forms.ask_to_confirm("request_offer.html", call, draft)
     order_forms.send_confirmed(call, Offer)
-    return redirect(url_for("requests.show", done="offered"), code=303)
+    return redirect(url_for("trades.show", done="answered"), code=303)
 
 
 @bp.post("/market/requests/withdraw")
 def withdraw() -> ResponseReturnValue:
     """Withdraw one of the home's offers."""
     ref = _read_reference(OfferRef, offer_id=request.form.get("offer", ""))
-    title = gettext("Withdraw your offer")
+    title = gettext("Withdraw your answer")
     call = signing.ContractCall("auction:withdraw_offer", ref)
     question = order_forms.withdraw(call, title, ("slot", "request", "offer"))
-    return question or redirect(url_for("requests.show", done="withdrawn"), code=303)
+    return question or redirect(url_for("trades.show", done="answer-withdrawn"), code=303)
 
 
 @bp.post("/market/requests/agent")
@@ -135,7 +135,7 @@ def choose_answers() -> ResponseReturnValue:
     """Let the agent answer requests if the box is ticked, and else none."""
     answers = "agent_answers" in request.form or msgspec.UNSET
     the_portal().records.change_household(own_household().home, agent_answers=answers)
-    return redirect(url_for("requests.show", done="saved"), code=303)
+    return redirect(url_for("trades.show", done="saved"), code=303)
 
 
 @bp.app_template_global()
@@ -147,31 +147,24 @@ def has_traded_by_request(day: date) -> bool:
     )
 
 
-@bp.app_template_test("over")
-def is_over(asked: Request | RequestSummary) -> bool:
-    """Tell whether a request's time of delivery has passed."""
-    return asked.start_s + asked.duration_s <= the_portal().now_s()
-
-
 @bp.errorhandler(ClientError)
 @bp.errorhandler(FormRefused)
 def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
     """Say why a request or an offer was not made."""
     problem = _reason(error.code) if isinstance(error, Refused) else signing.problem_of(error)
-    household = own_household()
-    figures = request_board(the_portal(), household)
-    return render_template("requests.html", figures=figures, household=household, problem=problem), 422
+    render = render_trades if request.endpoint == "requests.withdraw" else render_market
+    return render(problem), 422
 
 
 def _reason(code: str) -> str:
     """Say in words why the ledger refuses a request or an offer."""
-    closed = gettext("This request takes no more offers.")
+    closed = gettext("This request takes no more answers.")
     reasons = {
         "TOO_LATE_TO_BID": gettext("This time is too near for neighbours to answer. Choose a later one."),
         "OWN_REQUEST": gettext("This is your own request."),
         "BIDDING_CLOSED": closed,
         "SLOT_DROPPED": closed,
-        "NOT_FOUND": gettext("This request or offer is not there any more."),
+        "NOT_FOUND": gettext("This request or answer is not there any more."),
         "INSUFFICIENT_FUNDS": gettext("Your account does not cover this."),
     }
     return reasons.get(code) or order_forms.reason(code)

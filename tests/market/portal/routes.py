@@ -82,6 +82,7 @@ TABLE = {
         GET /market/private/publish[.json]
         GET /market/private/trades/<trade_id>[.json]
         GET /market/requests[.json]
+        GET /market/trades[.json]
         GET /money[.json]
         GET /money/account[.json]
         GET /money/day/<day>[.json]

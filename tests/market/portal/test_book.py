@@ -24,9 +24,8 @@ def levels(side):
 
 
 def reasons(browser):
-    """Return the sentences beside a home's orders, in the order in which they were placed."""
-    page = browser.get("/market/orders").text.partition('id="orders"')[2].partition("</ul>")[0]
-    return re.findall(r"</b><br><small>(.*?) <a", page)[::-1]
+    """Return the sentences beside a home's orders, by their time and then as they were placed."""
+    return re.findall(r"</b><br><small>(.*?)</small>", browser.get("/market/trades").text)[::-1]
 
 
 def test_a_book_fills_clears_and_explains_what_did_not_trade(sign_in, portal, go_on, monkeypatch):
@@ -83,7 +82,7 @@ def test_a_book_fills_clears_and_explains_what_did_not_trade(sign_in, portal, go
         "Nobody bid for energy at this time.",
     ]
     assert reasons(buyer) == [
-        "Too little energy was offered at 14.25 ct/kWh. The highest bids were served first.",
+        "Too little energy was for sale at 14.25 ct/kWh. The highest bids were served first.",
         "Buyers paid 14.25 ct/kWh, which is more than you bid.",
         "No ask matched your bid. The cheapest would have cost you 18.5 ct/kWh.",
     ]
@@ -93,7 +92,7 @@ def test_a_book_fills_clears_and_explains_what_did_not_trade(sign_in, portal, go
     order(buyer, later, "buy", "0.3", "15.95")
     go_on(17)
     wide = SharingEstimate(sell_nano_per_wh=70_000, buy_nano_per_wh=160_000, fee_nano_per_wh=45_000, days=1)
-    monkeypatch.setattr(books, "sharing_estimates", lambda _, starts: dict.fromkeys(starts, wide))
+    monkeypatch.setattr(books, "sharing_estimates", lambda _, starts, _home: dict.fromkeys(starts, wide))
     suggested = {
         each["slot_start_s"]: each["suggested"] for each in buyer.get("/market/orders.json").json["books"]
     }

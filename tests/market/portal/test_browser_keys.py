@@ -47,10 +47,10 @@ def test_a_phone_keeps_the_key_signs_with_it_and_another_device_can_only_hand_it
 
     press(phone, "Revoke the key", then="This browser signs")
     press(phone, "Confirm", then="Your agent has no valid key")
-    phone.goto(f"{address}/market/orders")  # from here on, no key on the server can order for the home
+    phone.goto(f"{address}/market?side=buy")  # from here on, no key on the server can order for the home
     phone.get_by_label("Energy, kWh").fill("0.5")
-    phone.get_by_label("Price, cents per kWh").fill("15")
-    press(phone, "See what it can cost", then="This browser signs")
+    phone.get_by_label("Price, ct/kWh").fill("15")
+    press(phone, "Order", then="This browser signs")
     press(phone, "Place the order", then="Withdraw")
     assert phone.complaints == []
 

@@ -1,7 +1,6 @@
 """What people do on a phone, in a real browser, beside a market that goes on."""
 
 import json
-import re
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
@@ -56,30 +55,6 @@ def test_a_changed_device_changes_what_today_explains(page, living):
     living[1](1)
     page.get_by_role("link", name="Today").click()
     page.get_by_text("will not have enough by 06:00").wait_for(state="attached")
-
-
-def test_an_order_is_placed_and_seen_cleared(page, living):
-    portal, go_on = living
-    today = portal.local(int(portal.now_s())).date()
-    portal.records.change_household("home0001", trades_from=today.replace(day=30))  # its agent orders nothing
-    go_on(4)
-    page.goto("/market/orders")
-    start_s = portal.slots_of(today)[19]
-    page.get_by_label("I want to").select_option("sell")
-    assert "Suggested for 19:00" not in page.locator("#suggested").inner_text()
-    page.locator("select[name=slot]").select_option(str(start_s))
-    assert re.findall("Suggested for (.....)", page.locator("#suggested").inner_text()) == ["19:00"]
-    page.get_by_label("Energy, kWh").fill("0.12")
-    page.get_by_label("Price, cents per kWh").fill("8")
-    page.get_by_role("button", name="See what it can cost").click()
-    page.get_by_text("At worst").wait_for()
-    page.locator("button.main").click()
-    page.get_by_role("button", name="Withdraw").wait_for()
-    go_on(7)
-    page.goto("/market")
-    assert "Your home sells 0.12 kWh" in page.locator("#books li", has_text="19:00").inner_text()
-    page.goto("/market/orders")
-    assert "Traded in full" in page.locator("#orders").inner_text()
 
 
 def test_a_line_of_a_bill_leads_to_its_transaction_and_its_proof(page, living):

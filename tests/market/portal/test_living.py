@@ -1,6 +1,7 @@
 # ruff: noqa: F811 - fixtures of other files
 """Pages beside a market that goes on."""
 
+import re
 from contextlib import closing
 from dataclasses import replace
 from datetime import date
@@ -176,8 +177,8 @@ def test_a_home_lets_its_agent_order_and_tells_those_orders_from_its_own(sign_in
     assert not any(book["own"] for book in books())
     page = buyer.get("/market/orders").text
     assert "Traded in part: 0.30 kWh" in page
-    assert "Not traded</b><br><small>Nobody offered energy for this time." in page
-    assert 'Traded in full</b></span><b class="good">you get €0.03' in seller.get("/market/orders").text
+    assert "Not traded</b><br><small>Nobody wanted to sell at this time." in page
+    assert re.search(r"Traded in full</b></div>\s*<div.*you get €0.03", seller.get("/market/trades").text)
     assert str(late) in exported(buyer)["accounts.json"]
 
     portal.records.change_household("home0002", agent_orders=True, orders_follow_sharing=UNSET)  # as in 0.4.0
@@ -187,7 +188,7 @@ def test_a_home_lets_its_agent_order_and_tells_those_orders_from_its_own(sign_in
     assert 'name="agent_orders" value="1" checked' in saved.text
     go_on(1)
     assert "Your agent buys" in buyer.get("/market/orders").text
-    assert "You buy" not in buyer.get("/market/orders").text.partition("Offers so far")[2]
+    assert buyer.get("/market/trades").text.count("You buy") == 2
     buyer.post("/home/orders")
     assert not portal.records.household("home0002").agent_orders
     page = buyer.get("/market/orders").text

@@ -129,6 +129,7 @@ def test_a_treasurer_bills_in_the_browser_and_a_member_checks_it(portal, sign_in
         "/market/orders",
         "/market/private",
         "/market/requests",
+        "/market/trades",
         "/home/devices",
         "/home/services",
     ):

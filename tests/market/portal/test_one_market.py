@@ -57,12 +57,11 @@ def shows(page, path, words):
 
 
 def order(page, side, kwh, price_cents):
-    page.goto("/market/orders")
-    page.get_by_label("I want to").select_option(side)
-    page.locator("select[name=slot]").select_option(str(at(ORDER_HOUR)))
+    page.goto(f"/market?side={side}&slot={at(ORDER_HOUR)}")
     page.get_by_label("Energy, kWh").fill(str(kwh))
-    page.get_by_label("Price, cents per kWh").fill(str(price_cents))
-    page.get_by_role("button", name="See what it can cost").click()
+    page.get_by_label("Price, ct/kWh").fill(str(price_cents))
+    page.locator("#ways[aria-busy=false]").wait_for()
+    page.get_by_role("button", name="Order").click()
     page.get_by_role("button", name="Place the order").click()
     page.get_by_text("Your order is placed.").wait_for()
 
@@ -83,11 +82,11 @@ def agree_in_private(buyer, seller, kwh):
     buyer.get_by_label("Price, cents per kWh").fill(str(PRIVATE_PRICE - 5))
     buyer.locator("select[name=start]").select_option(str(at(PRIVATE_HOUR)))
     buyer.locator("select[name=minutes]").select_option("60")
-    send_despite_warning(buyer, "Send the offer")
+    send_despite_warning(buyer, "Send the proposal")
     shows(seller, "/market/private", "Your turn")
-    seller.locator("#trades a").click()
+    seller.get_by_role("link", name="Private trade:").click()
     seller.get_by_label("Price, cents per kWh").fill(str(PRIVATE_PRICE))
-    send_despite_warning(seller, "Send a counter-offer")
+    send_despite_warning(seller, "Send a counter-proposal")
     buyer.get_by_role("button", name="Accept").click()
 
 
@@ -154,7 +153,7 @@ def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculat
         for page in (buyer, seller):
             page.locator("#stage[data-stage=paid]").wait_for()
             shows(page, "/market/private", "Paid. Your bill leaves this energy out.")
-            assert "Traded in full" in text_of(page, "/market/orders")
+            assert "Traded in full" in text_of(page, "/market/trades")
         north, east = (signed_in(chromium, url, "staff", DESKTOP) for url in market.urls.values())
 
         live_until(at(24))

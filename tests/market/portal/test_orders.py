@@ -97,7 +97,7 @@ def test_the_field_price_keeps_its_unit_and_the_form_takes_cents(sign_in, form):
     del form["price"]
     answer = browser.post("/market/orders", data=form | {"price_ct": "0.15"})
     assert "Did you mean 15 ct/kWh?" in answer.text
-    assert re.search(r'Price, cents per kWh<input name="price_ct"[^>]* value="0.15"', answer.text)
+    assert re.search(r'Price, ct/kWh<input name="price_ct"[^>]* value="0.15"', answer.text)
     assert (
         hidden_fields(browser.post("/market/orders", data=form | {"price_ct": "13,25"}))["price"] == "0.1325"
     )
@@ -107,16 +107,15 @@ def test_the_field_price_keeps_its_unit_and_the_form_takes_cents(sign_in, form):
 def test_the_form_names_the_minor_unit_of_the_currency(sign_in, portal, currency, name, sign):
     browser = sign_in("home0002")
     vars(portal)["tariff"] = structs.replace(portal.tariff, currency=currency)
-    page = browser.get("/market/orders").text
-    assert f"Price, {name} per kWh" in page
-    assert f"sell at 13 {sign}/kWh" in page
+    assert f"Price, {sign}/kWh" in browser.get("/market").text
+    assert f"price of a kWh in {name}" in browser.get("/market?price_ct=cheap").text
 
 
 @pytest.mark.parametrize(
     ("utility", "feed_in", "side", "price", "shown"),
     [
-        (-2, -10, "buy", "-0.04", '"big">€0.06'),  # not used: it is fed in at -0.10
-        (-2, -10, "sell", "-0.04", '"big">€0.04'),
+        (-2, -10, "buy", "-0.04", "<b>€0.06"),  # not used: it is fed in at -0.10
+        (-2, -10, "sell", "-0.04", "<b>€0.04"),
         (-2, 6, "buy", "0.01", "pays more than it asks"),
     ],
 )
@@ -133,16 +132,16 @@ def test_negative_prices_have_their_worst_case(sign_in, portal, form, utility, f
     )
 
 
-def test_an_empty_book_says_how_it_fills_and_the_form_suggests_no_loss(sign_in):
+def test_an_empty_book_says_so_and_the_form_suggests_no_loss(sign_in):
     browser = sign_in("home0002")
     book = browser.get("/market/orders.json").json["books"][-1]
     middle = (book["utility_nano_per_wh"] + book["feed_in_nano_per_wh"]) // 2
     shared = book["sharing"]["sell_nano_per_wh"]
     assert book["suggested"]["ledger_nano_per_wh"] == middle < shared == book["suggested"]["sell_nano_per_wh"]
     assert book["suggested"]["buy_nano_per_wh"] <= book["sharing"]["buy_nano_per_wh"]
-    page = browser.get("/market/orders").text
-    assert "The book fills when neighbours order" in page
-    assert f"you would probably get {shared / 10_000:g} ct/kWh" in page
+    page = browser.get(f"/market?side=sell&slot={book['slot_start_s']}").text
+    assert "No orders yet." in page
+    assert f"would probably pay you {shared / 10_000:g} ct/kWh" in page
 
     form = {"slot": book["slot_start_s"], "side": "sell", "energy_kwh": "1", "price": "", "suggested": "1"}
     asked = browser.post("/market/orders", data=form)
@@ -150,21 +149,21 @@ def test_an_empty_book_says_how_it_fills_and_the_form_suggests_no_loss(sign_in):
     assert "worse for you" not in asked.text
     losing = {"slot": form["slot"], "side": "sell", "energy_kwh": "1", "price_ct": (shared - 20_000) / 10_000}
     assert "This trade is 2 ct/kWh worse for you." in browser.post("/market/orders", data=losing).text
-    page = browser.post("/market/orders", data=hidden_fields(asked), follow_redirects=True).text
+    browser.post("/market/orders", data=hidden_fields(asked))
     [order] = browser.get("/market/orders.json").json["books"][-1]["own"]
     browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
     assert order["terms"]["price_nano_per_wh"] == shared
-    assert "The book fills" not in page
 
 
-def test_a_refused_order_comes_back_with_the_suggestion_for_its_own_time(sign_in):
+def test_a_refused_order_comes_back_with_its_own_time_and_no_form_starts_with_the_closing_slot(sign_in):
     def shown(answer):
-        return [int(each) for each in re.findall(r'data-for="(\d+)">', answer.text)]
+        return [int(each) for each in re.findall(r'value="(\d+)" selected', answer.text)]
 
     browser = sign_in("home0002")
     first, *_, last = (each["slot_start_s"] for each in browser.get("/market/orders.json").json["books"])
-    assert shown(browser.get("/market/orders")) == [first]
-    for slot, expected in ((last, last), ("never", first)):
+    [usual] = shown(browser.get("/market"))
+    assert first < usual < last
+    for slot, expected in ((last, last), ("never", usual)):
         assert shown(browser.post("/market/orders", data={"slot": slot, "side": "buy"})) == [expected]
 
 

@@ -249,9 +249,9 @@ def test_a_bill_tells_a_homes_own_shortfall_from_its_share_of_the_other_sides(
 @pytest.mark.parametrize(
     ("delivered_wh", "on_bill", "on_page"),
     [
-        (0, "Not delivered, price returned. 0.50 kWh agreed", "Not delivered You have got €0.075"),
+        (0, "Not delivered, price returned.", "Not delivered You have got €0.075"),
         (250, "Only 0.25 kWh delivered, price of the rest returned.", "Partly delivered You have got €0.075"),
-        (500, "Paid. Your bill leaves this energy out. 0.50 kWh sold", "Paid You have got €0.075"),
+        (500, "Paid. Your bill leaves this energy out.", "Paid You have got €0.075"),
     ],
 )
 def test_a_sale_says_whether_it_was_delivered_and_has_one_amount(
@@ -286,9 +286,9 @@ def test_a_purchase_for_which_the_meter_has_counted_nothing_is_not_called_paid_o
         patch("market.portal.trading.private_trades._list_offers", return_value=[]),
         patch.object(portal.town, "settings", replace(settings, trading=trading)),
     ):
-        listed, text = text_of(bob, "/market/private").partition("On your bill")[2], text_of(bob, page)
+        listed, text = text_of(bob, "/market/trades"), text_of(bob, page)
     assert "Nothing paid The buyer's meter has counted no energy" in text
-    assert "so nothing was paid. 0.00 kWh" in listed
+    assert "Nothing paid The buyer's meter has counted no energy" in listed
     assert "sold" not in listed
 
 

@@ -5,7 +5,6 @@ from datetime import date
 from unittest.mock import Mock, patch
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 
 from chaincode.auction.messages import PageOfSlot
 from chaincode.auction.records import Order
@@ -16,8 +15,7 @@ from market.replay.families import OrderingFamilies
 from market.service.duties.orders import place_orders
 from market.service.private_trading import desk_of
 from network.client import list_all_async
-from tests.market.portal.browsers import PHONE, running_chromium, running_portal
-from tests.market.portal.conftest import PASSWORD, hidden_fields
+from tests.market.portal.conftest import hidden_fields
 from tests.market.portal.key_forms import KNOWN, confirm, revoke, take_over
 from tests.market.portal.request_street import (
     CENT_NANO,
@@ -78,7 +76,7 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
     assert re.search(r'not trading</dt><dd><b class="bad">€0\.0[34] worse', bob.get("/money/savings").text)
     assert 'id="netted"' not in page
     assert 'id="agreed">This bill includes what was paid in advance for requests' in page
-    assert 'Taken in full</b></span><b class="good">you get €0.20' in bob.get("/market/requests").text
+    assert re.search(r"Traded in full</b></div>\s*<div.*you get €0.20", bob.get("/market/trades").text)
 
     _, issued = street.wait(invoices_of(street.market, date(2024, 7, 5)))
     totals = {each.home: each.invoice.total_cents for each in issued}
@@ -99,19 +97,16 @@ def test_a_home_that_buys_and_sells_in_one_slot_is_warned_and_its_bill_explains_
     assert 'id="opposite"' not in ann.post("/market/requests", data=terms).text
     assert confirm(ann, "/market/orders", terms | {"side": "sell"}).status_code == 303
     assert confirm(cid, "/market/orders", terms | {"side": "buy", "price_ct": "16.625"}).status_code == 303
-    assert "already sold or offered 1.00 kWh" in ann.post("/market/requests", data=terms).text
+    assert "already sold or put up for sale 1.00 kWh" in ann.post("/market/requests", data=terms).text
     assert offer(bob, ask(ann, "0.5", "18"), "0.4", "9").status_code == 303
     sale = ann.post("/market/orders", data=terms | {"side": "sell"})
     assert "already bought or asked for 0.50 kWh" in sale.text
     # An hour later, Ann's own request and her offer for Cid's cancel each other out.
     assert offer(bob, ask(ann, "0.3", "18", slot=later_s), "0.3", "9").status_code == 303
     assert offer(ann, ask(cid, "0.3", "18", slot=later_s), "0.3", "9").status_code == 303
-    street.go_on_until(12)
-    assert "past-requests" not in ann.get("/market/requests").text
-
     street.go_on_until(13)
     assert ">12.625<" in cid.get(f"/market/book?slot={NOON_S}").text
-    assert "1.00 kWh at 12.625 ct/kWh" in cid.get("/market").text.partition('id="books"')[2]
+    assert "1.00 kWh at 16.625 ct/kWh" in cid.get("/market/trades").text
 
     street.bill(DAY, ann=-0.6, bob=-0.4, cid=1)
     [line] = [each for each in ann.get(f"/money/day/{DAY}.json").json["lines"] if each["way"] == "agreed"]
@@ -121,11 +116,15 @@ def test_a_home_that_buys_and_sells_in_one_slot_is_warned_and_its_bill_explains_
         "12:00: 0.40 kWh bought, 1.00 kWh sold",
         "13:00: 0.30 kWh bought, 0.30 kWh sold",
     ]
-    assert re.findall(r'href="(.*?)"', note) == ["/market/requests", "/market/orders"]
-    shown, _, folded = ann.get("/market/requests").text.partition('<details class="card" id="past-requests">')
-    assert shown.count("own-request") == 0
-    assert folded.partition("</details>")[0].count("own-request") == 2
-    assert '<details id="past-offers">' in folded
+    assert re.findall(r'href="(.*?)"', note) == ["/market/trades"]
+    listed = ann.get("/market/trades").text
+    assert [listed.count(title) for title in ("Request: ", "Answer: ", "You sell", "Your home")] == [
+        2,
+        1,
+        1,
+        0,
+    ]
+    assert 'class="gained"' not in listed, "a net bill cannot tell what each trade of a slot has gained"
 
     # Her trades brought 9.025 ct. Shared, her 0.6 kWh would have met the only need, at 11 ct.
     assert ann.get(f"/money/day/{DAY}.json").json["trading_gain_nano"] == (9_025 - 6_600) * CENT_NANO // 1_000
@@ -158,14 +157,14 @@ def test_every_form_for_a_sale_counts_the_orders_answers_and_offers_of_the_home(
     ann, bob, _ = map(street.browser, NAMES)
     asked, terms = ask(ann, "3", "18"), {"energy_kwh": "2", "price_ct": "12"}
     order = {"slot": NOON_S, "side": "sell"} | terms
-    assert 'class="problem">After your other' not in bob.post("/market/orders", data=order).text
+    assert 'id="excess"' not in bob.post("/market/orders", data=order).text
     assert offer(bob, asked, "1", "9").status_code == 303
     assert confirm(bob, "/market/orders", order | {"energy_kwh": "1.5"}).status_code == 303
     public = terms_of(250, 120_000, range(NOON_S, NOON_S + 3_600))
     desk_of(street.market.town, "bob").publish(public, at_s=NOON_S - 3_600)
 
     # Bob expects 4 kWh, and has offered 1 + 1.5 + 0.25 of them.
-    warning = 'class="problem">After your other sales and offers, you expect to have 1.25 kWh to spare'
+    warning = "You expect to have only 1.25 kWh to spare"
     assert warning in bob.post("/market/orders", data=order).text
     assert warning in bob.post("/market/requests/offer", data=asked | terms).text
     facts = TradingFacts(servers={"relay": "unused"})
@@ -211,10 +210,7 @@ def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street)
         assert sentence in problem(browser.post("/market/requests/offer", data=terms))
     assert bob.post("/market/requests/offer", data={"slot": 10**30, "request": "x"}).status_code == 404
     without_surplus = cid.post("/market/requests/offer", data=asked | {"energy_kwh": "1", "price_ct": "9"})
-    assert (
-        'class="problem">After your other sales and offers, you expect to have 0.00 kWh'
-        in without_surplus.text
-    )
+    assert "You expect to have only 0.00 kWh" in without_surplus.text
 
     key = take_over(bob)
     revoke(bob, key=key)  # from here on, only his browser can sign
@@ -225,14 +221,14 @@ def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street)
     assert confirm(bob, "/market/requests/withdraw", mistaken, key=key).status_code == 303
     street.go_on_until(10)
     assert offers_by_request(ann) == [[(1_000, 8, 1_000), (1_500, 11, 1_000), (1_000, 13, 0)]]
-    assert "takes no more offers" in problem(cid.post("/market/requests/offer", data=asked))
+    assert "takes no more answers" in problem(cid.post("/market/requests/offer", data=asked))
     assert board(cid)["neighbours"] == []
 
 
 def test_a_neighbour_can_offer_all_the_energy_that_a_request_shows(street):
     ann, bob = map(street.browser, NAMES[:2])
     asked = ask(ann, "0.196", "18")
-    [shown_kwh] = re.findall(r"<summary>([\d.]+) kWh", bob.get("/market/requests").text)
+    [shown_kwh] = re.findall(r"Request: ([\d.]+) kWh", bob.get("/market").text)
     too_much = bob.post("/market/requests/offer", data=asked | {"energy_kwh": "0.2", "price_ct": "9"})
     assert "needs only 0.196 kWh" in problem(too_much)
     assert offer(bob, asked, shown_kwh, "9").status_code == 303
@@ -245,59 +241,6 @@ def test_the_demos_neighbours_ask_for_energy_and_let_their_agents_answer(street)
     street.wait(families.order())
     assert [each["is_open"] for each in board(ann)["neighbours"]] == [True]
     assert [each.home for each in street.portal.records.households() if each.agent_answers] == ["bob", "cid"]
-
-
-@pytest.mark.long
-def test_a_trade_by_request_is_made_in_a_browser_and_followed_to_the_bill(street):
-    with running_chromium() as chromium, running_portal(street.portal, lambda: 0) as address:
-
-        def signed_in(name):
-            page = chromium.new_page(**PHONE, base_url=address)
-            page.set_default_timeout(60_000)
-            page.goto("/market")
-            page.get_by_label("Name").fill(name)
-            page.get_by_label("Password").fill(PASSWORD)
-            page.get_by_role("button", name="Sign in", exact=True).click()
-            page.get_by_role("link", name="Request energy").click()
-            return page
-
-        ann = signed_in("ann")
-        ann.locator("select[name=slot]").select_option(str(NOON_S))
-        ann.get_by_label("Energy, kWh").fill("3")
-        ann.get_by_role("button", name="Take the suggested price").click()
-        ann.get_by_role("button", name="Publish the request").click()
-        ann.get_by_text("No offers so far").wait_for()
-
-        bob = signed_in("bob")
-        bob.locator("#open").get_by_label("Energy, kWh").fill("2")
-        bob.get_by_role("button", name="Make an offer").click()
-        bob.get_by_text("sharing would probably pay you 6 ct/kWh").wait_for()
-        bob.get_by_role("button", name="Place the offer").click()
-        bob.get_by_role("button", name="Withdraw").wait_for()
-
-        street.go_on_until(10)
-        ann.goto("/market/requests")
-        result = ann.locator(".own-request").inner_text()
-        assert re.search(r"2.00 kWh at 6.62 ct/kWh\s+Taken in full", result)
-        assert "1.00 kWh from your utility" in result
-        for page in (ann, bob):
-            found = Axe().run(page)
-            assert found.violations_count == 0, found.generate_report()
-            assert page.evaluate("document.documentElement.scrollWidth") == 390
-
-        german = chromium.new_page(**PHONE | {"locale": "de-DE"}, storage_state=ann.context.storage_state())
-        german.goto(ann.url)
-        german.get_by_text("Im Voraus bezahlt, ohne Umsatzsteuer").wait_for()
-        assert german.evaluate("document.documentElement.scrollWidth") == 390
-
-        street.bill(DAY, ann=3, bob=-2)
-        ann.goto(f"/money/day/{DAY}")
-        line = ann.locator("#lines li", has_text="from neighbours, agreed before").inner_text()
-        # at 6.62 ct and the fee of 4 ct
-        assert "2.00 kWh" in line
-        assert "€0.21" in line
-        ann.get_by_role("link", name="Check this bill").click()
-        ann.get_by_text("The amount is right.").wait_for()
 
 
 def test_an_agent_orders_no_worse_than_sharing_once_its_family_has_saved_the_choice(street):

@@ -3,7 +3,6 @@ from dataclasses import replace
 
 import pytest
 
-from market.households.household import Household
 from market.portal.app import create_app
 from tests.market.portal.conftest import billed_town
 from tests.market.portal.support import exported
@@ -47,15 +46,18 @@ def test_a_home_sees_what_it_trades_today(sign_in, portal):
     assert exported_trades["session"]["energy_wh"] == list(trades.session.energy_wh)
     page = browser.get("/market").text
     assert not today["is_plan"]
-    assert "you sell" in page
-    assert "you get €" in page
     sharing = browser.get("/market.json").json["sharing"]
     assert today["feed_in_nano_per_wh"][12] < sharing["sell_nano_per_wh"] < today["utility_nano_per_wh"][12]
-    assert (
-        f'You get about<br><span class="big good">{sharing["sell_nano_per_wh"] / 10_000:g}</span><br>ct/kWh'
-        in page
-    )
-    assert "only for energy that was agreed the day before" in page
+    assert f"get about {sharing['sell_nano_per_wh'] / 10_000:g} ct." in page
+    assert "Planning session" not in page + browser.get("/market?period=week").text
+
+    automatic = browser.get("/market/trades.json").json["automatic"]
+    both_days = today["trades"] + browser.get("/market.json").json["tomorrow"]["trades"]
+    for name in ("energy_wh", "paid_nano"):
+        assert sum(each[name] for each in automatic) == sum(each[name] for each in both_days)
+    listed = browser.get("/market/trades").text
+    assert "Your home sells" in listed
+    assert 'href="/money/day/2024-06-09"' in listed
 
 
 def test_a_bill_names_firm_trades_and_leads_to_their_place_on_the_ledger(sign_in, portal):
@@ -71,16 +73,12 @@ def test_a_bill_names_firm_trades_and_leads_to_their_place_on_the_ledger(sign_in
 
 
 @pytest.mark.parametrize("days_later", [1])
-def test_before_the_session_the_page_says_when_it_is(sign_in):
+def test_before_the_session_the_page_says_nothing_of_tomorrow(sign_in):
     browser = sign_in("home0002")
     assert browser.get("/market.json").json["tomorrow"]["session"] is None
-    assert "Each day, homes plan" in browser.get("/market").text
+    assert "homes have agreed" not in browser.get("/market").text
 
 
-def test_a_home_that_trades_nothing_is_told_so(sign_in, portal):
-    portal.records.put_households([Household(home="new", meter="new")])
-    assert "You trade nothing with neighbours before delivery" in sign_in("new").get("/market").text
-
-
-def test_without_a_ledger_the_page_says_what_goes_on(sign_in):
-    assert "The market cannot be reached" in sign_in("home0002").get("/market/orders").text
+@pytest.mark.parametrize("path", ["/market", "/market/trades", "/market/orders", "/market/requests"])
+def test_without_a_ledger_the_page_says_what_goes_on(sign_in, path):
+    assert "The market cannot be reached" in sign_in("home0002").get(path).text

@@ -60,6 +60,15 @@ async def press(page, role, name):
         await page.get_by_role(role, name=name, exact=role == "button").first.click()
 
 
+async def ask_market(page, side, start_s, kwh, price_ct=""):
+    await page.goto("/market")
+    await page.get_by_label(side).check()
+    await page.get_by_label("When").select_option(str(start_s))
+    await page.get_by_label("Energy, kWh").fill(kwh)
+    await page.get_by_label("Price, ct/kWh").fill(price_ct)
+    await page.locator("#ways[aria-busy=false]").wait_for()
+
+
 async def shown(page, path=None):
     """Return the text of a page, which must fit a phone."""
     if path:
@@ -115,11 +124,8 @@ async def test_a_trade_from_a_public_offer_reaches_the_bill_and_no_money_is_stra
             phone_of(chromium, town.apps[1][1], "ann") as seller,
             phone_of(chromium, town.apps[0][1], "bea") as buyer,
         ):
-            await seller.goto("/market/private")
+            await ask_market(seller, "Sell", noon, "1", price_ct="10")
             await press(seller, "link", "Publish an offer")
-            await seller.get_by_label("Energy, kWh").fill("1")
-            await seller.get_by_label("Price, cents per kWh").fill("10")
-            await seller.get_by_label("From").select_option(str(noon))
             await press(seller, "button", "Publish the offer")
             assert "would probably pay you 11 ct/kWh. This trade is 1 ct/kWh worse" in await shown(seller)
             assert (await Axe().run(seller)).violations_count == 0
@@ -128,15 +134,15 @@ async def test_a_trade_from_a_public_offer_reaches_the_bill_and_no_money_is_stra
             [public] = await listed(north)
             assert public.offered.offer.purse != withdrawn.offered.offer.purse
             assert len({public.negotiation_key, withdrawn.negotiation_key, key_of(code)}) == 3
-            assert "your own offer" in await shown(seller, "/market/private")
+            assert "Public offer: 1 kWh" not in await shown(seller, "/market"), "it is her own"
 
-            await buyer.goto("/market/private")
-            await press(buyer, "link", "1 kWh of 1 kWh left")
+            await ask_market(buyer, "Buy", noon, "0.8")
+            assert "0.8 kWh at 14 ct/kWh" in await buyer.locator("[data-way=public-offer]").inner_text()
+            await press(buyer, "link", "Buy")
             assert "you would probably pay 15 ct/kWh" in await shown(buyer)
-            await buyer.get_by_label("Energy, kWh").fill("0.8")
-            await press(buyer, "button", "Send the offer")
+            await press(buyer, "button", "Send the proposal")
             await town.until(lambda: ann.trade(noon, stage="your-turn"))
-            await seller.goto("/market/private")
+            await seller.goto("/market/trades")
             await press(seller, "link", "You sell 0.8 kWh")
             assert "This trade is 1 ct/kWh worse" in await shown(seller)
             await press(seller, "button", "Accept")
@@ -168,8 +174,14 @@ async def test_a_trade_from_a_public_offer_reaches_the_bill_and_no_money_is_stra
             await update_read_models(town)
             # Bea drew 440 Wh. Ann's utility pays 6 ct for the rest of her kilowatt-hour.
             assert (await bill_of(east, "ann")).amount_nano == -(1_000 - 440) * 60_000
-            assert "You have paid €0.044 for 0.44 kWh" in await shown(buyer, buyer.url)
-            await press(buyer, "link", "See the bill")
+            assert (
+                "Agreed €0.08 Held €0.08 Meter's receipt 0.44 kWh Payment €0.044 €0.036 stay with the buyer"
+                in await shown(buyer, buyer.url)
+            )
+            assert (await Axe().run(buyer)).violations_count == 0
+            await press(buyer, "link", "Your trades")
+            assert await buyer.locator(".trade").count() == 1, "the trade and its declaration are one line"
+            await press(buyer, "link", "Bill")
             assert "You bought 0.440 kWh in private. You have already paid €0.044" in await shown(buyer)
             assert "You have already received €0.044" in await shown(seller, f"/money/day/{FIRST}")
 

@@ -193,7 +193,7 @@ def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_f
     records.change_household("ann", until=None)
     wide = SharingEstimate(sell_nano_per_wh=60_000, buy_nano_per_wh=200_000, fee_nano_per_wh=45_000, days=1)
     without_sharing = patch(
-        "market.portal.trading.books.sharing_estimates", lambda _, starts: dict.fromkeys(starts, wide)
+        "market.portal.trading.books.sharing_estimates", lambda _, starts, _home: dict.fromkeys(starts, wide)
     )
     with signed_in(valley.east, Role.HOME) as browser, without_sharing:
         book = browser.get("/market/orders.json").json["books"][0]
@@ -213,8 +213,9 @@ def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_f
             limited = browser.get("/market/orders.json").json["books"][0]["suggested"]
         assert limited["sell_nano_per_wh"] == EAST.top * 10**4
         assert limited["buy_nano_per_wh"] == EAST.utility * 10**4
-        page = browser.get("/market/orders").text
-        assert "sell at 13 ct/kWh, buy at 17.5 ct/kWh." in page
+        with patch("market.portal.trading.gains.sharing_during", return_value=wide):
+            page = browser.get(f"/market?side=buy&slot={book['slot_start_s']}").text
+        assert "kWh at 17.5 ct/kWh" in page
         assert "includes the grid fee of 4.5 ct/kWh" in page
         assert "follows the 2.00 kWh" in page
 

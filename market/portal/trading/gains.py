@@ -1,0 +1,124 @@
+"""What a trade would probably gain or lose a home in money, compared with not trading."""
+
+from dataclasses import dataclass
+
+import msgspec
+
+from chaincode.auction.messages import ExposureRef
+from chaincode.auction.records import Exposure
+from market.agents.forecast.sharing_prices import SharingEstimate
+from market.portal.context import own_household, the_portal
+from market.portal.signing import client_of
+from market.portal.trading.desk_figures import DeskSite
+from market.portal.trading.outlook import needed_wh, sharing_during, spare_wh
+from network.client import ClientError
+
+
+class TradeGain(msgspec.Struct, frozen=True, kw_only=True):
+    """What a trade gains without VAT if it finds its partner; a loss is negative.
+
+    `least_nano` and `most_nano` hold at the ends of the range of the home's estimated price.
+    """
+
+    least_nano: int
+    expected_nano: int
+    most_nano: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SlotOutlook:
+    """What a home expects in a slot in which it wants to buy, or to sell.
+
+    Attributes
+    ----------
+    own_wh : the demand or surplus that it has not traded yet; None if it has no forecast
+    is_billed_by_meter : whether the bill credits what a request has bought from the utility
+    """
+
+    buys: bool
+    sharing: SharingEstimate | None
+    own_wh: int | None
+    utility_nano_per_wh: int
+    feed_in_nano_per_wh: int
+    fee_nano_per_wh: int
+    is_billed_by_meter: bool
+
+    def without_fee(self, price_nano_per_wh: int) -> int:
+        """Return what the seller gets of the home's own price; a buyer's price includes the grid fee."""
+        return price_nano_per_wh - self.fee_nano_per_wh if self.buys else price_nano_per_wh
+
+    def gain(self, energy_wh: int, price_nano_per_wh: int) -> TradeGain | None:
+        """Return the gain of a binding trade at the home's own price; None without an estimate."""
+        if self.sharing is None:
+            return None
+        price = self.without_fee(price_nano_per_wh)
+        kept_wh = energy_wh if self.own_wh is None else min(energy_wh, self.own_wh)
+        # The bill reverses energy that does not flow at the utility's price: see `by_meter._unkept`.
+        if self.buys:
+            unkept_nano_per_wh = price - self.feed_in_nano_per_wh
+        else:
+            unkept_nano_per_wh = self.utility_nano_per_wh - self.fee_nano_per_wh - price
+        unkept_nano = (energy_wh - kept_wh) * max(unkept_nano_per_wh, 0)
+        return gain_against(self.sharing, kept_wh, price, buys=self.buys, cost_nano=unkept_nano)
+
+    def request_gain(self, energy_wh: int, limit_nano_per_wh: int) -> TradeGain | None:
+        """Return the gain of a request whose answers ask halfway between sharing and its limit, as agents do.
+
+        At worst they ask the limit itself.
+        """
+        if self.sharing is None:
+            return None
+        lowest = self.sharing.cautious().sell_nano_per_wh + self.fee_nano_per_wh
+        usual = self.gain(energy_wh, min((lowest + limit_nano_per_wh) // 2, limit_nano_per_wh))
+        # Without billing by meter, a request that nobody answers is a firm purchase from the utility.
+        worst = self.gain(
+            energy_wh, limit_nano_per_wh if self.is_billed_by_meter else self.utility_nano_per_wh
+        )
+        if usual is None or worst is None:
+            return None
+        return msgspec.structs.replace(usual, least_nano=worst.least_nano)
+
+
+def gain_against(
+    sharing: SharingEstimate, energy_wh: int, price_nano_per_wh: int, *, buys: bool, cost_nano: int = 0
+) -> TradeGain:
+    """Return the gain of energy that flows at a price without the grid fee, less a further cost."""
+    least, expected, most = sharing.gain_nano_per_wh(price_nano_per_wh, buys=buys)
+    return TradeGain(
+        least_nano=energy_wh * least - cost_nano,
+        expected_nano=energy_wh * expected - cost_nano,
+        most_nano=energy_wh * most - cost_nano,
+    )
+
+
+def slot_outlook(site: DeskSite, start_s: int, *, buys: bool) -> SlotOutlook:
+    """Return what the signed-in home expects in a slot."""
+    portal = the_portal()
+    slot = range(start_s, start_s + site.calendar.slot_s, site.calendar.slot_s)
+    own_wh = (needed_wh if buys else spare_wh)(site, slot).get(start_s)
+    if buys and own_wh:
+        own_wh = max(own_wh - exposure_in(start_s).buying_wh, 0)
+    prices = portal.tariff.prices([start_s])
+    period = portal.views.period(site.calendar.place(start_s)[0])
+    return SlotOutlook(
+        buys=buys,
+        sharing=sharing_during(site, range(slot.start, slot.stop)),
+        own_wh=own_wh,
+        utility_nano_per_wh=int(prices.utility[0]),
+        feed_in_nano_per_wh=int(prices.feed_in[0]),
+        fee_nano_per_wh=int(prices.neighbours[0]),
+        is_billed_by_meter=period is not None and bool(period.by_meter),
+    )
+
+
+def exposure_in(start_s: int) -> Exposure:
+    """Return what the signed-in home has promised in a slot; nothing if the ledger is away."""
+    town = the_portal().town
+    own = ExposureRef(
+        market_id=town.settings.market_id, slot_start_s=start_s, party_id=town.party(own_household().home)
+    )
+    try:
+        with client_of(town.member("auditor")) as client:  # the home's key may be in a browser
+            return client.evaluate("auction:read_exposure", own, Exposure)
+    except ClientError:  # sending the trade reports what is wrong with the ledger
+        return Exposure(party_id=own.party_id)

@@ -1,0 +1,189 @@
+"""Market compares the ways to trade in money, and each trade is followed from there to its bill.
+
+The prices are those of `request_street`. Public offers need hold nodes, so they are traded from Market in
+`tests/market/service/test_public_offers.py`.
+"""
+
+import re
+from unittest.mock import patch
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+
+from market.agents.forecast.sharing_prices import SharingEstimate
+from tests.market.portal.browsers import PHONE, running_chromium, running_portal
+from tests.market.portal.conftest import PASSWORD
+from tests.market.portal.key_forms import confirm
+from tests.market.portal.request_street import CENT_NANO, CENT_NANO_PER_WH, DAY, NOON_S, ask, request_street
+
+HOUR_S = 3_600
+
+
+@pytest.fixture
+def street(tmp_path):
+    with request_street(tmp_path / "town") as street:
+        yield street
+
+
+def compared(browser, **wish):
+    return browser.get("/market.json", query_string={"slot": NOON_S} | wish).json["comparison"]
+
+
+def gains_in_cents(comparison, figure="expected_nano"):
+    return {way["kind"]: way["gain"][figure] / CENT_NANO for way in comparison["ways"]}
+
+
+def test_the_ways_are_compared_in_money_and_a_predicted_loss_is_the_one_on_the_bill(street):
+    ann, bob = map(street.browser, ("ann", "bob"))
+    usual = ann.get("/market.json").json["comparison"]
+    assert usual["slot_start_s"] > usual["starts_s"][0], "the first slot is about to close"
+    assert [way["kind"] for way in usual["ways"]] == ["order", "request"]
+
+    # Sharing would pay Bob 6 ct for each of his 4 kWh. Ann's limit leaves him 14 ct after the grid fee.
+    ask(ann, "3", "18", slot=NOON_S)
+    selling = compared(bob)
+    assert (selling["side"], selling["energy_wh"]) == ("sell", 4_000)
+    selling = compared(bob, side="sell", energy_kwh="5", price_ct="7")
+    # His fifth kWh is not there, and the utility delivers it for 20 - 4 ct. Ann asks for only three.
+    assert gains_in_cents(selling) == {"order": 4 * (7 - 6) - (16 - 7), "answer": 3 * (7 - 6)}
+
+    # Cid expects to need nothing, so a kWh at 8 ct and the fee would go back to the utility for 6 ct.
+    cid = street.browser("cid")
+    terms = {"side": "buy", "slot": NOON_S + HOUR_S, "energy_kwh": "1", "price_ct": "12"}
+    buying = compared(cid, **terms)
+    assert gains_in_cents(buying)["order"] == -2
+    assert buying["best"] is None
+    page = cid.get("/market", query_string=terms).text
+    assert "Doing nothing is best" in page
+    assert ">2 ct loss<" in page
+    for path in ("/market/orders", "/market/requests"):
+        assert "You expect to need only 0.00 kWh." in cid.post(path, data=terms).text
+    assert confirm(cid, "/market/orders", terms).status_code == 303
+    assert confirm(bob, "/market/orders", terms | {"side": "sell", "price_ct": "8"}).status_code == 303
+    street.go_on_until(14)
+    street.bill(DAY)
+    assert cid.get(f"/money/day/{DAY}.json").json["total_nano"] == 2 * CENT_NANO
+    assert 'class="gained">2 ct loss<' in cid.get("/market/trades").text
+
+
+def test_a_way_is_best_only_if_it_gains_across_the_range_and_can_find_a_partner(street):
+    bob, ann = street.browser("bob"), street.browser("ann")
+
+    def best(price_ct):
+        comparison = compared(bob, side="sell", energy_kwh="2", price_ct=price_ct)
+        return None if comparison["best"] is None else comparison["ways"][comparison["best"]]["kind"]
+
+    cent = CENT_NANO_PER_WH
+    estimate = SharingEstimate(
+        sell_nano_per_wh=8 * cent,
+        buy_nano_per_wh=16 * cent,
+        fee_nano_per_wh=4 * cent,
+        days=7,
+        sell_between=(6 * cent, 10 * cent),
+    )
+    with patch(
+        "market.portal.trading.private_trades.sharing_estimates",
+        lambda _, starts, _home: dict.fromkeys(starts, estimate),
+    ):
+        risky = compared(bob, side="sell", energy_kwh="2", price_ct="9")
+        assert gains_in_cents(risky) == {"order": 2 * (9 - 8)}
+        assert gains_in_cents(risky, "least_nano") == {"order": 2 * (9 - 10)}
+        assert [best(price_ct) for price_ct in ("9", "11", "13")] == [None, "order", None]
+        bid = {"side": "buy", "slot": NOON_S, "energy_kwh": "1", "price_ct": "17"}
+        assert confirm(ann, "/market/orders", bid).status_code == 303
+        street.go_on_until(9)
+        assert best("13") == "order", "a buyer would lose at this price, but Ann has bid it"
+
+    for wrong, sentence in (
+        ({"energy_kwh": "much"}, "Give the energy"),
+        ({"price_ct": "0.15"}, "Did you mean 15 ct/kWh?"),
+        ({"slot": "1"}, "takes no more orders"),
+    ):
+        assert sentence in compared(bob, **wrong)["problem"]
+
+
+def signed_in(chromium, address, name, **options):
+    page = chromium.new_page(**PHONE | options, base_url=address)
+    page.set_default_timeout(60_000)
+    page.goto("/today")
+    page.get_by_label("Name").fill(name)
+    page.get_by_label("Password").fill(PASSWORD)
+    press(page, "button", "Sign in")
+    return page
+
+
+def press(page, role, name):
+    with page.expect_navigation():
+        page.get_by_role(role, name=name, exact=True).first.click()
+
+
+def ask_market(page, side, kwh, price_ct=""):
+    page.goto("/market")
+    page.get_by_label(side).check()
+    page.get_by_label("When").select_option(str(NOON_S))
+    page.get_by_label("Energy, kWh").fill(kwh)
+    page.get_by_label("Price, ct/kWh").fill(price_ct)
+
+
+def check_accessible(page):
+    found = Axe().run(page)
+    assert found.violations_count == 0, found.generate_report()
+    assert page.evaluate("document.documentElement.scrollWidth") == 390
+
+
+@pytest.mark.long
+def test_orders_a_request_and_an_answer_are_made_on_market_and_followed_to_their_bills(street):
+    with running_chromium() as chromium, running_portal(street.portal, lambda: 0) as address:
+        ann, bob = (signed_in(chromium, address, name) for name in ("ann", "bob"))
+        for role, name in (("link", "Market"), ("button", "Order"), ("button", "Place the order")):
+            press(ann, role, name)  # three clicks from Today, at the suggested price
+        ann.get_by_text("Your order is placed.").wait_for()
+        with ann.expect_navigation():
+            ann.get_by_role("button", name="Withdraw the order").click()
+
+        ask_market(ann, "Buy", "3", "18")
+        ann.locator("#ways[aria-busy=false]").wait_for()
+        press(ann, "button", "Ask neighbours")
+        press(ann, "button", "Publish the request")
+
+        cid = signed_in(chromium, address, "cid", java_script_enabled=False)
+        ask_market(cid, "Buy", "1", "12")
+        with cid.expect_navigation():
+            cid.keyboard.press("Enter")  # compares, and orders nothing
+        assert "1 kWh at 12 ct/kWh" in cid.locator("[data-way=order]").inner_text()
+        press(cid, "button", "Order")
+        press(cid, "button", "Place the order")
+
+        ask_market(bob, "Sell", "2", "9")
+        bob.locator("#ways[aria-busy=false]").wait_for()
+        assert "6 ct gain" in bob.locator("[data-way=answer]").inner_text()
+        check_accessible(bob)
+        press(bob, "button", "Answer the request")
+        press(bob, "button", "Send the answer")
+        ask_market(bob, "Sell", "1", "8")
+        bob.locator("#ways[aria-busy=false]").wait_for()
+        press(bob, "button", "Order")
+        press(bob, "button", "Place the order")
+
+        street.go_on_until(13)
+        street.bill(DAY, ann=3, bob=-3, cid=1)
+        for page, title, result, bill_line in (
+            (ann, "Request: 3.00 kWh", r"Traded in part: 2.00 kWh\s+€0.46", r"2.00 kWh.*€0.26"),
+            (cid, "You buy 1.00 kWh", r"Traded in full\s+€0.12", r"1.00 kWh.*€0.12"),
+            (bob, "Answer: 2.00 kWh", r"Traded in full\s+you get €0.18", r"3.00 kWh.*you get €0.26"),
+            (bob, "You sell 1.00 kWh", r"Traded in full\s+you get €0.08", r"3.00 kWh.*you get €0.26"),
+        ):
+            page.goto("/market/trades")
+            line = page.locator(".trade", has_text=title)
+            assert re.search(result, line.inner_text())
+            line.get_by_role("link", name="Bill").click()
+            billed = page.locator("#lines li", has_text="agreed before").inner_text()
+            assert re.search(bill_line, billed, re.DOTALL)
+        press(ann, "link", "Check this bill")
+        ann.get_by_text("The amount is right.").wait_for()
+
+        german = chromium.new_page(**PHONE | {"locale": "de-DE"}, storage_state=ann.context.storage_state())
+        german.goto(f"{address}/market/trades")
+        german.get_by_text("Antworten: 1").click()
+        german.get_by_text("Im Voraus bezahlt, ohne Umsatzsteuer").wait_for()
+        check_accessible(german)
