@@ -91,7 +91,7 @@ def _market_steps(offer_path: str) -> list[TourStep]:
             name="escrow",
             title=gettext("Private trades by SPB"),
             text=gettext("Escrow holds the money until delivery."),
-            links=[_family(gettext("Your trades"), "/market/private"), *offer],
+            links=[_family(gettext("Your trades"), "/market/trades"), *offer],
         ),
     ]
 
