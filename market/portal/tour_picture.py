@@ -14,8 +14,11 @@ from market.portal.console.blocks import validator_names
 from market.portal.console.ledger import read_ledger
 from market.portal.context import Portal
 from network.client import ClientError
+from wattloom import DAY_S
 
-NEWEST_BLOCKS: Final = 4
+SHOWN_BLOCKS: Final = 4
+READ_BLOCKS: Final = 12
+"""Many blocks are empty, so the picture prefers those with transactions among this many."""
 
 
 class SimulatedHome(msgspec.Struct, frozen=True, kw_only=True):
@@ -25,7 +28,7 @@ class SimulatedHome(msgspec.Struct, frozen=True, kw_only=True):
     ------
     account : the demo's account for this home, if it has one
     net_w : what its meter has counted; negative: it has fed in
-    has_panels : whether it has generated or fed in on that day
+    has_panels : whether it has generated or fed in on that day or the day before
     battery_percent : None without a battery, or if the home's agent runs at home
     """
 
@@ -73,10 +76,12 @@ def newest_blocks() -> NewestBlocks | None:
         with read_ledger() as reader:
             ledger = reader.client.describe()
             node = reader.client.describe_node()
-            heights = range(max(1, ledger.height - NEWEST_BLOCKS + 1), ledger.height + 1)
+            heights = range(max(1, ledger.height - READ_BLOCKS + 1), ledger.height + 1)
             blocks = block_rows(reader, ledger, [heights], validator_names(reader.client, ledger))
     except ClientError:
         return None
+    preferred = sorted(blocks, key=lambda block: (block.transactions > 0, block.height))[-SHOWN_BLOCKS:]
+    blocks = [block for block in blocks if block in preferred]
     validators = node.validators if node else ()
     return NewestBlocks(validators={each.node: each.signs for each in validators}, blocks=blocks)
 
@@ -86,6 +91,7 @@ def _homes_of(portal: Portal, accounts: Mapping[str, str], at_s: int) -> list[Si
     midnight_s, place = settings.calendar.place(settings.calendar.start_of(at_s) - settings.slot_s)
     metered = _readings(portal, midnight_s, Source.METER)
     reported = _readings(portal, midnight_s, Source.LIVE)
+    sunny = _homes_with_panels(portal, midnight_s)
     homes = []
     for household in portal.records.households():
         net_wh = metered.get(household.home, Reading(net_wh=[])).net_wh[: place + 1] or [0]
@@ -98,11 +104,19 @@ def _homes_of(portal: Portal, accounts: Mapping[str, str], at_s: int) -> list[Si
             home=household.home,
             account=accounts.get(portal.town.party(household.home), ""),
             net_w=net_wh[-1] * 3_600 // settings.slot_s,
-            has_panels=any(devices.sun_wh) or min(net_wh) < 0,
+            has_panels=household.home in sunny,
             battery_percent=battery_percent,
         )
         homes.append(home)
     return homes
+
+
+def _homes_with_panels(portal: Portal, midnight_s: int) -> set[str]:
+    found = set()
+    for source in (Source.LIVE, Source.METER):
+        for day in portal.records.readings(midnight_s - DAY_S, midnight_s + 1, source=source).values():
+            found |= {home for home, read in day.items() if any(read.sun_wh) or min([0, *read.net_wh]) < 0}
+    return found
 
 
 def _readings(portal: Portal, midnight_s: int, source: Source) -> dict[str, Reading]:
