@@ -95,12 +95,10 @@ def move_slider(page):
 def take_slow_next_step(page):
     """Press "Next step" in the console, which updates itself as the family before the next page arrives."""
     held = []
-    page.route("**/demo/open?*", lambda route: held.append(route))
+    page.route(re.compile("/demo/open"), lambda route: held.append(route))
     with page.expect_response(lambda answer: answer.status == 404):
         page.get_by_role("button", name="Next step").click(no_wait_after=True)
-        while not held:
-            time.sleep(0.05)
-            page.context.cookies()  # lets Playwright deliver the request
+        wait_for(lambda: page.context.cookies() and held, "the form is sent")  # a call delivers events
         signed_in_as_family = held[0].fetch(max_redirects=0)
     time.sleep(0.5)  # a reload would have begun by now
     with page.expect_navigation():
