@@ -63,7 +63,7 @@ def _home_steps(*, has_cooling: bool) -> list[TourStep]:
         TourStep(
             name="devices",
             title=gettext("Cooling and appliances"),
-            text=gettext("It cools ahead, and picks start times."),
+            text=gettext("The agent cools ahead, and picks start times."),
             links=[
                 *([cooled] if has_cooling else []),
                 _family(gettext("Washing machine"), "/home/appliances"),

@@ -157,10 +157,11 @@ def _generated(path: Path, homes: int, past_days: int, *, is_lopsided: bool = Fa
     if past_days == 1:
         return generate()
     roof = 1 if is_lopsided else LARGE_ROOF  # a lopsided community has large roofs already
+    summer_k = 0 if is_lopsided else SUMMER_K  # other weather could cost a network's start more iterations
     return generate(
         traded_from=PRESENT - timedelta(days=past_days),
         sunshine=lambda day: roof * (CLOUDY if day < SUNNY_FROM else SUNNY),
-        warming_k=lambda day: 0 if day < SUNNY_FROM else SUMMER_K,
+        warming_k=lambda day: 0 if day < SUNNY_FROM else summer_k,
     )
 
 

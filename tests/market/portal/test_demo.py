@@ -193,7 +193,7 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
             r"and traded energy, (?:so (\w+) owes \w+ (\S+) EUR for (\S+);|but no statement)", demo.said
         )
         stage = sell_in_private(signed_in(north, "anna", PASSWORD), demo.said)
-        skip_to(signed_in(north, "anna", PASSWORD), "session")
+        skip_to(signed_in(north, "staff", PASSWORD), "session")  # anna's button leads to her trade's bill
         check_past(north, "anna", homes=homes // 2, past_days=past_days)
         check_past(east, "ben", homes=homes // 2, past_days=past_days)
         assert follow_tour(north) == [*STEPS[:7], "utilities", *STEPS[7:]]
