@@ -160,8 +160,8 @@ def open_slots(portal: Portal, household: Household, now_s: int) -> list[int]:
     return [start_s for start_s in both if start_s - wait_s > now_s][:SLOTS]
 
 
-def open_books(portal: Portal, household: Household) -> OpenBooks:
-    """Return the next slots' order books and the home's own orders, from the ledger."""
+def open_books(portal: Portal, household: Household, *, with_prices: bool = True) -> OpenBooks:
+    """Return the next slots' order books and the home's own orders, and `with_prices` the suggestions."""
     party_id = portal.town.party(household.home)
     placed = portal.accounts.orders.since(household.home, int(portal.now_s()) - SHOWN_S)
     by_people = {each.order_id for each in placed}
@@ -169,7 +169,7 @@ def open_books(portal: Portal, household: Household) -> OpenBooks:
         with client_of(portal.town.member("auditor")) as client:  # the home's key may be in a browser
             starts = open_slots(portal, household, ledger_now_s(portal, client))
             misfit = find_misfit(client, portal.town.settings, starts[0]) if starts else ""
-            sharing = sharing_estimates(portal, starts, household)
+            sharing = sharing_estimates(portal, starts, household) if with_prices else {}
             books = [
                 _open_book(portal, client, party_id, each, by_people, sharing.get(each))
                 for each in ([] if misfit else starts)
@@ -253,7 +253,7 @@ def _open_book(
         offered_wh=slot.supply_wh,
         own=[each.order for each in own if each.order is not None],
         by_agent=[order_id for order_id in ids if order_id not in by_people],
-        suggested=suggest(portal, client, start_s, sharing),
+        suggested=None if sharing is None else suggest(portal, client, start_s, sharing),
         sharing=sharing,
     )
 

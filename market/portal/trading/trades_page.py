@@ -38,6 +38,7 @@ class OwnTrades(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
+    orders : without suggested prices
     gains_nano : for each billed day, what its trades gained against not trading, by the start of their slot
     """
 
@@ -95,7 +96,7 @@ def trades_by_day(figures: OwnTrades) -> dict[date, list[TradeLine]]:
 def _own_trades() -> OwnTrades:
     portal = the_portal()
     household = own_household()
-    orders = open_books(portal, household)
+    orders = open_books(portal, household, with_prices=False)
     figures = OwnTrades(
         orders=orders,
         requests=request_board(portal, household),
