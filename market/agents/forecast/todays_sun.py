@@ -2,6 +2,7 @@
 
 Neighbours have the same weather. So a home that sees less sun than on an earlier day expects that the
 community has less to spare than it had then. No neighbour's reading is needed for that.
+`benchmarks.own_price` measures the result.
 """
 
 from collections.abc import Mapping, Sequence
@@ -9,26 +10,34 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from market.agents.forecast.forecasts import by_clock
+from market.agents.forecast.forecasts import SUN_MEMORY, by_clock
 from market.homes.checks import FloatArray
 from market.households.readings import Reading
 from market.local_time import SlotCalendar
 from wattloom import DAY_S
 
-MEMORY: Final = 0.8
-LIKENESS: Final = 0.25
-DIM: Final = 0.1
+HOUR_S: Final = 3_600
+
+LIKENESS: Final = 0.15
+"""A day counts half if its sun differed from today's by this share of a clear sky."""
+
+TWILIGHT: Final = 0.05
+"""Readings tell little while a clear sky gives less than this share of its peak."""
+
 WHOLE_DAY: Final = 0.3
-SLOPE: Final = 1.0
+"""The weight of the whole day so far beside the last hour; it tells how full the batteries are."""
+
+LEVERAGE: Final = 1.6
+"""Surplus changes so much faster than the sun, because homes use the first part of their sun themselves."""
 
 
 class SunEvidence(NamedTuple):
-    """How D earlier days apply to H coming slots, (D, H) each.
+    """How D earlier days apply to H slots, (D, H) each.
 
     Attributes
     ----------
     weights : from 0 to 1; days whose weather was like today's count more
-    more_spare_wh : what the community would have had more to spare on that day, with today's sun
+    more_spare_wh : how much more the community would have had to spare on that day, with today's sun
     """
 
     weights: FloatArray
@@ -42,39 +51,50 @@ def sun_evidence(
     starts: range,
     calendar: SlotCalendar,
 ) -> SunEvidence:
-    shape = spare_wh.shape
-    nothing = SunEvidence(np.ones(shape), np.zeros(shape))
+    """Compare a home's newest sun with that of earlier days. Without any, all days apply as they were.
+
+    Parameters
+    ----------
+    own : the home's readings by midnight
+    days_s, spare_wh : when the earlier days began, and the community's surplus at the times of `starts`
+    """
+    as_they_were = SunEvidence(np.ones_like(spare_wh), np.zeros_like(spare_wh))
     if not own or not days_s or max(own) <= max(days_s):
-        return nothing
-    slot_s = calendar.slot_s
-    slots = DAY_S // slot_s
-    earlier = np.array([_sun_wh(own.get(each), slots) for each in days_s])
+        return as_they_were
     today_s = max(own)
-    seen = len(own[today_s].sun_wh)
-    today = np.full(slots, np.nan)
-    today[by_clock(range(today_s, today_s + seen * slot_s, slot_s), calendar.zone)] = _sun_wh(
-        own[today_s], seen
-    )
-    clear = np.nan_to_num(earlier).max(axis=0)
-    if not clear.any() or not seen:
-        return nothing
-    gap = np.nan_to_num(today - earlier)
-    last = np.arange(slots)
-    last = (last < seen) & (last >= seen - 3600 // slot_s)
-    dim = DIM * clear.max() * last.sum()
-    recent = gap[:, last].sum(axis=1) / (clear[last].sum() + dim)
-    whole = gap.sum(axis=1) / (clear[:seen].sum() + dim)
-    brighter = (1 - WHOLE_DAY) * recent + WHOLE_DAY * whole
-    hours = np.maximum(np.array(starts) - today_s - seen * slot_s, 0) / 3600
-    brighter = brighter[:, None] * MEMORY**hours
+    seen = range(today_s, today_s + len(own[today_s].sun_wh) * starts.step, starts.step)
+    earlier_wh = np.array([_sun_wh(own.get(each), DAY_S // starts.step) for each in days_s])
     places = by_clock(starts, calendar.zone)
-    earlier = earlier[:, places]
-    known = ~np.isnan(earlier)
-    slope = SLOPE * spare_wh[known].sum() / earlier[known].sum()
-    return SunEvidence(1 / (1 + (brighter / LIKENESS) ** 2), slope * brighter * clear[places])
+    own_wh = np.nansum(earlier_wh[:, places])
+    if not seen or not own_wh > 0:
+        return as_they_were
+    clear_wh = np.nan_to_num(earlier_wh).max(axis=0)
+    seen_places = by_clock(seen, calendar.zone)
+    gaps_wh = np.nan_to_num(_sun_wh(own[today_s], len(seen)) - earlier_wh[:, seen_places])
+    brighter = _brighter(gaps_wh, clear_wh[seen_places], peak_wh=clear_wh.max(), slot_s=starts.step)
+    hours_ahead = np.maximum(np.array(starts) - seen.stop - HOUR_S, 0) / HOUR_S
+    brighter = brighter[:, None] * SUN_MEMORY**hours_ahead
+    spare_per_own = spare_wh[~np.isnan(earlier_wh[:, places])].sum() / own_wh
+    return SunEvidence(
+        weights=1 / (1 + (brighter / LIKENESS) ** 2),
+        more_spare_wh=LEVERAGE * spare_per_own * brighter * clear_wh[places],
+    )
+
+
+def _brighter(gaps_wh: FloatArray, clear_wh: FloatArray, *, peak_wh: float, slot_s: int) -> FloatArray:
+    """Return how much brighter today is than each day, (D,), as a share of a clear sky.
+
+    `gaps_wh` (D, S) is today's sun less theirs in the slots so far, and `clear_wh` (S,) a clear day's.
+    """
+    per_hour = HOUR_S // slot_s
+    twilight_wh = TWILIGHT * peak_wh * per_hour
+    last_hour = gaps_wh[:, -per_hour:].sum(axis=1) / (clear_wh[-per_hour:].sum() + twilight_wh)
+    whole_day = gaps_wh.sum(axis=1) / (clear_wh.sum() + twilight_wh)
+    return np.asarray((1 - WHOLE_DAY) * last_hour + WHOLE_DAY * whole_day)
 
 
 def _sun_wh(reading: Reading | None, slots: int) -> FloatArray:
+    """Return a day's sun; not-a-number where it is missing, or if the day has another length."""
     sun_wh = np.full(slots, np.nan)
     if reading is not None and len(reading.sun_wh) == slots:
         sun_wh[:] = reading.sun_wh

@@ -132,7 +132,7 @@ def test_every_page_has_the_same_one_number_and_rebate_and_no_minus(sign_in, por
         assert without_parts.count("€") == 2  # that figure, and one saving
         assert f"a rebate of €{rebate_nano / 1e9:.2f} " in parts
         assert "-€" not in page
-        assert "Orders and trades made" not in page
+        assert "not trading" not in page
     assert "-€" not in browser.get("/history").text
     latest = browser.get("/money.json").json["latest"]
     assert (latest["days"][0]["total_nano"], latest["rebate_nano"]) == (bill.amount_nano, rebate_nano)
