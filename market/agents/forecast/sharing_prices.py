@@ -37,12 +37,13 @@ COMPARED_DAYS: Final = 7
 SHARING_DAYS: Final = 14
 """The number of earlier days on which estimates are based."""
 
-OUTSIDE: Final = 0.1
-"""The share of the scenarios that lie beyond each end of an estimate's range."""
+QUANTILES: Final = 0.1, 0.5, 0.9
+"""An estimate is the median of its scenarios, and its range leaves out a tenth of them at each end."""
 
-SUPPLY_DOUBT, DOUBT_OF_ONE_DAY = 0.1, 1.0
-"""Scenarios also vary each day's supply, by a factor whose logarithm is the first figure plus the second
-divided by the number of days. So the range is wide while few days are known."""
+SUPPLY_DOUBT: Final = 0.15
+DOUBT_OF_ONE_DAY: Final = 1.0
+"""Each earlier day also gives a scenario with less supply, and one with more. The logarithm of the factor is
+`SUPPLY_DOUBT` plus this figure divided by the number of days, so the range is wide while few are known."""
 
 STEP_NANO_PER_WH: Final = 100
 """Estimates and suggested prices are in hundredths of a cent per kWh, like the order book's."""
@@ -156,12 +157,12 @@ class SharingBasis(NamedTuple):
             own or {}, self.days_s, self.earlier.spare_wh, starts, self.calendar
         )
         spare_wh = np.maximum(self.earlier.spare_wh + more_spare_wh, 0)
-        doubt = SUPPLY_DOUBT + DOUBT_OF_ONE_DAY / max(len(self.days_s), 0.25)
-        factors = np.exp([0, -doubt, doubt])[:, None, None]
+        doubt = SUPPLY_DOUBT + DOUBT_OF_ONE_DAY / (len(self.days_s) or 0.25)  # without a day, anything goes
+        factors = np.exp([-doubt, 0, doubt])[:, None, None]
         gained, saved = rebates(self.period, self.prices, self.earlier.with_supply(factors * spare_wh))
         shortfall, surplus, _, fee = self.prices
-        sells = (surplus + _summary(gained, weights)).astype(int).T.tolist()
-        buys = (shortfall - _summary(saved, weights)).astype(int).T.tolist()
+        sells = (surplus + _quantiles(gained, weights)).astype(int).T.tolist()
+        buys = (shortfall - _quantiles(saved, weights)).astype(int).T.tolist()
         return {
             start_s: SharingEstimate(
                 sell_nano_per_wh=sell[1],
@@ -227,22 +228,15 @@ async def read_compared_sums(
     return earlier
 
 
-def _summary(rebate_nano: FloatArray, weights: FloatArray) -> FloatArray:
-    """Return the low, the expected and the high rebate, (3, T), of the scenarios (S, D, T).
-
-    The first scenario of each day has its supply unvaried. `weights` are the days', (D, T).
-    """
-    expected = np.average(rebate_nano[0], axis=0, weights=weights)
+def _quantiles(rebate_nano: FloatArray, weights: FloatArray) -> FloatArray:
+    """Return the `QUANTILES` (3, T) of the rebates in S scenarios of each day, (S, D, T), weighted by day."""
     scenarios = np.concatenate(rebate_nano)
     order = scenarios.argsort(axis=0)
     ordered = np.take_along_axis(scenarios, order, axis=0)
     reached = np.take_along_axis(np.tile(weights, (len(rebate_nano), 1)), order, axis=0).cumsum(axis=0)
-    slots = np.arange(len(expected))
-    low, high = (
-        ordered[(reached >= share * reached[-1]).argmax(axis=0), slots] for share in (OUTSIDE, 1 - OUTSIDE)
-    )
-    rows = np.array([np.minimum(low, expected), expected, np.maximum(high, expected)])
-    return np.asarray(np.rint(rows / STEP_NANO_PER_WH) * STEP_NANO_PER_WH)
+    places = np.array([(reached >= share * reached[-1]).argmax(axis=0) for share in QUANTILES])
+    found = np.take_along_axis(ordered, places, axis=0)
+    return np.asarray(np.rint(found / STEP_NANO_PER_WH) * STEP_NANO_PER_WH)
 
 
 def _mean_range(ranges: Sequence[tuple[int, int]]) -> tuple[int, int]:

@@ -18,16 +18,16 @@ from wattloom import DAY_S
 
 HOUR_S: Final = 3_600
 
-LIKENESS: Final = 0.15
+LIKENESS: Final = 0.1
 """A day counts half if its sun differed from today's by this share of a clear sky."""
 
-TWILIGHT: Final = 0.05
+TWILIGHT: Final = 0.2
 """Readings tell little while a clear sky gives less than this share of its peak."""
 
 WHOLE_DAY: Final = 0.3
 """The weight of the whole day so far beside the last hour; it tells how full the batteries are."""
 
-LEVERAGE: Final = 1.6
+LEVERAGE: Final = 1.4
 """Surplus changes so much faster than the sun, because homes use the first part of their sun themselves."""
 
 

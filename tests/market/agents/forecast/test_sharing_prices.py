@@ -62,12 +62,13 @@ def cents(period, days, slot=12, suns_wh=()):
     return estimate.sell_nano_per_wh / CENT, estimate.buy_nano_per_wh / CENT
 
 
-def test_the_estimate_is_the_mean_of_what_sharing_paid_on_the_earlier_days():
+def test_the_estimate_is_the_median_of_what_sharing_paid_on_the_earlier_days():
     period = period_of()
     sunny, dull = (sums_of(period, homes_of(period, wh, 1_000)) for wh in (-4_000, -500))
     assert cents(period, [sunny]) == (7.5, 16)  # neighbours take a quarter at 12 ct, the utility the rest
     assert cents(period, [dull]) == (12, 23)  # half comes from neighbours at 16 ct
-    assert cents(period, [sunny, dull]) == (9.75, 19.5)
+    assert cents(period, [sunny, dull, sunny])[1] == 16
+    assert cents(period, [dull, sunny, dull])[0] == 12
     assert cents(period, [sunny, dull], slot=0) == (12, 30), "at night, a seller has every neighbour"
     assert cents(period, []) == (12, 16)
     assert cents(period_of(sharing=None), [sunny]) == (6, 30)
