@@ -67,6 +67,7 @@ class BilledTown(TownInMemory):
     def __init__(self, replayed: Replayed, *, has_orders: bool = False) -> None:
         super().__init__(replayed)
         self.bills: dict[date, list[SlotBills]] = {}
+        self._bases: dict[tuple[date, date], SharingBasis] = {}
         self._paid_nano: dict[date, np.ndarray] = {}
         self.homes = [replace(each, agent_orders=has_orders) for each in self.homes]
         for agent, home in zip(self.agents, self.homes, strict=True):
@@ -108,15 +109,22 @@ class BilledTown(TownInMemory):
     def estimate(self, row: int, start_s: int, *, at_s: int) -> SharingEstimate:
         """Return a home's estimate for a slot, from what was known at an earlier time."""
         calendar = self.settings.calendar
-        earlier = self.earlier_sums(calendar.day(at_s))
+        basis = self._basis(calendar.day(start_s), calendar.day(at_s))
         home = self.homes[row].home
-        lived = self.store.readings(min(earlier, default=at_s), at_s, source=Source.LIVE, home=home)
+        lived = self.store.readings(min(basis.days_s, default=at_s), at_s, source=Source.LIVE, home=home)
         own = {
             midnight: _cut(by_home[home], (at_s - midnight) // calendar.slot_s)
             for midnight, by_home in lived.items()
         }
-        period = self.ledger.planned[calendar.day(start_s)][1]
-        return SharingBasis.of(period, earlier, calendar).estimates(own)[start_s]
+        return basis.estimates(own)[start_s]
+
+    def _basis(self, day: date, today: date) -> SharingBasis:
+        if (day, today) not in self._bases:
+            period = self.ledger.planned[day][1]
+            self._bases[day, today] = SharingBasis.of(
+                period, self.earlier_sums(today), self.settings.calendar
+            )
+        return self._bases[day, today]
 
     def earlier_sums(self, today: date) -> dict[int, Sums]:
         """Return the sums that an estimate uses on a day."""

@@ -131,10 +131,9 @@ def test_the_bill_of_a_half_delivered_sale_has_its_price_and_why_some_is_taken_b
         assert "reversed" not in text
     text = text_of(browser, f"/money/day/{FIRST}")
     assert not re.search(r"€0\.00\b", text)
-    # 9 ct from the purse, less 4.5 taken back and 0.5 for the missed half; the tariff would have paid 1.5.
-    assert re.search(
-        r"made this bill €0\.0[23] better for you than your tariff alone\. That counts what", text
-    )
+    # 9 ct from the purse, less 4.5 taken back and 0.5 for the missed half; sharing would have paid 2.75.
+    assert browser.get(f"/money/day/{FIRST}.json").json["trading_gain_nano"] == 12_500_000
+    assert "compared with not trading: €0.01 better off" in text
 
 
 def test_a_purchase_has_its_price_in_json_and_csv_unless_the_market_does_not_know_it(sign_in):
@@ -143,10 +142,10 @@ def test_a_purchase_has_its_price_in_json_and_csv_unless_the_market_does_not_kno
     [line] = [each for each in bill["lines"] if each["way"] == "private"]
     assert line["private_nano_per_wh"] == 150_000
     assert bill["private"]["paid_nano"] == 60_000_000
-    assert "made this bill €0.02 better for you" in text_of(browser, f"/money/day/{FIRST}")  # 15 ct, not 20
+    assert bill["trading_gain_nano"] == 0
     unknown = text_of(browser, f"/money/day/{SECOND}")
     assert "0.40 kWh bought in private, paid already at a price that your utility does not know" in unknown
-    assert "made this bill" not in unknown
+    assert "not trading" not in unknown
     rows = csv.DictReader(browser.get("/money/month/2024-06.csv").text.splitlines())
     assert [row["private_price_per_kwh"] for row in rows if row["kind"] == "private"] == ["0.1500", ""]
 

@@ -65,9 +65,13 @@ def test_a_bill_names_firm_trades_and_leads_to_their_place_on_the_ledger(sign_in
     bill, page = (browser.get(f"/money/day/2024-06-09{kind}") for kind in (".json", ""))
     assert {line["way"] for line in bill.json["lines"]} >= {"agreed", "utility"}
     assert sum(line["amount_nano"] for line in bill.json["lines"]) == bill.json["total_nano"]
-    gained = (bill.json["tariff_nano"] - bill.json["rebate_nano"] - bill.json["total_nano"]) / 1e9
-    assert f"made this bill €{abs(gained):.2f} {'better' if gained > 0 else 'worse'} for you" in page.text
-    assert "for you than your tariff alone" in page.text
+    on_tariff_nano = bill.json["tariff_nano"] - bill.json["rebate_nano"] - bill.json["total_nano"]
+    gained = bill.json["trading_gain_nano"] / 1e9
+    assert gained < on_tariff_nano / 1e9, "sharing would have brought a part of that too"
+    assert (
+        f"€{abs(gained):.2f} {'better' if gained > 0 else 'worse'} off"
+        in page.text.partition("not trading")[2]
+    )
     assert 'href="#agreed"' in page.text
     assert f"Block {session.ended.height}" in page.text.partition('id="agreed"')[2]
 
