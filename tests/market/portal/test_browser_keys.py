@@ -50,6 +50,7 @@ def test_a_phone_keeps_the_key_signs_with_it_and_another_device_can_only_hand_it
     phone.goto(f"{address}/market?side=buy")  # from here on, no key on the server can order for the home
     phone.get_by_label("Energy, kWh").fill("0.5")
     phone.get_by_label("Price, ct/kWh").fill("15")
+    phone.locator("#ways[aria-busy=false]").wait_for()
     press(phone, "Order", then="This browser signs")
     press(phone, "Place the order", then="Withdraw")
     assert phone.complaints == []
