@@ -32,7 +32,7 @@ from market.agents.forecast.sharing_prices import (
     SharingBasis,
     SharingEstimate,
     compared_days,
-    fair_prices,
+    order_prices,
 )
 from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.households.readings import Reading, Source
@@ -96,7 +96,7 @@ class BilledTown(TownInMemory):
         for row, agent in enumerate(self.agents):
             if agent.plan is None or abs(agent.plan.order_wh) < SMALLEST_ORDER_WH:
                 continue
-            sell, buy = fair_prices(price, self.estimate(row, start_s, at_s=start_s - slots.step).cautious())
+            sell, buy = order_prices(price, self.estimate(row, start_s, at_s=start_s - slots.step))
             if agent.plan.order_wh > 0:
                 bids.append(Quote(buy, agent.plan.order_wh, f"{row:05d}", f"home{row}"))
             else:

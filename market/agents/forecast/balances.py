@@ -49,12 +49,12 @@ class Balances(NamedTuple):
         shared_part = _ratio(self.shared_wh, possible_wh, otherwise=1.0)
         return self._replace(spare_wh=spare_wh, shared_wh=shared_part * np.minimum(self.drawn_wh, spare_wh))
 
-    def with_shared(self, more_wh: FloatArray) -> Self:
-        """Return the balances with more energy that one home feeds in and another draws."""
+    def without_trades(self, flowed_wh: Ints, unmatched_wh: Ints) -> Self:
+        """Return the balances with traded energy that has flowed, and that of `AgreedSums` which has not."""
         return self._replace(
-            drawn_wh=self.drawn_wh + more_wh,
-            spare_wh=self.spare_wh + more_wh,
-            shared_wh=self.shared_wh + more_wh,
+            drawn_wh=self.drawn_wh + flowed_wh + unmatched_wh.clip(min=0),
+            spare_wh=self.spare_wh + flowed_wh - unmatched_wh.clip(max=0),
+            shared_wh=self.shared_wh + flowed_wh,
         )
 
 
@@ -89,7 +89,8 @@ def forgone_rebate_nano(period: Period, sums: Sums, *, traded_wh: Ints, metered_
     changes the rebate on the rest of the home's energy.
     """
     billed = Balances.of(period, [sums])
-    untraded = billed.with_shared(np.abs(traded_wh).astype(np.float64))
+    unmatched_wh = np.array(sums.agreed.unmatched_wh.values) if sums.agreed else np.zeros_like(traded_wh)
+    untraded = billed.without_trades(np.abs(traded_wh), unmatched_wh)
     prices = np.array(prices_of(period), dtype=np.float64).T
     gained, saved = rebates(period, prices, billed)
     gained_without, saved_without = rebates(period, prices, untraded)

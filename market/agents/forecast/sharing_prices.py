@@ -45,6 +45,9 @@ DOUBT_OF_ONE_DAY: Final = 1.0
 """Each earlier day also gives a scenario with less supply, and one with more. The logarithm of the factor is
 `SUPPLY_DOUBT` plus this figure divided by the number of days, so the range is wide while few are known."""
 
+MISSED_SHARE: Final = 0.25
+"""An agent allows for this share of an order's energy not to flow, because its forecast errs."""
+
 STEP_NANO_PER_WH: Final = 100
 """Estimates and suggested prices are in hundredths of a cent per kWh, like the order book's."""
 
@@ -201,6 +204,20 @@ def fair_prices(price: Prices, sharing: SharingEstimate | None) -> tuple[int, in
         min(max(each, price.surplus), price.highest) for each in sharing.nearest_prices(price.inside)
     )
     return sell, buy
+
+
+def order_prices(price: Prices, sharing: SharingEstimate | None) -> tuple[int, int]:
+    """Return the `fair_prices` at which an agent's sale and purchase gain across the range of an estimate.
+
+    The bill reverses energy that does not flow at the utility's price, so the rest has to pay for that loss.
+    """
+    if sharing is None:
+        return fair_prices(price, None)
+    sell = (1 - MISSED_SHARE) * sharing.sell_range[1] + MISSED_SHARE * price.highest
+    buy = (1 - MISSED_SHARE) * sharing.buy_range[0] + MISSED_SHARE * (price.surplus + price.fee)
+    return fair_prices(
+        price, replace(sharing, sell_nano_per_wh=_rounded(sell), buy_nano_per_wh=_rounded(buy))
+    )
 
 
 async def read_basis(

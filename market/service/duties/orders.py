@@ -14,7 +14,7 @@ from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from identity.errors import KeyFileError
 from market.agents.answers import SMALLEST_ORDER_WH
-from market.agents.forecast.sharing_prices import SharingEstimate, fair_prices
+from market.agents.forecast.sharing_prices import SharingEstimate, order_prices
 from market.households.household import Household
 from market.service.duties.order_amounts import UNREADABLE_TRADE, untraded_wh
 from market.service.health.moment import some_of
@@ -83,13 +83,11 @@ async def _orders_of(
         for each in market.homes
         if abs(wanted_wh.get(each.home, 0)) >= SMALLEST_ORDER_WH and each.trades_on(day)
     ]
-    sharing = await _cautious_estimates(
-        market, slot_start_s, [it for it in homes if it.orders_follow_sharing]
-    )
+    sharing = await _own_estimates(market, slot_start_s, [it for it in homes if it.orders_follow_sharing])
     orders: dict[str, PlaceOrder] = {}
     for each in homes:
         energy_wh = wanted_wh[each.home]
-        sell_nano_per_wh, buy_nano_per_wh = fair_prices(price, sharing.get(each.home))
+        sell_nano_per_wh, buy_nano_per_wh = order_prices(price, sharing.get(each.home))
         terms = OrderTerms(
             side=Side.BUY if energy_wh > 0 else Side.SELL,
             energy_wh=abs(energy_wh),
@@ -101,14 +99,14 @@ async def _orders_of(
     return orders
 
 
-async def _cautious_estimates(
+async def _own_estimates(
     market: Market, slot_start_s: int, homes: Sequence[Household]
 ) -> dict[str, SharingEstimate]:
-    """Return the prices that each home's trade has to beat in a slot."""
+    """Return each home's estimate for a slot."""
     if not homes or (basis := await market.sharing_basis(market.day(slot_start_s))) is None:
         return {}
     return await asyncio.to_thread(
-        lambda: {each.home: market.own_estimates(basis, each)[slot_start_s].cautious() for each in homes}
+        lambda: {each.home: market.own_estimates(basis, each)[slot_start_s] for each in homes}
     )
 
 

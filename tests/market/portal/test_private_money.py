@@ -131,9 +131,11 @@ def test_the_bill_of_a_half_delivered_sale_has_its_price_and_why_some_is_taken_b
         assert "reversed" not in text
     text = text_of(browser, f"/money/day/{FIRST}")
     assert not re.search(r"€0\.00\b", text)
-    # 9 ct from the purse, less 4.5 taken back and 0.5 for the missed half; sharing would have paid 2.75.
-    assert browser.get(f"/money/day/{FIRST}.json").json["trading_gain_nano"] == 12_500_000
-    assert "compared with not trading: €0.01 better off" in text
+    # 9 ct from the purse, less 4.5 taken back and 0.5 for the missed half. Sharing with a need of twice as
+    # much pays (3 * (13 + 20) / 2 + 13) / 4 = 15.625 ct a kWh.
+    gain_nano = browser.get(f"/money/day/{FIRST}.json").json["trading_gain_nano"]
+    assert gain_nano == (4 - 0.25 * 15.625) * 10**7
+    assert "Trading and not trading come to about the same." in text
 
 
 def test_a_purchase_has_its_price_in_json_and_csv_unless_the_market_does_not_know_it(sign_in):
@@ -142,7 +144,7 @@ def test_a_purchase_has_its_price_in_json_and_csv_unless_the_market_does_not_kno
     [line] = [each for each in bill["lines"] if each["way"] == "private"]
     assert line["private_nano_per_wh"] == 150_000
     assert bill["private"]["paid_nano"] == 60_000_000
-    assert bill["trading_gain_nano"] == 0
+    assert bill["trading_gain_nano"] == 400 * (130_000 - 150_000)  # sharing would have cost 13 ct
     unknown = text_of(browser, f"/money/day/{SECOND}")
     assert "0.40 kWh bought in private, paid already at a price that your utility does not know" in unknown
     assert "not trading" not in unknown

@@ -259,4 +259,5 @@ def test_an_agent_orders_no_worse_than_sharing_once_its_family_has_saved_the_cho
         return {each.party_id: each.terms.price_nano_per_wh / CENT_NANO_PER_WH async for each in orders}
 
     # With surplus alone, a buyer would share at (3 * 6 + 11) / 4 = 7.25 ct, not 11. The grid fee is 4 ct.
-    assert street.wait(cents_by_home()) == {"town.ann": 11 + 4, "town.bob": 7.25, "town.cid": 7.25 + 4}
+    # Both allow for a quarter that is reversed: Bob asks (3 * 6 + 16) / 4, and Cid bids (3 * 7.25 + 6) / 4.
+    assert street.wait(cents_by_home()) == {"town.ann": 11 + 4, "town.bob": 8.5, "town.cid": 10.94}

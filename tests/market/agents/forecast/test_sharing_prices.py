@@ -12,7 +12,7 @@ from chaincode.metering.billing import NO_TRADE, HomeEnergy, costs_of, sums_of
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import JointSums, Period, Rule, Sharing
 from market.agents.answers import asking_price
-from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate, fair_prices
+from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate, order_prices
 from market.households.readings import Reading
 from market.local_time import SlotCalendar
 
@@ -119,9 +119,11 @@ def test_orders_and_answers_gain_across_the_whole_range():
         sell_between=(7 * CENT, 14 * CENT),
         buy_between=(15 * CENT, 26 * CENT),
     )
-    sell, buy = fair_prices(prices_of(period_of())[0], estimate.cautious())
-    assert estimate.gain_nano_per_wh(sell, buys=False) == (0, 5 * CENT, 7 * CENT)
-    assert estimate.gain_nano_per_wh(buy, buys=True) == (0, 5 * CENT, 11 * CENT)
+    sell, buy = order_prices(prices_of(period_of())[0], estimate)
+    # If a quarter is missed, and reversed at 26 or at 6 ct, the rest just pays for that.
+    assert (sell, buy) == (17 * CENT, 9.75 * CENT)
+    assert estimate.gain_nano_per_wh(sell, buys=False) == (3 * CENT, 8 * CENT, 10 * CENT)
+    assert estimate.gain_nano_per_wh(buy, buys=True) == (1.25 * CENT, 6.25 * CENT, 12.25 * CENT)
     asked = [SimpleNamespace(lowest_nano_per_wh=0, highest_nano_per_wh=each * CENT) for each in (13, 16)]
     assert [asking_price(each, estimate) for each in asked] == [None, 15 * CENT]
 

@@ -122,6 +122,6 @@ async def test_an_agent_does_not_order_what_its_home_has_traded_in_private(marke
 async def test_a_restarted_service_places_no_second_order_after_the_terms_have_changed(market, monkeypatch):
     market.homes = [replace(HOMES[0], orders_follow_sharing=True), *HOMES[1:]]
     await order(market, NOON_S, 500, 500, 0, 0, 0)
-    monkeypatch.setattr(orders, "fair_prices", lambda price, _: (price.inside, price.inside - 100))
+    monkeypatch.setattr(orders, "order_prices", lambda price, _: (price.inside, price.inside - 100))
     offer_in_private(market, "h1", Side.BUYER, 100, range(NOON_S, NOON_S + 3_600))
     assert await order(market, NOON_S, 500, 500, 0, 0, 0) == (DutyResult(), 1_000)
