@@ -95,9 +95,9 @@ def test_a_passkey_signs_in_without_a_password(chromium, address):  # noqa: F811
 
 def test_a_finger_reads_a_chart_without_a_table(chromium, address):  # noqa: F811
     page = open_page(chromium, address, **PHONE)
-    page.goto(f"{address}/market")
-    page.locator(".chart").first.tap()
-    assert "from your utility" in page.locator(".reading:visible").text_content()
+    page.goto(f"{address}/money/day/2024-06-09")
+    page.locator(".chart[data-values]").first.tap()
+    assert "kWh" in page.locator(".reading:visible").text_content()
     assert page.complaints == []
 
 
