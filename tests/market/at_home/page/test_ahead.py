@@ -1,23 +1,22 @@
 """The chart of the next 24 hours, the cheap hours, and the reason why a device is not steered."""
 
+import dataclasses
 import html
+import re
 from datetime import timedelta
 from types import SimpleNamespace
 
 import numpy as np
-import dataclasses
-import re
-
 import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.control.levels import Levels
 from market.agents.control.targets import BatteryTargets, SlotTargets
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.ports import Weather
 from market.agents.store import Plan
 from market.at_home.alone.tariff import OwnFacts, OwnTariff
-from market.agents.forecast.sharing_prices import SharingEstimate
 from market.portal.today.ahead import Ahead, cheap_periods
 from market.tariffs.errors import NoPrice
 from tests.market.at_home.page.family import DAY, HOUSEHOLD, Family, at
