@@ -67,14 +67,15 @@ def test_unit_prices_are_in_cents_and_the_exact_ones_keep_every_digit(language, 
         assert [*shown, field_text("price_pico_per_kwh", 132_537 * 10**6)] == wanted
 
 
-def test_each_line_of_a_days_bill_has_its_unrounded_price_in_cents(portal, sign_in):
+def test_each_line_of_a_days_bill_has_its_exact_price_or_else_two_decimals(portal, sign_in):
     browser, path = sign_in("home0001"), f"/money/day/{portal.today() - timedelta(days=1)}"
     slots = browser.get(path).text.partition('<details class="hour">')[2]
     lines = [line for slot in browser.get(f"{path}.json").json["slots"] for line in slot["lines"]]
     cents_and_kwh = [
         (Decimal(each["amount_nano"]) / 10**7, Decimal(each["energy_wh"]) / 1_000) for each in lines
     ]
-    wanted = [round(cents / kwh, 4) for cents, kwh in cents_and_kwh if kwh]
+    prices = [cents / kwh for cents, kwh in cents_and_kwh if kwh]
+    wanted = [each if each == round(each, 4) else round(round(each, 4), 2) for each in prices]
     assert [Decimal(each) for each in re.findall(r"at ([\d.]+) ct<", slots)] == wanted != []
 
 
