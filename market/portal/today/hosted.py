@@ -3,11 +3,11 @@
 from market.households.household import Household
 from market.households.readings import Reading
 from market.portal.context import Portal
-from market.portal.today.ahead import prices_ahead
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import heard_until, home_day, live_days, loads_wh
 from market.portal.today.saving import saving_of
 from market.portal.today.sharing import expected_shared_w
+from market.portal.trading.sharing import price_ahead
 
 
 def hosted_day(portal: Portal, household: Household) -> TodayPage:
@@ -26,7 +26,7 @@ def hosted_day(portal: Portal, household: Household) -> TodayPage:
         now=None if heard_s is None else _moment(portal, household, days[max(days)], heard_s),
         price_nano_per_wh=portal.prices(calendar.slots_of(day)).utility.tolist(),
         saving=saving_of(portal, household, day),
-        ahead=prices_ahead(portal.tariff, calendar, at_s, portal.prices),
+        ahead=price_ahead(portal, household),
     )
 
 
@@ -51,6 +51,7 @@ def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int
         **{kind.power_field: watts(row) for kind, row in loads_wh(household, reading).items()},
         charge_w=net_w + sun_w - load_w,
         stored_wh=reading.stored_wh[-1] if reading.stored_wh else 0,
+        indoor_c=reading.indoor_c[last] if last < len(reading.indoor_c) else None,
         neighbours_w=traded_w,
         grid_w=net_w - traded_w,
         expected_shared_w=expected_shared_w(portal, household.home, at_s=slot.start, grid_w=net_w - traded_w),

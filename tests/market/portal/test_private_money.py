@@ -131,10 +131,11 @@ def test_the_bill_of_a_half_delivered_sale_has_its_price_and_why_some_is_taken_b
         assert "reversed" not in text
     text = text_of(browser, f"/money/day/{FIRST}")
     assert not re.search(r"€0\.00\b", text)
-    # 9 ct from the purse, less 4.5 taken back and 0.5 for the missed half; the tariff would have paid 1.5.
-    assert re.search(
-        r"made this bill €0\.0[23] better for you than your tariff alone\. That counts what", text
-    )
+    # 9 ct from the purse, less 4.5 taken back and 0.5 for the missed half. Sharing with a need of twice as
+    # much pays (3 * (13 + 20) / 2 + 13) / 4 = 15.625 ct a kWh.
+    gain_nano = browser.get(f"/money/day/{FIRST}.json").json["trading_gain_nano"]
+    assert gain_nano == (4 - 0.25 * 15.625) * 10**7
+    assert "Trading and not trading come to about the same." in text
 
 
 def test_a_purchase_has_its_price_in_json_and_csv_unless_the_market_does_not_know_it(sign_in):
@@ -143,10 +144,10 @@ def test_a_purchase_has_its_price_in_json_and_csv_unless_the_market_does_not_kno
     [line] = [each for each in bill["lines"] if each["way"] == "private"]
     assert line["private_nano_per_wh"] == 150_000
     assert bill["private"]["paid_nano"] == 60_000_000
-    assert "made this bill €0.02 better for you" in text_of(browser, f"/money/day/{FIRST}")  # 15 ct, not 20
+    assert bill["trading_gain_nano"] == 400 * (130_000 - 150_000)  # sharing would have cost 13 ct
     unknown = text_of(browser, f"/money/day/{SECOND}")
     assert "0.40 kWh bought in private, paid already at a price that your utility does not know" in unknown
-    assert "made this bill" not in unknown
+    assert "not trading" not in unknown
     rows = csv.DictReader(browser.get("/money/month/2024-06.csv").text.splitlines())
     assert [row["private_price_per_kwh"] for row in rows if row["kind"] == "private"] == ["0.1500", ""]
 
@@ -249,9 +250,9 @@ def test_a_bill_tells_a_homes_own_shortfall_from_its_share_of_the_other_sides(
 @pytest.mark.parametrize(
     ("delivered_wh", "on_bill", "on_page"),
     [
-        (0, "Not delivered, price returned. 0.50 kWh agreed", "Not delivered You have got €0.075"),
+        (0, "Not delivered, price returned.", "Not delivered You have got €0.075"),
         (250, "Only 0.25 kWh delivered, price of the rest returned.", "Partly delivered You have got €0.075"),
-        (500, "Paid. Your bill leaves this energy out. 0.50 kWh sold", "Paid You have got €0.075"),
+        (500, "Paid. Your bill leaves this energy out.", "Paid You have got €0.075"),
     ],
 )
 def test_a_sale_says_whether_it_was_delivered_and_has_one_amount(
@@ -286,9 +287,9 @@ def test_a_purchase_for_which_the_meter_has_counted_nothing_is_not_called_paid_o
         patch("market.portal.trading.private_trades._list_offers", return_value=[]),
         patch.object(portal.town, "settings", replace(settings, trading=trading)),
     ):
-        listed, text = text_of(bob, "/market/private").partition("On your bill")[2], text_of(bob, page)
+        listed, text = text_of(bob, "/market/trades"), text_of(bob, page)
     assert "Nothing paid The buyer's meter has counted no energy" in text
-    assert "so nothing was paid. 0.00 kWh" in listed
+    assert "Nothing paid The buyer's meter has counted no energy" in listed
     assert "sold" not in listed
 
 
