@@ -88,8 +88,8 @@ def with_agents(homes: Sequence[CooledHome], ledger: StandaloneLedger) -> list[W
         plan_slot(agents, start_s, are_shown=False)
         live_through(agents, start_s)
         close_slots(agents, start_s + starts.step)
-        for each in homes:
-            each.note_slot()
+        for home in homes:
+            home.note_slot()
     return [each.last_week(ledger) for each in homes]
 
 
@@ -168,10 +168,10 @@ def main(
     """Print the cost and the comfort of cooling for each comfort choice."""
     arounds = repeated_week(homes, weather, weeks=weeks, warmer_k=warmer_k)
     rows = []
-    for each in comfort or Comfort:
-        pump = HeatPump(cooling=replace(BAND, comfort=each))
+    for choice in comfort or Comfort:
+        pump = HeatPump(cooling=replace(BAND, comfort=choice))
         for control, figures in compare(arounds, pump, learns=learn).items():
-            rows.append([each.value, control, *(round(float(value), 2) for value in figures.values())])
+            rows.append([choice.value, control, *(round(float(value), 2) for value in figures.values())])
     show_table(["comfort", "control", *figures], rows)
 
 

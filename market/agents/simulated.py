@@ -197,7 +197,12 @@ class SimulatedDevices:
         if asked_w is None:
             asked_w = spare_w
         elif battery.has_modes_only:
-            asked_w = math.inf if asked_w > 0 else spare_w if asked_w < 0 else max(spare_w, 0.0)
+            if asked_w > 0:
+                asked_w = math.inf
+            elif asked_w < 0:
+                asked_w = spare_w
+            else:
+                asked_w = max(spare_w, 0.0)
         else:
             floor_share = 0.0
         capacity_wh, most_w = battery.capacity_kwh * WH_PER_KWH, battery.power_kw * WH_PER_KWH

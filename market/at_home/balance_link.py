@@ -60,7 +60,9 @@ class BalanceLink:
         if self._signal is None or not self._signal.is_fresh(at_s):
             return BalanceStatus.NO_SIGNAL
         share = self._signal.share
-        return BalanceStatus.MORE if share > 0 else BalanceStatus.LESS if share < 0 else BalanceStatus.EVEN
+        if share > 0:
+            return BalanceStatus.MORE
+        return BalanceStatus.LESS if share < 0 else BalanceStatus.EVEN
 
     async def exchange(self, agent: "Agent", at_s: int) -> bool:
         """Send the agent's balance report and cache the signal; return False if consent was withdrawn.

@@ -41,7 +41,9 @@ class HomeClock:
     @property
     def pace(self) -> int:
         """Market seconds per real second."""
-        return REPLAY_PACE if self.is_replayed else 1 if self.fast is None else self.fast.speed
+        if self.is_replayed:
+            return REPLAY_PACE
+        return 1 if self.fast is None else self.fast.speed
 
     @property
     def is_known(self) -> bool:

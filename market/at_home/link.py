@@ -67,8 +67,8 @@ class MarketLink:
         if new := (await asyncio.to_thread(self.utility.call, pairing.BILLS, known, NewBills)).days:
             self.store.put_bills(new)
             self.bills = self.store.bills()
-            for each in new:
-                log.info(f"billed {cost_in_words(DayCost.of(each), self.tariff.currency)}")
+            for billed in new:
+                log.info(f"billed {cost_in_words(DayCost.of(billed), self.tariff.currency)}")
 
     async def ask_ledger(self) -> int:
         """Fetch the ledger's time and rules version, and return its height.

@@ -232,10 +232,10 @@ class _MeterProcess:
     def _sign(self, start_s: int) -> None:
         """Sign a slot's day if it is complete. Also sign the day before, in case a crash prevented that."""
         day = self._calendar.day(start_s)
-        for each in (day - timedelta(days=1), day):
-            if self._meter.sign_day(slots := self._calendar.slots_of(each)) and start_s == slots[-1]:
+        for signed_day in (day - timedelta(days=1), day):
+            if self._meter.sign_day(slots := self._calendar.slots_of(signed_day)) and start_s == slots[-1]:
                 self._deliver_at_s = 0.0
-                log.info("a day is signed", day=str(each))
+                log.info("a day is signed", day=str(signed_day))
 
     def deliver(self) -> None:
         """Enrol or renew if necessary, and deliver the signed days.

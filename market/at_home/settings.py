@@ -77,9 +77,9 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
             raise WrongField("portal", "is missing; name your utility's portal, or add the table [tariff]")
         if not self.is_alone and (problem := portal_problem(self.portal)):
             raise WrongField("portal", problem)
-        for each in self.gateways:
-            if not is_address(each):
-                raise WrongField("gateways", f"{each!r} is no host:port, such as node.example.org:7460")
+        for gateway in self.gateways:
+            if not is_address(gateway):
+                raise WrongField("gateways", f"{gateway!r} is no host:port, such as node.example.org:7460")
         if self.heat_pump is not None and self.heat_pump.high_c <= self.heat_pump.low_c:
             raise WrongField(("heat_pump", "high_c"), "must be above low_c")
         named = self.devices and self.devices.link == HOME_ASSISTANT and self.devices.home_assistant

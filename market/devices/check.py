@@ -138,7 +138,8 @@ class _CheckRun:
         self._tell(self.report)
 
     def _steps(self, device: str) -> Iterator[CheckStep]:
-        first: CheckAction = "charge" if device == BATTERY else "pause" if device == CAR else "heat"
+        first_actions: dict[str, CheckAction] = {BATTERY: "charge", CAR: "pause"}
+        first = first_actions.get(device, "heat")
         try:
             self._before, _ = self._guard.try_out(device, None, self._now_s())
         except DeviceError as error:

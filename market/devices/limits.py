@@ -79,7 +79,9 @@ def _battery_w(
     if lag_s > hours * 3_600 and not most_out_w:  # finer steps, or the margin would stay unused
         most_out_w = _stepped(out_w, rated_w / STEPS)
     if battery.has_modes_only:  # it charges at full power, and stops by itself when it is full
-        return None if power_w < 0 else rated_w if power_w > 0 and may_draw_w >= rated_w else 0.0
+        if power_w < 0:
+            return None
+        return rated_w if power_w > 0 and may_draw_w >= rated_w else 0.0
     return min(max(power_w, -most_out_w), most_in_w) + 0.0  # without a negative zero
 
 

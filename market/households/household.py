@@ -139,8 +139,8 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     def allows(self, purpose: Purpose) -> bool:
         """Tell whether the household has consented to the use of its data for a purpose."""
         # Called for each home in each tick, and `any` takes twice as long.
-        for each in self.consents:  # noqa: SIM110
-            if each.purpose == purpose and each.is_given:
+        for consent in self.consents:  # noqa: SIM110
+            if consent.purpose == purpose and consent.is_given:
                 return True
         return False
 

@@ -221,9 +221,9 @@ def _billed_tariffs(town: Town, records: Records, correction: PriceCorrection) -
     while correction.touches(month):
         if town.mode.has_daily_bills:
             found[month] = town.tariff(before=months_later(month, 1))
-            for each in read_corrections(town.path):
-                if each.touches(month):
-                    found[month] = each.applied_to(found[month])
+            for earlier in read_corrections(town.path):
+                if earlier.touches(month):
+                    found[month] = earlier.applied_to(found[month])
         elif billed := records.split_tariff(town.settings.slots_of(month).start):
             tariff = kept_tariff(billed, town.stated_tariff())
             if not correction.tariff or tariff.find(correction.tariff):

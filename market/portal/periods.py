@@ -21,9 +21,9 @@ class UnknownPeriod(BadRequest):
 def asked_period(default: Period = "day", choices: Collection[Period] = PERIOD_DAYS) -> Period:
     """Return the request's `period`; raise `UnknownPeriod` if it is not among the choices."""
     asked = request.args.get("period", default)
-    for each in choices:
-        if each == asked:
-            return each
+    for period in choices:
+        if period == asked:
+            return period
     sentence = gettext(
         "The parameter “period” must be one of these: %(choices)s.", choices=", ".join(choices)
     )

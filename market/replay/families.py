@@ -65,8 +65,8 @@ class OrderingFamilies:
     def begin_requests(self) -> None:
         """Let the visitor's neighbours publish requests from now on, and let their agents answer requests."""
         self._requesting = self._neighbours()
-        for each in self._requesting:
-            self._market.records.change_household(each.home, agent_answers=True)
+        for household in self._requesting:
+            self._market.records.change_household(household.home, agent_answers=True)
 
     async def keep_ordering(self) -> NoReturn:
         """Place the orders of each new slot, until cancelled."""

@@ -62,12 +62,12 @@ async def own_agents(market: Market, houses: MeasuredHouses) -> AsyncIterator[No
     try:
         if homes:
             await prepare(market)  # the ledger answers only agents that it knows
-        for each in homes.values():
-            each.await_session(int(market.clock.seconds()))
+        for home in homes.values():
+            home.await_session(int(market.clock.seconds()))
         yield
     finally:
-        for each in homes.values():
-            await each.close()
+        for home in homes.values():
+            await home.close()
 
 
 class _Home:
@@ -116,13 +116,13 @@ class _Home:
         """Start a task that joins the session for the day after `at_s`, and cancel those of other days."""
         day = self._ledger.calendar.day(at_s) + timedelta(days=1)
         if day not in self._sessions:
-            for each in self._sessions.values():
-                each.cancel()
+            for session in self._sessions.values():
+                session.cancel()
             self._sessions = {day: asyncio.create_task(self._take_part(day))}
 
     async def close(self) -> None:
-        for each in self._sessions.values():
-            each.cancel()
+        for session in self._sessions.values():
+            session.cancel()
         await asyncio.gather(*self._sessions.values(), return_exceptions=True)
         self._hosting.close()
         self._store.close()

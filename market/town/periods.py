@@ -265,9 +265,9 @@ def keep_readings(
     replaces : whether they replace stored readings of the same quality
     """
     assigned = defaultdict(list)
-    for each in homes:
-        for period in _on_day(each, day, slots):
-            assigned[period.meter].append((each, period))
+    for resident in homes:
+        for period in _on_day(resident, day, slots):
+            assigned[period.meter].append((resident, period))
     found = set()
     for meter, reading in readings.items():
         rest = reading

@@ -187,10 +187,10 @@ def counted_days(
     found: dict[int, dict[str, Reading]] = {}
     for start_s in sorted(drawn):
         slots = calendar.slots_of(calendar.day(start_s))
-        for each in homes:
-            reading = metered(each, drawn[start_s], fed_in.get(start_s, {}), slots)
-            limit_wh = int(each.connection_kw * WH_PER_KWH) * calendar.slot_s // 3_600
-            found.setdefault(start_s, {})[each.home] = _as_use_and_sun(reading, limit_wh=limit_wh)
+        for home in homes:
+            reading = metered(home, drawn[start_s], fed_in.get(start_s, {}), slots)
+            limit_wh = int(home.connection_kw * WH_PER_KWH) * calendar.slot_s // 3_600
+            found.setdefault(start_s, {})[home.home] = _as_use_and_sun(reading, limit_wh=limit_wh)
     return found
 
 

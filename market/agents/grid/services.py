@@ -26,9 +26,9 @@ class EventInvitation(NamedTuple):
         """Return the ledger's promise, merged with the agent's earlier evaluation if `known` has one."""
         event, on_ledger = self
         promise = AgentPromise(event=event, power_w=on_ledger.power_w, most_w=on_ledger.most_w)
-        for each in known:
-            if (each.event.ref, each.event.announced_s) == (event.ref, event.announced_s):
-                promise = replace(each, event=event, power_w=on_ledger.power_w)
+        for earlier in known:
+            if (earlier.event.ref, earlier.event.announced_s) == (event.ref, event.announced_s):
+                promise = replace(earlier, event=event, power_w=on_ledger.power_w)
         return promise.skipped() if on_ledger.is_skipped else promise
 
 

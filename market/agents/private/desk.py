@@ -226,9 +226,9 @@ class TradeDesk:
     def withdraw(self, offer: DeskOffer, *, at_s: int) -> None:
         """Withdraw a public offer, close its key, and decline its negotiations. Agreed sales continue."""
         with self.locked():
-            for each in self.trades():
-                if each.key == offer.key and not each.is_agreed and each.may_leave(at_s):
-                    self.put(replace(each, left=each.side))
+            for trade in self.trades():
+                if trade.key == offer.key and not trade.is_agreed and trade.may_leave(at_s):
+                    self.put(replace(trade, left=trade.side))
             self._change_offer(offer, is_withdrawn=True)
 
     def note_offer(self, offer: DeskOffer, **changes: object) -> DeskOffer:
@@ -287,9 +287,9 @@ class TradeDesk:
             for offer in self.public_offers():
                 if offer.is_closed and offer.delivery.start < offers_before_s:
                     (self.path / "offers" / f"{offer.offer_id}.json").unlink()
-            for each in self.trades():
-                if each.is_closed and each.delivery.start < before_s:
-                    self.drop(each)
+            for trade in self.trades():
+                if trade.is_closed and trade.delivery.start < before_s:
+                    self.drop(trade)
             for folder in self._spare_keys():
                 shutil.rmtree(folder)
 

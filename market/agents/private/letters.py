@@ -163,8 +163,8 @@ def take_letter(
             if offer is not None and (trade.side, trade.delivery) != (Side.SELLER, offer.delivery):
                 return None
             lapsed = [each for each in trades if not each.is_agreed and at_s >= each.delivery.start]
-            for each in lapsed[MOST_LAPSED:]:
-                desk.drop(each)
+            for stored_trade in lapsed[MOST_LAPSED:]:
+                desk.drop(stored_trade)
         trade = with_word(trade, letter.word, at_s)
         if letter.confirms == word_of(trade).digest:
             trade = replace(trade, confirmed=letter.confirms)

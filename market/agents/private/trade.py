@@ -249,10 +249,10 @@ def most_sold_w(trades: Iterable[DeskTrade], delivery: range) -> float:
 def promised_wh(trades: Iterable[DeskTrade], side: Side, start_s: int, end_s: int) -> float:
     """Return the energy that a home has promised to buy, or to sell, between two times."""
     total_wh = 0.0
-    for each in trades:
-        overlap_s = min(end_s, each.delivery.stop) - max(start_s, each.delivery.start)
-        if overlap_s > 0 and each.side is side and each.is_promised:
-            total_wh += each.terms.energy_wh * overlap_s / len(each.delivery)
+    for trade in trades:
+        overlap_s = min(end_s, trade.delivery.stop) - max(start_s, trade.delivery.start)
+        if overlap_s > 0 and trade.side is side and trade.is_promised:
+            total_wh += trade.terms.energy_wh * overlap_s / len(trade.delivery)
     return total_wh
 
 

@@ -137,10 +137,10 @@ class PrivateTrader:
         offers = {f"offer {each.offer_id}": each for each in self.desk.public_offers() if not each.is_closed}
         try:
             await self._attempt("post", keys, self._post.listen, keys, always=True)
-            for each in trades:
-                if not each.is_closed:
-                    state = replace(each, obstacle=None, confirmed=""), now_s > each.delivery.stop
-                    await self._attempt(each.trade_id, state, self._advance, each)
+            for trade in trades:
+                if not trade.is_closed:
+                    state = replace(trade, obstacle=None, confirmed=""), now_s > trade.delivery.stop
+                    await self._attempt(trade.trade_id, state, self._advance, trade)
             for name, offer in offers.items():
                 unsold_wh = wanted_wh(offer, trades, now_s)
                 if not unsold_wh or unsold_wh != offer.listed_wh or offer.obstacle is not None:
@@ -150,10 +150,10 @@ class PrivateTrader:
                 await self._attempt("tidy", (takes_out, self._tidied_s), self._tidy_in_turn, takes_out)
         finally:
             await self._close_wallets()
-        for each in self._open_trades():
-            is_due = _talks(each, now_s) and is_unconfirmed(each)
-            if is_due and self._retries.is_due(f"{each.trade_id} word", word_of(each)):
-                await self._post.send(each)
+        for trade in self._open_trades():
+            is_due = _talks(trade, now_s) and is_unconfirmed(trade)
+            if is_due and self._retries.is_due(f"{trade.trade_id} word", word_of(trade)):
+                await self._post.send(trade)
         running = {"post", "tidy", *offers, *(each.trade_id for each in trades if not each.is_closed)}
         for name in self._faults.keys() & running:
             raise self._faults[name]

@@ -200,8 +200,9 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             Rate(spot_factor=Decimal(1) if self.feed_in_follows_spot else None, **line)
             for line in _lines(self.feed_in_cents_per_kwh, self.feed_in_periods or ())
         ]
+        name_without_spot = "prices by time of day" if self.periods else "one fixed price"
         tariff = Tariff(
-            name="spot prices" if spot else "prices by time of day" if self.periods else "one fixed price",
+            name="spot prices" if spot else name_without_spot,
             source="the family's own settings",
             currency=self.currency,
             time_zone=self.time_zone,

@@ -132,9 +132,9 @@ class Repeats:
         earlier = self._on_days_of(document)
         if report in sources:
             known = [each for each in earlier if self.is_shown_by(each, statement)]
-            for each in known:  # any number of reports may repeat a statement's payment
-                if not each.is_lump:
-                    self._twin_sources[each.movement_id].discard(report)
+            for repeated in known:  # any number of reports may repeat a statement's payment
+                if not repeated.is_lump:
+                    self._twin_sources[repeated.movement_id].discard(report)
         elif statement in sources:
             known = [
                 it for it in earlier if self.is_shown_by(it, report) and not self.is_shown_by(it, statement)

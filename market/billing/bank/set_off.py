@@ -23,9 +23,9 @@ def set_off(cases: Sequence[Case], *, across_until: int | None) -> None:
     """
     claims = [each for case in cases for each in case]
     kept: Counter[str] = Counter()
-    for each in claims:
-        each.set_off_cents = each.from_kept_cents = each.written_off_cents = 0
-        kept[each.head.party_id] -= each.head.payment.carried_cents
+    for own_claim in claims:
+        own_claim.set_off_cents = own_claim.from_kept_cents = own_claim.written_off_cents = 0
+        kept[own_claim.head.party_id] -= own_claim.head.payment.carried_cents
     _keep_fixed(claims)
     for claim in claims:
         claim.across_cents = claim.set_off_cents

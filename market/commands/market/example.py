@@ -192,14 +192,14 @@ def _equip(example: Replayed) -> None:
     """Give every fifth home a car and a heat pump, let some agents place orders, and run three at home."""
     records = example.town.records()
     pump = None if example.houses.outdoor_c(np.array([example.start_s])) is None else HeatPump()
-    for each in _sunny_first(example, records)[::5]:
-        records.change_household(each, car=HomeCar(), heat_pump=pump)
+    for home in _sunny_first(example, records)[::5]:
+        records.change_household(home, car=HomeCar(), heat_pump=pump)
     records.change_household(_sunny_first(example, records)[0], appliances=APPLIANCES)
-    for each in _ordering(_sunny_first(example, records)):
-        records.choose_orders(each, allowed=True)
+    for home in _ordering(_sunny_first(example, records)):
+        records.choose_orders(home, allowed=True)
     if len(at_home := _sunny_first(example, records)[2::2][:MIN_AGENTS]) == MIN_AGENTS:
-        for each in at_home:
-            move_home(example.town, records, each)
+        for home in at_home:
+            move_home(example.town, records, home)
     _measure_history(example, records)
     records.close()
 

@@ -124,15 +124,15 @@ def record_points(recording: Recording, found: Deliveries) -> None:
             recording.created_s[delivery.point] = newest_s
         if delivery.point not in undated:
             dated.append(delivery)
-    for each in found.points():
-        milli_wh, quality = each.measured()
-        channel = CHANNELS[each.direction]
-        starts_s = np.arange(each.start_s, each.end_s, STEP_S)
+    for values in found.points():
+        milli_wh, quality = values.measured()
+        channel = CHANNELS[values.direction]
+        starts_s = np.arange(values.start_s, values.end_s, STEP_S)
         wanted = np.broadcast_to(recording.wanted(starts_s), starts_s.shape)
         kwh = np.where(quality == Quality.MISSING, np.nan, milli_wh / MILLI_WH_PER_KWH)
-        flow = Flow(kwh, quality.astype(np.int64), np.ones(each.slots, np.int64)).at(wanted)
-        column = f"{each.point} {each.direction}"
+        flow = Flow(kwh, quality.astype(np.int64), np.ones(values.slots, np.int64)).at(wanted)
+        column = f"{values.point} {values.direction}"
         recording.findings.understood(f"series {column}", f"{MEANINGS[channel]}, kWh per interval")
         record_flows(
-            recording, each.point, {channel: flow}, starts_s=starts_s[wanted], step_s=STEP_S, column=column
+            recording, values.point, {channel: flow}, starts_s=starts_s[wanted], step_s=STEP_S, column=column
         )

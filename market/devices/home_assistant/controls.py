@@ -74,7 +74,12 @@ class Control:
         self._check_entities()
         modes = self.wiring.profile.modes
         if self.wiring.device == BATTERY:
-            mode = "charge" if set_point > 0 else "discharge" if set_point < 0 else "hold"
+            if set_point > 0:
+                mode = "charge"
+            elif set_point < 0:
+                mode = "discharge"
+            else:
+                mode = "hold"
             if mode not in modes:
                 return None
             return self._mode(mode, abs(set_point)) or self._mode("hold", 0.0)

@@ -292,7 +292,9 @@ class HomeAssistantDevices:
         if not contact.is_available:
             self._absent.append(contact.entity_id)
             return None
-        return False if contact.state in unplugged else None if self._is_absent(CAR) else True
+        if contact.state in unplugged:
+            return False
+        return None if self._is_absent(CAR) else True
 
     def _indoor_c(self) -> float | None:
         if (named := self._settings.heat_pump) is None:

@@ -643,8 +643,8 @@ def _tables(answers: Mapping[str, str]) -> dict[str, Any]:
     for name, value in sorted(answers.items()):
         *outer, field = name.split(".")
         table = tables
-        for each in outer:
-            if not isinstance(table := table.setdefault(each, {}), dict):
-                raise WrongField(name, f"does not go with an answer for {each}; remove one of them")
+        for table_name in outer:
+            if not isinstance(table := table.setdefault(table_name, {}), dict):
+                raise WrongField(name, f"does not go with an answer for {table_name}; remove one of them")
         table[field] = value.split(",") if name == "sun_forecast" else value
     return tables

@@ -69,12 +69,12 @@ def read_weather(api: HomeAssistant, settings: HomeAssistantSettings) -> Weather
 def solar_forecasts(states: Iterable[EntityState]) -> dict[str, list[str]]:
     """Return the sensors of today's and tomorrow's solar forecast, by the integration that has them."""
     starts_s: dict[str, dict[str, int]] = {}
-    for each in states:
-        if each.entity_id.startswith("sensor.") and each.attributes.keys() & {SOLCAST, OPEN_METEO}:
+    for state in states:
+        if state.entity_id.startswith("sensor.") and state.attributes.keys() & {SOLCAST, OPEN_METEO}:
             with suppress(DeviceError, ValueError):  # another sensor may have an attribute of that name
-                first_s = min(_sun_w(each))
-                kind = "Solcast" if SOLCAST in each.attributes else "Open-Meteo"
-                starts_s.setdefault(kind, {})[each.entity_id] = first_s
+                first_s = min(_sun_w(state))
+                kind = "Solcast" if SOLCAST in state.attributes else "Open-Meteo"
+                starts_s.setdefault(kind, {})[state.entity_id] = first_s
     return {
         kind: sorted(name for name, first_s in found.items() if first_s < min(found.values()) + OFFERED_S)
         for kind, found in starts_s.items()

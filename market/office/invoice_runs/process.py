@@ -105,10 +105,10 @@ def start_job(
     _job_processes.add(process)
     with suppress(subprocess.TimeoutExpired):
         process.wait(wait_s)
-    for each in _job_processes.copy():
-        if each.poll() is not None and each.stdin is not None:
-            each.stdin.close()
-            _job_processes.discard(each)
+    for child in _job_processes.copy():
+        if child.poll() is not None and child.stdin is not None:
+            child.stdin.close()
+            _job_processes.discard(child)
 
 
 class Invoicing:

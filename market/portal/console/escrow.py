@@ -159,9 +159,14 @@ def _holds(client: Client, book: dict[PurseRef, list[BookEntry]], paid: Collecti
             continue
         # A hold node cannot tell a withdrawal from a purchase, and the ledger lists only purchases.
         used = client.evaluate("escrow:read_purse", purse, PurseView).purse.used
-        for each in unpaid:
-            name = "withdrawn" if each.number in used else "expired" if each.expires_at_s < at_s else "held"
-            groups[name].append(each)
+        for agreement in unpaid:
+            if agreement.number in used:
+                name = "withdrawn"
+            elif agreement.expires_at_s < at_s:
+                name = "expired"
+            else:
+                name = "held"
+            groups[name].append(agreement)
     return Holds(**{name: _total(entries) for name, entries in groups.items()})
 
 

@@ -243,6 +243,6 @@ def _readings(portal: Portal, day: date) -> Iterator[tuple[Reading, Reading]]:
         portal.records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
         for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER)
     )
-    for each in portal.records.households():
-        if each.takes_part(day):
-            yield live.get(each.home, Reading(net_wh=[])), metered(each, drawn, fed_in, slots)
+    for household in portal.records.households():
+        if household.takes_part(day):
+            yield live.get(household.home, Reading(net_wh=[])), metered(household, drawn, fed_in, slots)

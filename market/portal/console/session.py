@@ -133,9 +133,9 @@ def _chosen(figures: SessionPage) -> Iteration | None:
     """Return the iteration whose prices are drawn: the one that was asked for, or else the last."""
     if "iteration" not in request.args or not figures.iterations:
         return figures.iterations[-1] if figures.iterations else None
-    for each in figures.iterations:
-        if str(each.iteration) == request.args["iteration"]:
-            return each
+    for iteration in figures.iterations:
+        if str(iteration.iteration) == request.args["iteration"]:
+            return iteration
     raise ConsoleError(gettext("This session has no such iteration."), 404)
 
 

@@ -82,9 +82,11 @@ def export() -> Response:
         for file in portal.town.invoices.glob(f"????-??/{name}-*.*") if sees_customer() else ():
             if file.stem.removeprefix(f"{name}-").isdecimal():  # else it is of another home
                 archive.write(file, f"invoices/{file.name}")
-        for each in read_reminders(portal.town.invoices) if sees_customer() else ():
-            if each.home == name:
-                archive.write(pdf_of(portal.town.invoices, each.number), f"reminders/{each.number}.pdf")
+        for reminder in read_reminders(portal.town.invoices) if sees_customer() else ():
+            if reminder.home == name:
+                archive.write(
+                    pdf_of(portal.town.invoices, reminder.number), f"reminders/{reminder.number}.pdf"
+                )
     return download(packed.getvalue(), f"{name}.zip", "application/zip")
 
 

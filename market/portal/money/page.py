@@ -482,9 +482,9 @@ def _with_total(month: MonthBill, sent: Sequence[IssuedInvoice]) -> MonthBill:
 def _services_by_day(moved: Iterable[AccountMovement]) -> list[DayTotal]:
     """Add up payments for services by the day of their events, as bills do; the ledger pays them later."""
     cost_nano = Counter[date]()
-    for each in moved:
-        if each.kind is MovementKind.SERVICES:
-            cost_nano[the_portal().local(event_start_s(each)).date()] -= each.amount_nano
+    for movement in moved:
+        if movement.kind is MovementKind.SERVICES:
+            cost_nano[the_portal().local(event_start_s(movement)).date()] -= movement.amount_nano
     return [DayTotal(day=day, total_nano=nano) for day, nano in sorted(cost_nano.items(), reverse=True)]
 
 

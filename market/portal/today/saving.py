@@ -66,8 +66,10 @@ def _saving_by(portal: Portal, household: Household, bill: BillRecord) -> Saving
         [Prices(buy, sell, sell, 0) for buy, sell in zip(utility, feed_in, strict=True)],
     )
     bought_wh = sold_wh = less_nano = more_nano = 0
-    for each in (trades.session, trades.orders):
-        for energy_wh, nano, buy, sell in zip(each.energy_wh, each.paid_nano, utility, feed_in, strict=True):
+    for traded in (trades.session, trades.orders):
+        for energy_wh, nano, buy, sell in zip(
+            traded.energy_wh, traded.paid_nano, utility, feed_in, strict=True
+        ):
             if energy_wh > 0:
                 bought_wh, less_nano = bought_wh + energy_wh, less_nano + energy_wh * buy - nano
             else:

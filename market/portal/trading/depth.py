@@ -107,13 +107,13 @@ def slot_book(portal: Portal, start_s: int) -> SlotBook:
 
 def _accumulated(best_first: Sequence[OrderLevel]) -> list[PriceLevel]:
     levels, total_wh = [], 0
-    for each in best_first:
-        total_wh += each.energy_wh
+    for level in best_first:
+        total_wh += level.energy_wh
         levels.append(
             PriceLevel(
-                price_nano_per_wh=each.price_nano_per_wh,
-                orders=each.orders,
-                energy_wh=each.energy_wh,
+                price_nano_per_wh=level.price_nano_per_wh,
+                orders=level.orders,
+                energy_wh=level.energy_wh,
                 total_wh=total_wh,
             )
         )

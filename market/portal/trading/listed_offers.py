@@ -80,15 +80,15 @@ def listed_offers(
     keys = {each.offered.offer_id: each.negotiation_key for each in offers}
     own_purses = {each.purse for each in desk.public_offers()}
     listed = []
-    for each in fair_choice([each.offered for each in offers]):
-        offer, key = each.offer, keys[each.offer_id]
+    for offered in fair_choice([each.offered for each in offers]):
+        offer, key = offered.offer, keys[offered.offer_id]
         is_own = offer.purse in own_purses
         is_usual = offer.starts_at_s in starts_s and (offer.ends_at_s - offer.starts_at_s) / 60 in minutes
         listed.append(
             ListedOffer(
-                offer_id=each.offer_id,
+                offer_id=offered.offer_id,
                 energy_wh=offer.energy_wh,
-                unsold_wh=each.unsold_wh,
+                unsold_wh=offered.unsold_wh,
                 price_nano_per_wh=offer.price_nano_per_wh,
                 is_negotiable=offer.negotiable,
                 from_s=offer.starts_at_s,

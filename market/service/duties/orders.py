@@ -85,15 +85,15 @@ async def _orders_of(
     ]
     sharing = await _own_estimates(market, slot_start_s, [it for it in homes if it.orders_follow_sharing])
     orders: dict[str, PlaceOrder] = {}
-    for each in homes:
-        energy_wh = wanted_wh[each.home]
-        sell_nano_per_wh, buy_nano_per_wh = order_prices(price, sharing.get(each.home))
+    for household in homes:
+        energy_wh = wanted_wh[household.home]
+        sell_nano_per_wh, buy_nano_per_wh = order_prices(price, sharing.get(household.home))
         terms = OrderTerms(
             side=Side.BUY if energy_wh > 0 else Side.SELL,
             energy_wh=abs(energy_wh),
             price_nano_per_wh=buy_nano_per_wh + price.fee if energy_wh > 0 else sell_nano_per_wh,
         )
-        orders[each.home] = PlaceOrder(
+        orders[household.home] = PlaceOrder(
             market_id=market.settings.market_id, slot_start_s=slot_start_s, terms=terms
         )
     return orders

@@ -54,9 +54,10 @@ def page(problem: str = "", detail: str = "", *, template: str = "set_up.html", 
     found = the_check()
     linked = source.store.household(source.home) if source and found else None
     is_alone = draft.is_alone if draft else home.is_alone
+    linked_portal = source.portal_url if source else ""
     figures = SetUpPage(
         stage=home.stage,
-        portal=draft.portal if draft else source.portal_url if source else "",
+        portal=draft.portal if draft else linked_portal,
         key_to_confirm=home.key_to_confirm,
         is_running=source is not None,
         problem=with_buttons(home.problem),

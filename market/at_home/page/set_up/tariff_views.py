@@ -134,7 +134,12 @@ def _form_of(tariff: OwnTariff) -> dict[str, str]:
     stored = msgspec.to_builtins(tariff)
     given = {name: f"{each:.10g}" if isinstance(each, float) else str(each) for name, each in stored.items()}
     given["extra_holidays"] = ", ".join(tariff.extra_holidays or ())
-    given["kind"] = SPOT if tariff.spot_source else TIME_OF_DAY if tariff.periods else FIXED
+    if tariff.spot_source:
+        given["kind"] = SPOT
+    elif tariff.periods:
+        given["kind"] = TIME_OF_DAY
+    else:
+        given["kind"] = FIXED
     given = {name: each for name, each in given.items() if stored.get(name) is not False}
     if tariff.spot_source and tariff.spot_source not in SOURCES:
         given |= {"spot_source": OTHER_SOURCE, "spot_url": tariff.spot_source}
