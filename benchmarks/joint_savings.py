@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from benchmarks.savings import TownInMemory
 from chaincode.metering.billing import NO_TRADE, Billing, HomeEnergy, sums_of
-from chaincode.metering.joint_sharing import Rest, joint_sums, match, rest_wh
+from chaincode.metering.joint_sharing import NetPosition, joint_sums, match, rest_wh
 from chaincode.metering.records import Period, PeriodRef, Sums
 from chaincode.transactive.grid_records import DayLimits, LimitsOfDay
 from chaincode.transactive.joint_records import EnterJoint
@@ -199,7 +199,7 @@ class Valley:
             if self.way is not Way.ALONE:
                 each.relive_alone(day)
             each.ledger.sums[day] = sums = sums_of(period, meters)
-            rests[each.name] = Rest(period, rest_wh(sums))
+            rests[each.name] = NetPosition(period, rest_wh(sums))
             days.append((each, period, sums, meters))
         flows = match(rests, energy_nano_per_wh=0) if self.way is Way.JOINT else []
         for each, period, sums, meters in days:

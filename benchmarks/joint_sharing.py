@@ -16,7 +16,7 @@ import typer
 from msgspec.structs import asdict, replace
 
 from chaincode.metering.billing import NO_TRADE, Billing, HomeEnergy, sums_of
-from chaincode.metering.joint_sharing import Rest, joint_sums, match, rest_wh, totals_of
+from chaincode.metering.joint_sharing import NetPosition, joint_sums, match, rest_wh, totals_of
 from chaincode.metering.records import Period
 from market.billing.bills.inputs import alone
 from market.billing.bills.key import SharingKey, make_period
@@ -56,7 +56,7 @@ def savings(
             HomeEnergy("", row[first : first + slots].tolist(), [NO_TRADE] * slots) for row in metered_wh
         ]
         sums = {name: sums_of(periods[name], [homes[at] for at in own]) for name, own in groups.items()}
-        rests = {name: Rest(periods[name], rest_wh(sums[name])) for name in groups}
+        rests = {name: NetPosition(periods[name], rest_wh(sums[name])) for name in groups}
         flows = match(rests, energy_nano_per_wh=ENERGY_NANO_PER_WH)
         for flow in flows:
             owes_nano[flow.buyer] += totals_of(flow).owed_nano

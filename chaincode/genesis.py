@@ -68,8 +68,8 @@ def write_validators(state: State, validators: Sequence[GenesisSeat]) -> None:
     InvalidArgument : there are more than a ledger takes
     AlreadyExists : a node or a key is named twice
     """
-    if len(validators) > seats.MOST_SEATS:
-        raise InvalidArgument(reason=f"validators has {len(validators)} seats, at most {seats.MOST_SEATS}")
+    if len(validators) > seats.MAX_SEATS:
+        raise InvalidArgument(reason=f"validators has {len(validators)} seats, at most {seats.MAX_SEATS}")
     for validator in validators:
         key = governance_keys.seat(validator.node)
         owner = governance_keys.owner(address_of(validator.public_key))

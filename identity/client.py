@@ -69,7 +69,7 @@ def error_of(error: grpc.RpcError) -> IdentityClientError:
     )
 
 
-PATIENCE_S: Final = 30.0
+TIMEOUT_S: Final = 30.0
 
 
 class IdentityClient:
@@ -87,7 +87,7 @@ class IdentityClient:
         *,
         ca_certificate: bytes,
         log_key: VerifyingKey | None = None,
-        patience_s: float = PATIENCE_S,
+        patience_s: float = TIMEOUT_S,
     ) -> None:
         self._channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(ca_certificate))
         self.stub: Final = IdentityStub(self._channel)

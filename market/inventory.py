@@ -78,7 +78,7 @@ def enter(file: Path) -> bool:
     return True
 
 
-def take_stock(market: Path) -> None:
+def update_inventory(market: Path) -> None:
     """Add the files that were not written through this module, such as those of an earlier release."""
     for file in (file for pattern in LISTED for file in market.glob(pattern) if file.suffix != ".new"):
         if enter(file) and not file.exists():  # another process has just removed it

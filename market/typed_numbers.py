@@ -4,7 +4,7 @@ import re
 from decimal import Decimal
 from typing import Final
 
-MOST_CHARACTERS: Final = 40
+MAX_CHARACTERS: Final = 40
 
 MONEY: Final = ("chf", "sfr.", "sfr", "fr.", "fr", "euro", "eur", "€")
 CENTS: Final = tuple(
@@ -31,7 +31,7 @@ def parse_number(text: str, *, decimals: int, units: tuple[str, ...] = ()) -> De
     A single point or comma always begins the decimals. So 16.919 is a valid price, and 1,234 is refused
     as an amount of money, where it could have two meanings.
     """
-    if len(text := " ".join(text.split())) > MOST_CHARACTERS:
+    if len(text := " ".join(text.split())) > MAX_CHARACTERS:
         return None
     text = text.casefold().translate(_SAME_SIGNS)
     if unit := next((each for each in units if text.startswith(each) or text.endswith(each)), None):

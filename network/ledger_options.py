@@ -28,7 +28,7 @@ T = TypeVar("T")
 USUAL_ADDRESS: Final = "127.0.0.1:7460"
 SETTINGS_FILE: Final = "market.toml"
 PANEL: Final = "Ledger connection"
-MOST_NAMES: Final = 10
+MAX_NAMES: Final = 10
 """How many of a town's members an error lists."""
 
 HEARTBEAT_FILE, STALE_S = "run/service.json", 60
@@ -193,8 +193,8 @@ class LedgerOptions:
         name = self.member
         if name is None and len(known) == 1:
             return next(iter(known.values()))
-        more = [f"{len(known) - MOST_NAMES} more"] if len(known) > MOST_NAMES else []
-        there = f"{keys} has {', '.join([*list(known)[:MOST_NAMES], *more]) or 'no identities'}"
+        more = [f"{len(known) - MAX_NAMES} more"] if len(known) > MAX_NAMES else []
+        there = f"{keys} has {', '.join([*list(known)[:MAX_NAMES], *more]) or 'no identities'}"
         if name is None:
             raise LedgerUnclear(f"say who signs with --as; {there}")
         if name not in known and not Path(name).is_dir():

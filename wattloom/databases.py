@@ -17,7 +17,7 @@ from sqlalchemy.schema import CreateSchema
 
 from wattloom.errors import WattloomError
 from wattloom.formats import keep_copy, newer_format, tell_migrated
-from wattloom.health import Check, Concern
+from wattloom.health import Check, CheckDefinition
 
 if TYPE_CHECKING:
     from alembic.config import Config
@@ -125,14 +125,14 @@ class Database:
         except (SQLAlchemyError, sqlite3.Error) as error:
             raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
 
-    def check(self, concern: Concern) -> Check:
+    def check(self, concern: CheckDefinition) -> Check:
         """Return whether the database answers now."""
 
         def ask() -> Check:
             self.require_known()
             return concern.ok("the database answers")
 
-        return concern.judge(ask)
+        return concern.run(ask)
 
     @cached_property
     def _formats(self) -> list[str]:

@@ -77,7 +77,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Concern:
+class CheckDefinition:
     """The definition of a health check, with its fixed texts; its methods return a `Check` result."""
 
     part: Part
@@ -111,7 +111,7 @@ class Concern:
             remedy=remedy or self.remedy,
         )
 
-    def judge(self, probe: Callable[[], Check]) -> Check:
+    def run(self, probe: Callable[[], Check]) -> Check:
         """Run a probe and return its check; if the probe raises, return a failing check."""
         try:
             return probe()
@@ -160,7 +160,7 @@ def reason_of(error: BaseException) -> str:
 
 def check_disks(part: Part, folders: Iterable[Path]) -> Check:
     """Return a check of the free space on the disks that hold `folders`; the worst one counts."""
-    disk = Concern(
+    disk = CheckDefinition(
         part,
         "disk",
         "Everybody: once the disk is full, nothing new can be stored.",
@@ -173,7 +173,7 @@ def check_disks(part: Part, folders: Iterable[Path]) -> Check:
         share = free / total if total else 1
         return disk.found(state, f"the disk of {folder} has {free / GB:.1f} GB free ({share:.0%})")
 
-    return disk.judge(lambda: max(map(judge, folders), key=lambda each: each.state.level))
+    return disk.run(lambda: max(map(judge, folders), key=lambda each: each.state.level))
 
 
 def state_of_disk(free_bytes: int, total_bytes: int) -> State:
@@ -183,7 +183,7 @@ def state_of_disk(free_bytes: int, total_bytes: int) -> State:
     return State.WARNING if free_bytes < min(0.10 * total_bytes, 10 * GB) else State.OK
 
 
-def check_certificates(concern: Concern, ends_s: Mapping[str, int], *, now_s: float) -> Check:
+def check_certificates(concern: CheckDefinition, ends_s: Mapping[str, int], *, now_s: float) -> Check:
     """Return a check of the certificate that expires first; `ends_s` maps names to expiry times."""
     name, end_s = min(ends_s.items(), key=lambda each: each[1])
     left_days = (end_s - now_s) / DAY_S

@@ -10,14 +10,14 @@ from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 from typing import Final
 
-PATIENCE_S: Final = 25
+TIMEOUT_S: Final = 25
 """Timeout of the request, s; the checks wait five seconds for each database whose machine is gone."""
 
 
 def faults(port: int, part: str | None) -> list[str]:
     """Return a sentence for each failing check of the server on a loopback port."""
     try:
-        with closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)) as connection:
+        with closing(HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)) as connection:
             connection.request("GET", "/healthz")
             checks = json.load(connection.getresponse())["checks"]
         own = [each for each in checks if part in (None, each["part"])]

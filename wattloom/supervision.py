@@ -11,7 +11,7 @@ from typing import Final, NoReturn
 
 from msgspec.structs import replace
 
-from wattloom.health import Check, Concern, State, is_foreseen, reason_of
+from wattloom.health import Check, CheckDefinition, State, is_foreseen, reason_of
 from wattloom.logs import log
 from wattloom.processes import check_stop
 
@@ -22,7 +22,7 @@ TRACEBACK_FRAMES: Final = -12
 
 
 @dataclass(frozen=True, slots=True)
-class Task(Concern):
+class Task(CheckDefinition):
     """A background task's check: `does` is its message while it works, and `fails_as` its state if not."""
 
     does: str

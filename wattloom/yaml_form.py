@@ -25,8 +25,8 @@ __all__ = [
     "read_yaml",
 ]
 
-_MOST_REPEATED: Final = 200_000
-_MOST_REPEATED_CHARACTERS: Final = 4_000_000
+_MAX_REPEATED: Final = 200_000
+_MAX_REPEATED_CHARACTERS: Final = 4_000_000
 _TAG: Final = "tag:yaml.org,2002:"
 _NOT_DECIMAL: Final = re.compile(r"[-+]?0[0-9_]+|.*:.*")
 """Numbers that YAML 1.1 does not read as decimal: it takes 012 for ten, and 1:30 for ninety."""
@@ -178,7 +178,7 @@ def _load(text: str, kind: type[_StoredLoader]) -> tuple[yaml.Node | None, Any]:
         loader = kind(text)
         node = loader.get_single_node()
         values, characters = _unfolded(node, {}) if node is not None and "*" in text else (0, 0)
-        if max(values - _MOST_REPEATED, characters - _MOST_REPEATED_CHARACTERS) > 2 * len(text):
+        if max(values - _MAX_REPEATED, characters - _MAX_REPEATED_CHARACTERS) > 2 * len(text):
             raise FieldError(WHOLE_FILE, "repeats too many values by aliases; write them out")
         return node, None if node is None else loader.construct_document(node)
 

@@ -6,7 +6,7 @@ from chaincode.governance.errors import NodeIdMissing, TooManyObservers
 from chaincode.governance.messages import SetObservers
 from chaincode.governance.records import NODE_ID_CHARS, Admission, Observer, Observers
 
-MOST_OBSERVERS = 1_000
+MAX_OBSERVERS = 1_000
 
 
 def load_observers(state: State) -> Observers:
@@ -44,8 +44,8 @@ def set_observers(ctx: Context, action: SetObservers) -> None:
     listed = load_observers(ctx.state).listed + len(action.add) - len(action.remove)
     # CHECK
     _check_lists(ctx.state, action)
-    if listed > MOST_OBSERVERS:
-        raise TooManyObservers(listed=listed, limit=MOST_OBSERVERS)
+    if listed > MAX_OBSERVERS:
+        raise TooManyObservers(listed=listed, limit=MAX_OBSERVERS)
     for seat in seats.seats_and_offered(ctx.state):
         if action.admission is Admission.LISTED and seat.node_id is None:
             raise NodeIdMissing(node=seat.node)

@@ -72,10 +72,10 @@ def _trial_of(ctx: Context) -> Context:
     return replace(ctx, overlay=Overlay(ctx.overlay), events=[], scheduled=[])
 
 
-MOST_OPEN = 10
+MAX_OPEN = 10
 """The most open proposals of one organisation."""
 
-MOST_WITHDRAWN = 100
+MAX_WITHDRAWN = 100
 """Maximum number of an organisation's withdrawn proposals before their deadline. Each leaves a timer."""
 
 
@@ -92,7 +92,7 @@ def propose(ctx: Context, request: Propose) -> Proposal:
     last = ctx.state.find(keys.LAST, ProposalNumber)
     # CHECK
     require_elector(ctx)
-    for kind, limit in (("open", MOST_OPEN), ("withdrawn", MOST_WITHDRAWN)):
+    for kind, limit in (("open", MAX_OPEN), ("withdrawn", MAX_WITHDRAWN)):
         if sum(1 for _ in ctx.state.range(ProposalNumber, kind, organisation)) >= limit:
             raise TooManyProposals(kind=kind, limit=limit)
     rehearse_action(ctx, request.action)

@@ -15,7 +15,7 @@ from chaincode.governance.records import KeyOwner, Seat, SeatOffer, SeatStatus, 
 
 GOVERNANCE = "governance"
 
-MOST_SEATS = 100
+MAX_SEATS = 100
 """Maximum number of validator seats on a ledger, including suspended ones."""
 
 

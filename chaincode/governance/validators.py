@@ -56,8 +56,8 @@ def add_validator(ctx: Context, action: AddValidator) -> None:
         raise AlreadyExists(key=f"{seats.GOVERNANCE}:{keys.seat(seat.node)}")
     if action.instead_of is not None and not ctx.state.exists(keys.seat(action.instead_of)):
         raise NotFound(key=f"{seats.GOVERNANCE}:{keys.seat(action.instead_of)}")
-    if len(seated) + len(others) >= seats.MOST_SEATS:
-        raise TooManyValidators(limit=seats.MOST_SEATS)
+    if len(seated) + len(others) >= seats.MAX_SEATS:
+        raise TooManyValidators(limit=seats.MAX_SEATS)
     _require_acceptable(ctx, seat, _leaving_for(ctx, seat, action.instead_of))
     # WRITE
     _offer_seat(ctx, seat, instead_of=action.instead_of)

@@ -19,7 +19,7 @@ from chaincode.metering.joint_records import FlowTotals, JointFlow
 from chaincode.metering.joint_sharing import totals_of
 from wattloom import DAY_S
 
-MOST_DAYS: Final = 32
+MAX_DAYS: Final = 32
 
 
 class JointEntry(Record, frozen=True, kw_only=True):
@@ -128,9 +128,9 @@ def read_joint_entries(ctx: Context, request: JointMonth) -> JointEntries:
     InvalidArgument : a range ends before it begins, or is longer than 32 days
     """
     lengths_s = [(request.until_day - request.from_day) * DAY_S, request.until_s - request.from_s]
-    if not all(0 <= length_s <= MOST_DAYS * DAY_S for length_s in lengths_s):
+    if not all(0 <= length_s <= MAX_DAYS * DAY_S for length_s in lengths_s):
         raise InvalidArgument(
-            reason=f"until_day and until_s are 0 to {MOST_DAYS} days after from_day and from_s"
+            reason=f"until_day and until_s are 0 to {MAX_DAYS} days after from_day and from_s"
         )
     first_day = min(request.from_day, request.from_s // DAY_S)
     start = keys.joint_entries(request.organisation, request.partner, first_day)

@@ -15,7 +15,7 @@ from wattloom import DAY_S
 MAX_MEMBERS = 20
 """Maximum number of utilities in a charter. The work of a match grows with the square of that number."""
 
-MOST_OFFERED_WH = 10**8
+MAX_OFFERED_WH = 10**8
 """Upper limit of the energy that a charter may allow a member to offer in a slot, Wh."""
 
 
@@ -28,7 +28,7 @@ class CharterMember(Record, frozen=True, kw_only=True):
     """
 
     organisation: Name
-    most_wh: Annotated[int, Meta(ge=1, le=MOST_OFFERED_WH)]
+    most_wh: Annotated[int, Meta(ge=1, le=MAX_OFFERED_WH)]
 
 
 class JointPlanning(Record, frozen=True, kw_only=True):

@@ -27,7 +27,7 @@ from chaincode.metering.records import JointSums, Period, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH, sold_nano_kwh
 
 
-class Rest(NamedTuple):
+class NetPosition(NamedTuple):
     """A utility's period, and the energy that it offers in each slot; a need is positive."""
 
     period: Period
@@ -63,7 +63,7 @@ def _needed_nano_kwh(sums: Sums) -> list[int]:
     return [max(needed - given, 0) for needed, given in zip(last.weights, last.given_nano_kwh, strict=True)]
 
 
-def match(rests: Mapping[str, Rest], *, energy_nano_per_wh: int) -> list[JointFlow]:
+def match(rests: Mapping[str, NetPosition], *, energy_nano_per_wh: int) -> list[JointFlow]:
     """Match the rests of several organisations' periods with the same slots; return all flows of energy."""
     names = sorted(rests)
     prices = {name: prices_of(rests[name].period) for name in names}

@@ -23,7 +23,7 @@ KIND = "let_down"
 KEPT_DAYS = 366
 """How many days the records are kept, which is longer than any period plus its time for corrections."""
 
-MOST_NANO = 2**50
+MAX_NANO = 2**50
 """Upper limit of the amount owed for one slot, so that no sum overflows."""
 
 
@@ -71,7 +71,7 @@ def _by_day(ctx: Context, period: Period, sums: Sums) -> Iterator[tuple[int, Let
     exchange = market_rules(ctx).exchange_nano_per_wh
     sales_wh = [max(-wh, 0) for wh in sums.across.missed_wh]
     sales_nano = [
-        min(wh * max(price.highest - exchange, 0), MOST_NANO)
+        min(wh * max(price.highest - exchange, 0), MAX_NANO)
         for wh, price in zip(sales_wh, prices_of(period), strict=True)
     ]
     purchases_wh = [max(wh, 0) for wh in sums.across.let_down_wh]

@@ -17,7 +17,7 @@ from chaincode.api import AlreadyExists, Context, InvalidArgument
 from chaincode.metering import charters, joint_debts, joint_sharing, keys
 from chaincode.metering.errors import WindowClosed
 from chaincode.metering.joint_records import Charter, JointFlow, JointMatch, RestOffer
-from chaincode.metering.joint_sharing import Rest
+from chaincode.metering.joint_sharing import NetPosition
 from chaincode.metering.kept import closes_s, newest_sums, require_kept
 from chaincode.metering.periods import own_period
 from chaincode.metering.prices import prices_of
@@ -34,7 +34,7 @@ LONGEST_DAY_S: Final = 26 * 3_600
 KEPT_S: Final = 60 * DAY_S
 """How long offers and flows stay in the state after their period has closed, for audits."""
 
-MOST_NANO: Final = 2**56
+MAX_NANO: Final = 2**56
 """Upper limit of the value of a member's largest possible offer of a day, so that no debt overflows."""
 
 SLOTS_PER_WORK: Final = 4
@@ -87,7 +87,7 @@ def _check_period(period: Period, charter: Charter) -> None:
     if not period.by_meter or period.sharing is None or period.sharing.rounds[-1] is not Rule.USE:
         raise InvalidArgument(reason="the last round of the period's sharing key must be by use")
     prices = [charter.energy_nano_per_wh, *(price for slot in prices_of(period) for price in slot)]
-    if max(map(abs, prices)) * _most_wh(charter, period.organisation) * period.slots > MOST_NANO:
+    if max(map(abs, prices)) * _most_wh(charter, period.organisation) * period.slots > MAX_NANO:
         raise InvalidArgument(reason="the period's prices are too large for the charter's limit of energy")
 
 
@@ -124,12 +124,12 @@ def match_rests(ctx: Context, due: PeriodRef) -> None:
         ctx.emit("matched", matched)
 
 
-def _rest(ctx: Context, offer: RestOffer, charter: Charter) -> Rest:
+def _rest(ctx: Context, offer: RestOffer, charter: Charter) -> NetPosition:
     period = ctx.state.get(keys.period(offer.organisation, offer.slot_start_s), Period)
     sums = newest_sums(ctx, period)
     most_wh = _most_wh(charter, offer.organisation)
     rest_wh = joint_sharing.rest_wh(sums) if sums else [0] * period.slots
-    return Rest(period, [min(max(wh, -most_wh), most_wh) for wh in rest_wh])
+    return NetPosition(period, [min(max(wh, -most_wh), most_wh) for wh in rest_wh])
 
 
 def check_joint(ctx: Context, period: Period, sums: Sums) -> None:

@@ -29,7 +29,7 @@ from chaincode.registry.clients import require_own
 
 MILLI: Final = 1_000
 
-MOST_MILLI_WH: Final = 10**15
+MAX_MILLI_WH: Final = 10**15
 """Upper limit of the energy received, or given, in one period: 1 TWh."""
 
 
@@ -52,7 +52,7 @@ def state_split(ctx: Context, request: StateSplit) -> Summed:
     before = ctx.state.find(key, OfficialSplit)
     # CHECK
     for row in (request.received_milli_wh, request.given_milli_wh):
-        if not 1 <= len(row) == slots <= MAX_SLOTS or min(row) < 0 or sum(row) > MOST_MILLI_WH:
+        if not 1 <= len(row) == slots <= MAX_SLOTS or min(row) < 0 or sum(row) > MAX_MILLI_WH:
             raise InvalidArgument(reason=f"both sums have the same 1 to {MAX_SLOTS} slots, and 0 to 1 TWh")
     if before is None:
         require_past_and_free(ctx, request.slot_start_s, end_s)

@@ -52,7 +52,7 @@ from wattloom import DAY_S
 
 HOUR_S = 3_600
 
-MOST_ACROSS_WH = 10**12
+MAX_ACROSS_WH = 10**12
 """Upper limit of a slot's trades with other organisations, Wh. It keeps one utility's numbers from
 overflowing the sums that other utilities read.
 """
@@ -279,7 +279,7 @@ def _check_across(period: Period, stated: AcrossSums) -> None:
     if not period.by_meter or any(len(row) != period.slots for row in rows):
         raise InvalidArgument(reason=f"across needs a period of rules 2, and {period.slots} numbers a row")
     for slot, (agreed_wh, *parts) in enumerate(zip(*rows, strict=True)):
-        if abs(agreed_wh) > MOST_ACROSS_WH or any(kept_wh(part, agreed_wh) != part for part in parts):
+        if abs(agreed_wh) > MAX_ACROSS_WH or any(kept_wh(part, agreed_wh) != part for part in parts):
             raise InvalidArgument(reason=f"in slot {slot} more is missed than was agreed, or too much agreed")
 
 

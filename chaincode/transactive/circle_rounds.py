@@ -15,7 +15,7 @@ from chaincode.transactive import conduct, congestion, hosted, joint_terms, keys
 from chaincode.transactive.circle_records import Circle, CircleSeat, Circling, Fate, FellOut
 from chaincode.transactive.grid_records import Congestion, Group, Limited
 from chaincode.transactive.joint_records import JointSession
-from chaincode.transactive.masked_records import EXTRA_NUMBERS, MIN_AGENTS, MOST_MOVED, Masking, Tally
+from chaincode.transactive.masked_records import EXTRA_NUMBERS, MAX_MOVED, MIN_AGENTS, Masking, Tally
 from chaincode.transactive.messages import SessionId, Started, StepDeadline
 from chaincode.transactive.records import Phase, Progress, Roster, Session
 from chaincode.transactive.rounding import NANO_KWH_PER_WH
@@ -29,13 +29,13 @@ HOST_CIRCLE = 0
 In a joint session, each host has a numbered circle like any other, and the session goes on without it.
 """
 
-MOST_EXTENSIONS = 3
+MAX_EXTENSIONS = 3
 """Maximum number of times that a session extends a deadline for a coordinator, or for half of its circles.
 
 No deadline is extended beyond this many rounds after the session should have ended.
 """
 
-FREE_PARTS, MOST_DELAY_ROUNDS = 10, 2
+FREE_PARTS, MAX_DELAY_ROUNDS = 10, 2
 """An agent may delay each round by a tenth of `round_s`. Any further delays may add up to two rounds per
 session.
 """
@@ -203,14 +203,14 @@ def close(ctx: Context, session_id: str) -> Progress:
     # The ledger makes a block for each due timer. A late timer therefore shows that the ledger has stalled
     # and could not accept answers for a while.
     has_stalled = ctx.block_time_s > progress.deadline_s + 1 + round_s // FREE_PARTS
-    may_wait = circling.extensions < MOST_EXTENSIONS and (
+    may_wait = circling.extensions < MAX_EXTENSIONS and (
         has_stalled or is_host_late or 2 * len(late) >= len(circles)
     )
     # WRITE
     _wake(ctx, session_id)
     if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
         return sessions.void_session(ctx, session, progress, reason="delivery-has-begun")
-    if late and (is_busy or may_wait) and ctx.block_time_s < masking.ends_s + MOST_EXTENSIONS * round_s:
+    if late and (is_busy or may_wait) and ctx.block_time_s < masking.ends_s + MAX_EXTENSIONS * round_s:
         return _extend_deadline(ctx, session, progress, circling, is_counted=not is_busy)
     if failed:
         is_outage = is_busy or has_stalled or is_host_late or 2 * progress.present <= progress.awaited
@@ -246,7 +246,7 @@ def _misbehaving(
 def _extend_deadline(
     ctx: Context, session: Session, progress: Progress, circling: Circling, *, is_counted: bool
 ) -> Progress:
-    """Give the open round more time. An extension that `is_counted` uses up one of `MOST_EXTENSIONS`."""
+    """Give the open round more time. An extension that `is_counted` uses up one of `MAX_EXTENSIONS`."""
     circling = replace(circling, extensions=circling.extensions + int(is_counted))
     progress = replace(progress, deadline_s=ctx.block_time_s + session.terms.round_s)
     ctx.state.put(keys.circling(session.session_id), circling)
@@ -316,7 +316,7 @@ def _slow(circle: Circle, round_s: int) -> list[str]:
 
     Without this limit, one slow agent could leave the session time for only a few iterations.
     """
-    return [each for each, delay_s in circle.delays_s.items() if delay_s > MOST_DELAY_ROUNDS * round_s]
+    return [each for each, delay_s in circle.delays_s.items() if delay_s > MAX_DELAY_ROUNDS * round_s]
 
 
 def tally_of(ctx: Context, session_id: str, number: int, empty: Tally) -> Tally:
@@ -341,7 +341,7 @@ def _is_possible(total: Sequence[int], circle: Circle, masking: Masking, slots: 
     return (
         masked.is_possible(total, limit_wh=circle.limit_wh, homes=circle.homes, slots=slots)
         and max(map(abs, total[:-EXTRA_NUMBERS])) <= circle.limit_wh * NANO_KWH_PER_WH
-        and total[-EXTRA_NUMBERS] <= circle.homes * MOST_MOVED
+        and total[-EXTRA_NUMBERS] <= circle.homes * MAX_MOVED
         and not any(any(total[row * slots : (row + 1) * slots]) for row in foreign)
     )
 

@@ -19,7 +19,7 @@ from chaincode.transactive import keys
 from chaincode.transactive.circle_records import CIRCLE_SIZE, Conduct
 from chaincode.transactive.masked_records import MIN_AGENTS
 
-MOST_FAULTS = 3
+MAX_FAULTS = 3
 """An agent is excluded once it has this many faults within `REMEMBERED_S`."""
 
 REMEMBERED_S, KEPT_OUT_S = 28 * 86_400, 7 * 86_400
@@ -45,8 +45,8 @@ def forget_old(ctx: Context, organisation: str) -> None:
 def note_fault(ctx: Context, party_id: str) -> int:
     """Record an agent's fault, and return until when it is excluded as a result, or 0 if it is not."""
     before = load(ctx, party_id)
-    faults_s = [*before.faults_s, ctx.block_time_s][-MOST_FAULTS:]
-    until_s = ctx.block_time_s + KEPT_OUT_S if len(faults_s) == MOST_FAULTS else 0
+    faults_s = [*before.faults_s, ctx.block_time_s][-MAX_FAULTS:]
+    until_s = ctx.block_time_s + KEPT_OUT_S if len(faults_s) == MAX_FAULTS else 0
     ctx.state.put(_key(party_id), replace(before, faults_s=faults_s, kept_out_until_s=until_s))
     return until_s
 

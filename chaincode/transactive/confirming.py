@@ -21,7 +21,7 @@ from chaincode.transactive.records import Phase, Progress, Seat, Session, Trade,
 from chaincode.transactive.settlement import pay_withdrawals, settle
 from chaincode.transactive.terms import Absent
 
-MOST_PROPOSALS = 10
+MAX_PROPOSALS = 10
 """Maximum number of proposals. After that, homes that do not agree are held to their own decisions."""
 
 
@@ -100,7 +100,7 @@ def _close(ctx: Context, session: Session, progress: Progress) -> Progress:
         return settle(ctx, session, progress, trades)
     seats = sessions.load_seats(ctx, session.session_id)
     following = next_proposal(trades, seats, terms, asks=True)
-    ends = progress.proposal == MOST_PROPOSALS or sessions.delivery_has_begun(
+    ends = progress.proposal == MAX_PROPOSALS or sessions.delivery_has_begun(
         ctx, terms.slot_start_s - terms.confirm_s
     )
     if following is None or (ends and not all(map(is_settled, following))):

@@ -32,9 +32,9 @@ from chaincode.transactive.grid_limits import limits_over
 from chaincode.transactive.grid_records import Congestion, Limited
 from chaincode.transactive.masked_records import (
     EXTRA_NUMBERS,
+    MAX_DISCARDED,
+    MAX_FLOW,
     MIN_AGENTS,
-    MOST_DISCARDED,
-    MOST_FLOW,
     NANO_KWH_PER_MWH,
     JoinMasked,
     MaskedRound,
@@ -368,7 +368,7 @@ def _close(ctx: Context, session: Session, progress: Progress, masking: Masking,
         return update(ctx, session, progress, masking, tally)
     discarded = RoundDiscarded(session_id=session.session_id, round=tally.round, missing=missing)
     ctx.emit("round_discarded", discarded)
-    if tally.round - progress.iteration == MOST_DISCARDED:
+    if tally.round - progress.iteration == MAX_DISCARDED:
         reason = "participants-missing" if missing else "impossible-sums"
         return sessions.void_session(ctx, session, progress, reason=reason)
     return open_round(ctx, session, progress, masking, tally.round + 1)
@@ -382,7 +382,7 @@ def is_possible(total: Sequence[int], *, limit_wh: int, homes: int, slots: int) 
         and moved >= 0
         and 0 <= bought_wh <= limit_wh * slots
         and max(map(abs, rows[:slots])) <= limit_wh * NANO_KWH_PER_WH
-        and max(map(abs, rows)) <= MOST_FLOW * limit_wh * NANO_KWH_PER_WH
+        and max(map(abs, rows)) <= MAX_FLOW * limit_wh * NANO_KWH_PER_WH
     )
 
 

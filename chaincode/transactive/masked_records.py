@@ -25,10 +25,10 @@ MAX_MASKED_HOMES = 20_000
 
 MAX_PAGES = MAX_MASKED_HOMES // MAX_HOMES - 1
 
-MOST_DISCARDED = 3
+MAX_DISCARDED = 3
 """Maximum number of discarded rounds in a session; one more makes it void."""
 
-MOST_FLOW = 4
+MAX_FLOW = 4
 """Sums of flows above this multiple of all connections are rejected. Solar panels may exceed a connection."""
 
 EXTRA_NUMBERS = 3
@@ -37,7 +37,7 @@ EXTRA_NUMBERS = 3
 NANO_KWH_PER_MWH = 1_000
 """Converts 1e-9 kWh to milliwatt-hours, the unit in which movement is squared so that sums fit in 64 bits."""
 
-MOST_MOVED = 2**62 // MAX_MASKED_HOMES
+MAX_MOVED = 2**62 // MAX_MASKED_HOMES
 """The most that one home reports as its squared movement, mWh^2 (15 kWh), so that no honest sum overflows."""
 
 _FIELD = 2**255 - 19

@@ -25,7 +25,7 @@ from chaincode.transactive.terms import MIN_HOMES, Form, Terms, whole_decision
 CARRIED_WH = 1
 """A home need not answer if no slot of its trade moves by more than this."""
 
-MOST_LEAVING = 10
+MAX_LEAVING = 10
 """Maximum number of homes that are left out in the attempt to balance the other homes' decisions."""
 
 
@@ -97,7 +97,7 @@ def next_proposal(
     following = list(trades)
     own = [_own_wh(trade, seat, terms) for trade, seat in zip(trades, seats, strict=True)]
     anew = any(trade.status is TradeStatus.WITHDRAWN and any(trade.trades_wh) for trade in trades)
-    for _ in range(MOST_LEAVING):
+    for _ in range(MAX_LEAVING):
         stances = [
             _stance(trade, seat, decided, terms, asks=asks, anew=anew)
             for trade, seat, decided in zip(following, seats, own, strict=True)

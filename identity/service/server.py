@@ -18,19 +18,19 @@ from identity.service.revocation import CrlKeeper
 from identity.service.service import MAX_REQUEST_BYTES, Host, IdentityService, Limits
 from identity.tls import TlsIdentity
 from identity.wire import identity_pb2
-from wattloom.health import Check, Concern, Part, check_certificates, check_disks, remembering
+from wattloom.health import Check, CheckDefinition, Part, check_certificates, check_disks, remembering
 from wattloom.logs import log
 from wattloom.rpc.server import ANY_PORT, Listening, RpcServer
 
 SERVICE: Final = identity_pb2.DESCRIPTOR.services_by_name["Identity"]
 
-DATABASE: Final = Concern(
+DATABASE: Final = CheckDefinition(
     Part.IDENTITY,
     "database",
     "Meters: they cannot enrol or renew their certificates.",
     "Start the database server, or mend its connection or disk. No restart is needed.",
 )
-CERTIFICATES: Final = Concern(
+CERTIFICATES: Final = CheckDefinition(
     Part.IDENTITY,
     "certificates",
     "Meters: they cannot reach the service, or get no valid certificate.",
@@ -101,7 +101,7 @@ class IdentityServer:
         return [
             self._database.check(DATABASE),
             check_disks(Part.IDENTITY, [self._folder.path]),
-            CERTIFICATES.judge(self._certificates),
+            CERTIFICATES.run(self._certificates),
             *self.outbox.tasks.checks(),
         ]
 

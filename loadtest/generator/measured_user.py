@@ -12,7 +12,7 @@ from chaincode.api.execution import INTERNAL
 from loadtest.generator.plugin import pace, tally
 from loadtest.generator.tally import ACTION
 from loadtest.generator.workers import abort
-from loadtest.testbed.community import PATIENCE_S
+from loadtest.testbed.community import TIMEOUT_S
 from network.client import ClientError, CommitUnknown, Refused
 
 T = TypeVar("T")
@@ -94,8 +94,8 @@ class MeasuredUser(User):
 
     def _wait_for_arrival(self) -> float:
         self._end_action()
-        while (due_s := pace.take()) < time.perf_counter() - PATIENCE_S:
-            self._count("arrival", "dropped", due_s, TimeoutError(f"no user was free for {PATIENCE_S:g} s"))
+        while (due_s := pace.take()) < time.perf_counter() - TIMEOUT_S:
+            self._count("arrival", "dropped", due_s, TimeoutError(f"no user was free for {TIMEOUT_S:g} s"))
             pace.release()
         self._due_s = due_s
         return 0.0

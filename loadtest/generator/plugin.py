@@ -22,7 +22,7 @@ from loadtest.generator.pace import Pace
 from loadtest.generator.player import LEAD_S, Player
 from loadtest.generator.tally import ACTION, Tally
 from loadtest.generator.workers import FAILED, options_with, worker_ids
-from loadtest.testbed.community import PATIENCE_S
+from loadtest.testbed.community import TIMEOUT_S
 from wattloom.errors import WattloomError
 
 INIT_S = 10.0
@@ -192,7 +192,7 @@ def _add_options(parser: ArgumentParser) -> None:
         help="Seconds between gate closures, or for one replayed day. Default: 60.",
     )
     ours.add_argument("--day", default="", help="Meter file for `--arrivals day`, such as homes.csv.")
-    parser.set_defaults(stop_timeout=PATIENCE_S + 10)
+    parser.set_defaults(stop_timeout=TIMEOUT_S + 10)
 
 
 events.init_command_line_parser.add_listener(_add_options)

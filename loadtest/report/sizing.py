@@ -28,7 +28,7 @@ HOMES = (100, 1_000, 10_000, 100_000)
 WINDOW_S = 60
 """The model assumes that all orders of a quarter hour arrive within this many seconds."""
 
-MOST_CORES = 0.5
+MAX_CORES = 0.5
 """A validator executes on one core, and should keep half of it free while orders arrive."""
 
 WINDOWS_A_DAY = DAY_S // SLOT_S + 8
@@ -82,7 +82,7 @@ class Costs(Struct, frozen=True, kw_only=True):
 
         Their orders and clearing leave half of a core free, and arrive no faster than at the measured knee.
         """
-        homes = window_s * min(self.knee_per_s, MOST_CORES / max(self.cpu_s.order + self.clearing_s, 1e-6))
+        homes = window_s * min(self.knee_per_s, MAX_CORES / max(self.cpu_s.order + self.clearing_s, 1e-6))
         return max(1, int(float(f"{homes:.2g}")))  # more digits were not measured
 
 

@@ -19,7 +19,7 @@ from network.engine import HEARTBEAT_S
 from network.gateway.load import Limits
 from wattloom import DAY_S
 
-MOST_CORES: Final = 0.5
+MAX_CORES: Final = 0.5
 """A server works on one core, and should keep half of it free."""
 
 SESSION_S: Final = 600
@@ -270,7 +270,7 @@ def find_limits(shares: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[
         return int(low // unit * unit)  # more digits were not measured
 
     def has_time(server: Server) -> Callable[[Traffic], bool]:
-        return lambda traffic: needs_of(traffic, costs, hosted)[server].cores <= MOST_CORES
+        return lambda traffic: needs_of(traffic, costs, hosted)[server].cores <= MAX_CORES
 
     streams = Limits().streams
     found = {

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 from chaincode.api import NotFound
 from chaincode.api.records import encode
 from loadtest.generator.tally import Tally
-from loadtest.testbed.community import PATIENCE_S
+from loadtest.testbed.community import TIMEOUT_S
 from loadtest.testbed.servers import CHAIN_ID, Servers
 from loadtest.testbed.town import SLOTS, House, NoonTown
 from market.agents.grid.services import OwnServices
@@ -44,7 +44,7 @@ class MeasuredClient(AsyncClient):
             ca_certificate=servers.ca_pem,
             identity=identity,
             chain_id=CHAIN_ID,
-            patience_s=PATIENCE_S,
+            patience_s=TIMEOUT_S,
         )
         self._tally = tally
         self._turn = turn

@@ -23,7 +23,7 @@ from wattloom import DAY_S
 
 T = TypeVar("T")
 
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 """How long a request is tried before it counts as failed."""
 
 MONEY_NANO = 10**11
@@ -82,7 +82,7 @@ class Community:
         self.ledger = self.utility.client.describe()
         hosts = [
             StreamingClient(
-                [each], ca_certificate=ca_pem, chain_id=self.ledger.chain_id, patience_s=PATIENCE_S
+                [each], ca_certificate=ca_pem, chain_id=self.ledger.chain_id, patience_s=TIMEOUT_S
             )
             for each in addresses
         ]
@@ -122,7 +122,7 @@ class Community:
             [next(self._addresses)],
             ca_certificate=self._ca_pem,
             identity=identity,
-            patience_s=PATIENCE_S,
+            patience_s=TIMEOUT_S,
             own_calls=self.own_calls,
         )
         self._clients.append(client)

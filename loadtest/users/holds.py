@@ -29,7 +29,7 @@ from chaincode.escrow.records import (
 )
 from chaincode.escrow.statements import purpose_of, verify_votes
 from loadtest.generator.ledger_user import LedgerUser
-from loadtest.testbed.community import PATIENCE_S
+from loadtest.testbed.community import TIMEOUT_S
 from market.holds.holds_pb2 import HoldRequest
 from market.holds.holds_pb2_grpc import HoldNodeStub
 from market.holds.nodes import OPTIONS
@@ -92,9 +92,9 @@ class HoldPayer(LedgerUser):
         """Return a node's vote, after sending it the certificates that it lacks; None if it gives none."""
         hold = self.nodes[place].Hold
         try:
-            answer = hold(HoldRequest(held=wanted, before=before[-1:]), timeout=PATIENCE_S)
+            answer = hold(HoldRequest(held=wanted, before=before[-1:]), timeout=TIMEOUT_S)
             if answer.lacks:
-                answer = hold(HoldRequest(held=wanted, before=before[answer.lacks - 1 :]), timeout=PATIENCE_S)
+                answer = hold(HoldRequest(held=wanted, before=before[answer.lacks - 1 :]), timeout=TIMEOUT_S)
         except grpc.RpcError:
             return None
         return Vote(node=place, signature=answer.signature) if answer.signature else None
@@ -107,7 +107,7 @@ class HoldPayer(LedgerUser):
         order = self.wallet.order(series, 1)
         client.submit("escrow:order_purses", order)
         reference = OrderRef(term=term, organisation=organisation, order_id=purpose_of(order))
-        with gevent.Timeout(PATIENCE_S, TimeoutError(f"the hold node of {organisation} signs no purse")):
+        with gevent.Timeout(TIMEOUT_S, TimeoutError(f"the hold node of {organisation} signs no purse")):
             while not (signatures := client.evaluate("escrow:read_order", reference, Ordered).signatures):
                 gevent.sleep(0.1)
         self.wallet.fill(series, reference.order_id, signatures)

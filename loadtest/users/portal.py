@@ -10,7 +10,7 @@ from locust.env import Environment
 
 from loadtest.generator.browser import new_browser, read_page
 from loadtest.generator.measured_user import MeasuredUser
-from loadtest.testbed.community import PATIENCE_S
+from loadtest.testbed.community import TIMEOUT_S
 
 cookies = requests.cookies.RequestsCookieJar()
 """All visitors share one session, because the portal limits how often an address may sign in."""
@@ -67,7 +67,7 @@ def _sign_in(environment: Environment, **_: object) -> None:
         "password": os.environ.get("WATTLOOM_PORTAL_PASSWORD", "three plain words"),
     }
     try:
-        _browser().post(f"{options.portal}/sign-in", form, timeout=PATIENCE_S).raise_for_status()
+        _browser().post(f"{options.portal}/sign-in", form, timeout=TIMEOUT_S).raise_for_status()
     except requests.RequestException as error:
         sys.exit(f"loadtest: cannot sign in; check --portal, --account and WATTLOOM_PORTAL_PASSWORD: {error}")
 

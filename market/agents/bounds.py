@@ -10,7 +10,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from market.households.devices import MOST_WISH_WH
+from market.households.devices import MAX_WISH_WH
 from market.households.household import Household
 from market.households.kinds import KINDS
 from wattloom.form import WrongField
@@ -64,7 +64,7 @@ def decode_household(stored: bytes) -> Household:
             tree[device][name] = _clipped(kept[name], *BOUNDS[device][name])
     tree["connection_kw"] = _clipped(tree["connection_kw"] or 0.0, *CONNECTION_KW)
     if wish := tree.get("car_wish"):
-        wish["need_wh"] = _clipped(wish["need_wh"], 1, MOST_WISH_WH)
+        wish["need_wh"] = _clipped(wish["need_wh"], 1, MAX_WISH_WH)
     home = msgspec.convert(tree, Household)
     return replace(home, **{each: replace(getattr(home, each), **kept) for each, kept in numbers.items()})
 

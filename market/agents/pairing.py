@@ -29,7 +29,7 @@ BASELINE: Final = "/agent/baseline"
 
 HOME_HEADER, TIME_HEADER, SIGNATURE_HEADER = "Wattloom-Home", "Wattloom-Time", "Wattloom-Signature"
 
-MOST_SKEW_S: Final = 60
+MAX_SKEW_S: Final = 60
 """Largest accepted difference between the clocks of agent and portal, s."""
 
 BILLED_DAYS: Final = 62

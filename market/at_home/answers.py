@@ -11,7 +11,7 @@ from chaincode.auction.records import Exposure
 from chaincode.registry.records import Client, PageOfAgents
 from market.agents.answers import asking_price, closing_requests, offer_for, requested_slots
 from market.agents.forecast.sharing_prices import SharingEstimate, own_readings, read_basis
-from market.agents.private.desk import PRIVATE, TradeDesk
+from market.agents.private.desk import PRIVATE, PrivateTradeStore
 from market.agents.private.surplus import unsold_surplus_wh
 from market.at_home.link import MarketLink
 from network.client import Refused, list_all_async
@@ -87,7 +87,7 @@ def _reliable_surplus_wh(link: MarketLink, asked: RequestSummary, now_s: int) ->
     """Return the part of the expected surplus in a request's slot on which the family wants to rely."""
     home, facts, start_s = link.store.known, link.facts, asked.slot_start_s
     slot = range(start_s, start_s + facts.slot_s, facts.slot_s)
-    desk = TradeDesk(link.folder.path / PRIVATE)
+    desk = PrivateTradeStore(link.folder.path / PRIVATE)
     expected = unsold_surplus_wh(
         home, link.store, facts.calendar, slot, trades=desk.trades(), offers=desk.public_offers(), now_s=now_s
     )

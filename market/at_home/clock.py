@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Final
 
 from chaincode.api.context import MarketClock
-from market.agents.pairing import MOST_SKEW_S
+from market.agents.pairing import MAX_SKEW_S
 from market.at_home.utility import clock_sentence
 
 OLDEST_BLOCK_S: Final = 120
@@ -99,4 +99,4 @@ class HomeClock:
         """Describe this machine's clock error; "" if another machine agrees with it, or none disagrees."""
         offsets_s = [time.time() - time.monotonic() - each for each in self._witnesses.values()]
         ahead_s = min(offsets_s, key=abs, default=min(time.time() - self.not_before_s, 0.0))
-        return clock_sentence(ahead_s) if abs(ahead_s) > MOST_SKEW_S else ""
+        return clock_sentence(ahead_s) if abs(ahead_s) > MAX_SKEW_S else ""

@@ -11,7 +11,7 @@ from msgspec.structs import asdict, replace
 from identity.digests import agent_id
 from market.agents import pairing
 from market.agents.pairing import MarketFacts, Nothing, Started, Welcome
-from market.agents.private.desk import PRIVATE, TradeDesk
+from market.agents.private.desk import PRIVATE, PrivateTradeStore
 from market.at_home.folder import HomeFolder
 from market.at_home.history import in_calendar
 from market.at_home.link import MarketLink, utility_of
@@ -118,7 +118,7 @@ def leave(folder: HomeFolder) -> None:
     if (settings := folder.settings()).is_alone:
         raise HomeError(f"{folder.path}: runs without a market, so there is no utility to move back to")
     facts = folder.facts()
-    if not TradeDesk(folder.path / PRIVATE).is_settled():
+    if not PrivateTradeStore(folder.path / PRIVATE).is_settled():
         raise HomeError(
             "private trades or offers are open, or money is in purses; let the agent run until they have "
             "ended, and move the money to your account on its page"

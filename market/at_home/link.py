@@ -17,7 +17,7 @@ from market.at_home.utility import PortalClient, WrongClock
 from network.client import AsyncClient, NotAnswered
 from wattloom.logs import log
 
-PATIENCE_S: Final = 5.0
+TIMEOUT_S: Final = 5.0
 """Timeout of a call to an unreachable ledger, s. It is short because the devices wait for the plan."""
 
 
@@ -119,6 +119,6 @@ class MarketLink:
             ca_certificate=self.facts.gateway_ca.encode(),
             identity=AgentIdentity(self.folder.key, self.facts.party_id),
             chain_id=self.facts.chain_id,
-            patience_s=PATIENCE_S,
+            patience_s=TIMEOUT_S,
             clock=self.clock.signing_s,
         )

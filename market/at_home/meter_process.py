@@ -45,14 +45,14 @@ COUNTED: Final = "registers.json"
 ROUND_S: Final = 60
 """Interval at which the meter checks the ledger and delivers pending data, s."""
 
-MOST_WAITING: Final = 10_000
+MAX_WAITING: Final = 10_000
 AHEAD_S: Final = 60
 """How far the time in a message may be ahead of this machine's, s."""
 
 CLOSEST_S: Final = 10
 """Of a reader's own messages, one in this many seconds is counted. Some readers publish every second."""
 
-MOST_MISTAKES: Final = 50
+MAX_MISTAKES: Final = 50
 """Number of different mistakes in messages that are logged, each once."""
 
 
@@ -139,7 +139,7 @@ class _MeterProcess:
                 )
         self._services = [stack.enter_context(each.connect(folder)) for each in settings.services]
         self._counter = FilteredCounter()
-        self._waiting = queue.Queue[RegisterMessage](MOST_WAITING)
+        self._waiting = queue.Queue[RegisterMessage](MAX_WAITING)
         with suppress(FileNotFoundError, msgspec.DecodeError):  # then counting begins anew
             self._counter = msgspec.json.decode((folder / COUNTED).read_bytes(), type=FilteredCounter)
         self._limits = ReaderLimits(
@@ -182,7 +182,7 @@ class _MeterProcess:
                 self._heard_at_s = time.monotonic()
                 self._taken_s = at_s
         except (msgspec.DecodeError, UnicodeError, RecursionError, MeterError, queue.Full) as error:
-            if str(error) not in self._mistakes and len(self._mistakes) < MOST_MISTAKES:
+            if str(error) not in self._mistakes and len(self._mistakes) < MAX_MISTAKES:
                 self._mistakes.add(str(error))
                 remedy = (
                     '; publish such as {"import_wh": 1520}, or name its fields under [reader] in meter.toml'

@@ -27,7 +27,7 @@ from market.agents.forecast.sharing_prices import (
 )
 from market.agents.pairing import Nothing
 from market.agents.private import facts
-from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
+from market.agents.private.desk import PRIVATE, AskedOrder, PrivateTradeStore
 from market.agents.private.facts import AskCountersignature, TradingFacts
 from market.agents.private.purses import TradingHome
 from market.agents.private.receipts import MeterReceipts
@@ -56,7 +56,7 @@ class OwnTrading:
 
     def __init__(self, link: MarketLink) -> None:
         self._link = link
-        self._desk = TradeDesk(link.folder.path / PRIVATE)
+        self._desk = PrivateTradeStore(link.folder.path / PRIVATE)
         self._facts = link.store.note(FACTS_NOTE, TradingFacts) or TradingFacts()
         self._trader: PrivateTrader | None = None
         self._made_for: tuple[TradingFacts, AsyncClient] | None = None

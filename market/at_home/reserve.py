@@ -10,7 +10,7 @@ RESERVE: Final = "battery.reserve_percent"
 PROPOSED_PERCENT: Final = 10
 """The reserve that the set-up proposes for a battery that is new to the agent."""
 
-MOST_PERCENT: Final = 90
+MAX_PERCENT: Final = 90
 
 
 def proposed_percent(known: HomeBattery | None) -> str:
@@ -24,6 +24,6 @@ def reserve_share(typed: str) -> float:
         percent = float(typed.replace(",", ".").removesuffix("%"))
     except ValueError:
         percent = -1.0
-    if not (percent == 0 or 1 <= percent <= MOST_PERCENT):  # 0.2 is most likely meant as 20 per cent
-        raise WrongField(RESERVE, f"write 0, or a percentage from 1 to {MOST_PERCENT}, such as 20")
+    if not (percent == 0 or 1 <= percent <= MAX_PERCENT):  # 0.2 is most likely meant as 20 per cent
+        raise WrongField(RESERVE, f"write 0, or a percentage from 1 to {MAX_PERCENT}, such as 20")
     return percent / 100

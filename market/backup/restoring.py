@@ -38,7 +38,7 @@ SCRATCH: Final = ".restoring"
 MOVING: Final = ".moving"
 """Inside `SCRATCH`: the names of the entries that are being moved into the new folder, one a line."""
 
-PATIENCE_S: Final = 2.0
+TIMEOUT_S: Final = 2.0
 """Timeout of the check whether the old ledger still answers, s."""
 
 
@@ -230,7 +230,7 @@ def _require_gone(town: Town, facts: MarketDescription) -> None:
     if facts.is_solo and not where and not town.settings.ledger.address.endswith(":0"):
         with suppress(WattloomError):
             own = endpoint_of(town)  # no other ledger has a certificate under its root
-            with Client(own.addresses, ca_certificate=own.ca_certificate, patience_s=PATIENCE_S) as client:
+            with Client(own.addresses, ca_certificate=own.ca_certificate, patience_s=TIMEOUT_S) as client:
                 client.describe()
             where = f"at {own.addresses[0]}"
     if where:

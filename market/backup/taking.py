@@ -64,7 +64,7 @@ OF_RESIDENTS: Final = re.compile(rf"keys/[^/]+/({re.escape(PAIRING)}|[^/]+\.der)
 They are copied last, and the backup does not wait for them to stop changing.
 """
 
-PATIENCE_S, LOOK_AGAIN_S = 900, 0.25
+TIMEOUT_S, LOOK_AGAIN_S = 900, 0.25
 """Timeout and polling interval of the wait for files to stop changing, s."""
 
 BEING_WRITTEN_S: Final = 5
@@ -82,7 +82,7 @@ The path must still fit below the folder of a copy or a restore.
 OF_HOMES: Final = re.compile("readings/(homes/[^/]+|refused)/")
 """The folders that a home can fill. A backup copies at most the size limit of one meter file from each."""
 
-MOST_HOME_ENTRIES: Final = 1_000
+MAX_HOME_ENTRIES: Final = 1_000
 """Maximum number of files and folders that are copied from one home's inbox."""
 
 Tell = Callable[[str], None]
@@ -270,7 +270,7 @@ def _copy_at_one_moment(town: Town, copy: Path, left_out: set[str]) -> int:
     size = sum(each[1] for each in listed.values() if each) + sum(map(_used_bytes, stores))
     archive.require_room(copy, 2 * size)  # the copy, and the archive
     copied: Listing = {}
-    until_s = time.monotonic() + PATIENCE_S
+    until_s = time.monotonic() + TIMEOUT_S
     while time.monotonic() < until_s:
         _bring_up_to_date(town.path, copy, listed, copied)
         with databases.snapshots(town) as snapshots:
@@ -285,7 +285,7 @@ def _copy_at_one_moment(town: Town, copy: Path, left_out: set[str]) -> int:
                 return at_s
         time.sleep(LOOK_AGAIN_S)
     raise BackupError(
-        f"{town.path}: its files did not stop changing for {PATIENCE_S // 60} minutes; try again"
+        f"{town.path}: its files did not stop changing for {TIMEOUT_S // 60} minutes; try again"
     )
 
 
@@ -312,8 +312,8 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
                 continue
             own = match[0] if (match := OF_HOMES.match(name)) else ""
             entries[own] += 1
-            if own.startswith("readings/homes/") and entries[own] > MOST_HOME_ENTRIES:
-                left_out.add(f"{own}: all beyond its first {MOST_HOME_ENTRIES} entries")
+            if own.startswith("readings/homes/") and entries[own] > MAX_HOME_ENTRIES:
+                left_out.add(f"{own}: all beyond its first {MAX_HOME_ENTRIES} entries")
                 return
             if name.startswith("readings/") and (reason := _why_left_out(entry.path, name, used_bytes[own])):
                 left_out.add(f"{name}: {reason}")

@@ -24,7 +24,7 @@ from market.commands.meter_file_options import (
     answers_of,
 )
 from market.data.curves.coverage import coverage_warnings, missing_intervals
-from market.data.curves.plausibility import MOST_IN_WHOLE_KWH, parse_connections
+from market.data.curves.plausibility import MAX_IN_WHOLE_KWH, parse_connections
 from market.data.curves.registers import in_steps
 from market.data.findings import FileFindings, Treatment
 from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
@@ -37,9 +37,9 @@ app = Commands(help="Check meter files, and convert them.")
 
 FORMULA = ("=", "+", "-", "@")
 """Spreadsheets treat a cell that begins with one of these as a formula; it is written as `="NAME"`."""
-MOST_DRAWN = 200
+MAX_DRAWN = 200
 """More homes are listed as plain lines: drawing a table of 1,000 takes a second."""
-MOST_SHOWN = 40
+MAX_SHOWN = 40
 """Most findings, and most warnings, printed as text; JSON has all."""
 
 
@@ -113,7 +113,7 @@ def check(
     if draft is not None:
         _write_draft(found.findings, draft)
     if found.faults:
-        for home, fault in list(found.faults.items())[1:MOST_SHOWN]:
+        for home, fault in list(found.faults.items())[1:MAX_SHOWN]:
             warn(f"{home} is left out: {fault}")
         home, fault = next(iter(found.faults.items()))
         fail(f"{home} is left out: {fault}")
@@ -155,21 +155,21 @@ def _show_findings(findings: FileFindings) -> None:
     entries = findings.entries
     if findings.layout:
         typer.echo(f"layout: {findings.layout}")
-    if len(entries) > MOST_SHOWN:
+    if len(entries) > MAX_SHOWN:
         entries = sorted(
             entries,
             key=lambda each: (each.verdict is not Treatment.ASKED, each.verdict is Treatment.UNDERSTOOD),
         )
     if entries:
-        show_table(("in the file", "is", "meaning or reason"), entries[:MOST_SHOWN])
-    if len(entries) > MOST_SHOWN:
-        typer.echo(f"and {len(entries) - MOST_SHOWN} more; --json lists all")
+        show_table(("in the file", "is", "meaning or reason"), entries[:MAX_SHOWN])
+    if len(entries) > MAX_SHOWN:
+        typer.echo(f"and {len(entries) - MAX_SHOWN} more; --json lists all")
 
 
 def _show_homes(homes: list[dict[str, Any]]) -> None:
     names = ["home", "from", "until", "minutes", "missing", "use, kWh", "generation, kWh"]
     rows = [list(map(_cell, home.values())) for home in homes]
-    if len(rows) <= MOST_DRAWN:
+    if len(rows) <= MAX_DRAWN:
         show_table(names, rows)
         return
     widths = [max(map(len, column)) for column in zip(names, *rows, strict=True)]
@@ -184,10 +184,10 @@ def _warnings(found: MeterFile) -> list[str]:
 
 
 def _warn(warnings: list[str]) -> None:
-    for text in warnings[:MOST_SHOWN]:
+    for text in warnings[:MAX_SHOWN]:
         warn(text)
-    if len(warnings) > MOST_SHOWN:
-        warn(f"and {len(warnings) - MOST_SHOWN} more; wattloom readings check --json lists all")
+    if len(warnings) > MAX_SHOWN:
+        warn(f"and {len(warnings) - MAX_SHOWN} more; wattloom readings check --json lists all")
 
 
 def _cell(value: object) -> str:
@@ -272,7 +272,7 @@ def convert(
 def _needs_connection(home: MeteredHome) -> bool:
     """Tell whether to write a home's connection limit: it has one, or its kWh could be mistaken for Wh."""
     values = (np.round(each.values, 6) for each in home.series)
-    return bool(home.connection_kw) or any(each[each % 1 == 0].sum() > MOST_IN_WHOLE_KWH for each in values)
+    return bool(home.connection_kw) or any(each[each % 1 == 0].sum() > MAX_IN_WHOLE_KWH for each in values)
 
 
 def _rows(home: MeteredHome, found: MeterFile, times: dict[int, str]) -> Iterator[tuple[object, ...]]:

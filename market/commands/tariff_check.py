@@ -10,7 +10,7 @@ from market.tariffs.tariff import Tariff
 from market.town.folder import Town
 from network.client import Client
 
-PATIENCE_S: Final = 5
+TIMEOUT_S: Final = 5
 
 
 def require_fit(town: Town, tariff: Tariff, *, today: date) -> None:
@@ -26,5 +26,5 @@ def require_fit(town: Town, tariff: Tariff, *, today: date) -> None:
     require_openable(town, tariff, today=today)
     if settings.ledger.gateways and needs_rules_2(tariff):
         roots = load_roots(town.path / settings.ledger.gateway_ca)
-        with Client(settings.ledger.gateways, ca_certificate=roots, patience_s=PATIENCE_S) as client:
+        with Client(settings.ledger.gateways, ca_certificate=roots, patience_s=TIMEOUT_S) as client:
             require_rules(tariff, client.describe().rules_version)

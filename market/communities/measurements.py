@@ -13,7 +13,7 @@ from market.data.curves.clocks import zone_of
 from market.data.curves.late_times import require_whole_minute
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Answers, Recording
-from market.data.curves.series import MOST_BRIDGED_S, TimeSeries, bridged, place_in_time
+from market.data.curves.series import MAX_BRIDGED_S, TimeSeries, bridged, place_in_time
 from market.data.file_formats import record_file
 from market.data.findings import FileWarning
 from market.data.meter_file import NO_ANSWERS, MeteredHome, MeterFile, read_meter_file
@@ -21,7 +21,7 @@ from market.data.tables.table import DataError, NotMeasured
 from market.homes.checks import FloatArray
 from market.local_time import day_start_s, local_time
 
-MOST_WARNINGS = 20
+MAX_WARNINGS = 20
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -62,9 +62,9 @@ class MeasuredDays:
     def notes(self) -> list[str]:
         """Sentences on the homes that were left out, and the first warnings about the others."""
         warnings = [f"{self.file}: {each.text}" for each in self.warnings if each.home not in self.faults]
-        if len(warnings) > MOST_WARNINGS:
-            more = f"{len(warnings) - MOST_WARNINGS} more warnings: see wattloom readings check {self.file}"
-            warnings = [*warnings[:MOST_WARNINGS], more]
+        if len(warnings) > MAX_WARNINGS:
+            more = f"{len(warnings) - MAX_WARNINGS} more warnings: see wattloom readings check {self.file}"
+            warnings = [*warnings[:MAX_WARNINGS], more]
         return [*warnings, *(f"{home} is left out: {fault}" for home, fault in self.faults.items())]
 
     def starts(self) -> range:
@@ -212,7 +212,7 @@ class _Span:
 
     def cut(self, series: TimeSeries) -> FloatArray:
         """Return the energy of each interval on these days, with short gaps filled."""
-        return bridged(self._between(series).values, most=MOST_BRIDGED_S // series.step_s)
+        return bridged(self._between(series).values, most=MAX_BRIDGED_S // series.step_s)
 
     def measured(self, home: MeteredHome) -> MeasuredHome:
         """Return a home's measurements on these days in the file's slots; raise `DataError` on long gaps."""
@@ -297,7 +297,7 @@ def _weather(recording: Recording, series: TimeSeries, start_s: int, end_s: int,
     if np.isnan(values).all():
         problem = f"has nothing from {_utc(start_s)} to {_utc(end_s)}"
         raise NotMeasured(file=recording.file, problem=problem, remedy="choose days that the file covers")
-    values = bridged(values, most=MOST_BRIDGED_S // step_s)
+    values = bridged(values, most=MAX_BRIDGED_S // step_s)
     missing = np.flatnonzero(np.isnan(values))
     if missing.size:
         problem = f"lacks the weather from {_utc(start_s + int(missing[0]) * step_s)} on"

@@ -203,7 +203,7 @@ def _exchange_admm(conversation: Conversation) -> Generator[Question, Totals, Co
 
 INTERIOR_FLOOR, CHECK_FLOOR = 1e-13, 1e-9
 """Smaller eigenvalues of the summed sensitivities, relative to the largest, are raised to this."""
-LEAST_CENTRING, LEAST_CENTRING_LATE, MOST_CENTRING = 1e-3, 1e-6, 0.5
+LEAST_CENTRING, LEAST_CENTRING_LATE, MAX_CENTRING = 1e-3, 1e-6, 0.5
 """Bounds on the next barrier, as a share of the current one."""
 NEARLY_ZERO = 1e-6
 """Below this barrier parameter, $, the central path is nearly straight: use `LEAST_CENTRING_LATE`."""
@@ -262,7 +262,7 @@ def _step(conversation: Conversation, sums: Parts, barrier: float) -> Steps[Part
     """Do one interior-point Newton step. The shorter the homes' last step, the more centring it uses."""
     short = 1.0 - float(sums["length"][0]) / conversation.homes
     least = LEAST_CENTRING if barrier > NEARLY_ZERO else LEAST_CENTRING_LATE
-    target = barrier * float(np.clip(short, least, MOST_CENTRING))
+    target = barrier * float(np.clip(short, least, MAX_CENTRING))
     excess = sums["trade"] + sums["newton"] + target * sums["centring"]
     change = _divided(excess, from_upper_triangle(sums["sensitivity"], conversation.slots), INTERIOR_FLOOR)
     moved = yield from conversation.ask(QuestionKind.MOVE, change=change, target=target)

@@ -32,7 +32,7 @@ from market.homes.home import Home
 from market.homes.solver import HomeSolver
 from wattloom.processes import check_stop
 
-MOST_SHARE = 0.9995
+MAX_SHARE = 0.9995
 """Maximum step length of a home, as a share of the distance to its nearest bound."""
 
 
@@ -78,7 +78,7 @@ class HomeGroup:
         point = self._point
         step = interior_point.corrected_step(point, change, target)
         barrier = point.complementarity / point.inequalities
-        share = np.clip(1.0 - 1e2 * barrier, self._settings.boundary_share, MOST_SHARE)[:, None]
+        share = np.clip(1.0 - 1e2 * barrier, self._settings.boundary_share, MAX_SHARE)[:, None]
         length = np.minimum(1.0, share * point.reach(step))
         point.move(step, length)
         self._price = self._price + change

@@ -16,7 +16,7 @@ from market.coordination.questions import BoolArray
 from market.homes.batch.batches import KktBatch
 from market.homes.checks import FloatArray
 
-LEAST_REGULARISATION, MOST_REGULARISATION = 1e-8, 1e-6
+LEAST_REGULARISATION, MAX_REGULARISATION = 1e-8, 1e-6
 """Bounds on the regularisation of K, which is otherwise a hundredth of the barrier. With a lower bound of
 1e-11, a home in one of 60 communities reached no better residual than 1e-8."""
 
@@ -77,7 +77,7 @@ class InteriorPoint:
         self._inequality_residual = kkt.inequality_residual(self.u) + self.s
         self._weights = self.y / self.s
         barrier = float(self.complementarity.max()) / kkt.k
-        regularisation = min(MOST_REGULARISATION, max(1e-2 * barrier, LEAST_REGULARISATION))
+        regularisation = min(MAX_REGULARISATION, max(1e-2 * barrier, LEAST_REGULARISATION))
         kkt.factor(self._weights, rho=rho, reg=regularisation)
 
     def residual(self) -> FloatArray:
@@ -125,7 +125,7 @@ class InteriorPoint:
         return self._kkt.multiply(np.zeros_like(self.u), v)
 
 
-MOST_CENTRING = 400
+MAX_CENTRING = 400
 """Largest number of Newton steps in `move_to_central_path`; a heat pump that is too weak needs over 100."""
 CENTRED, FEASIBLE = 0.5, 1e-8
 """Largest relative distance of s y from the barrier, and largest residual, of a centred home."""
@@ -136,7 +136,7 @@ HELPFUL = 0.95
 def move_to_central_path(point: InteriorPoint, price: FloatArray, barrier: float, rho: float) -> None:
     """Move homes to their optimum for the barrier at prices (T,); reset those that do not converge."""
     point.begin(barrier)
-    for _ in range(MOST_CENTRING):
+    for _ in range(MAX_CENTRING):
         point.linearise(price, anchor=point.trade_kwh, rho=rho)
         off = ~_centred(point, barrier)
         if not off.any():

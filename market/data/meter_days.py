@@ -13,7 +13,7 @@ import numpy as np
 from market.data.curves.late_times import require_whole_minute
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Answers
-from market.data.curves.series import MOST_BRIDGED_S, TimeSeries, bridged
+from market.data.curves.series import MAX_BRIDGED_S, TimeSeries, bridged
 from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
 from market.data.tables.table import DataError, Unclear
 from market.homes.checks import FloatArray
@@ -111,7 +111,7 @@ def _in_slots(
             "(slot_minutes in its settings)"
         )
         raise DataError(file=file, column=series.raw.column, problem=problem, remedy=remedy)
-    filled = bridged(series.values, most=MOST_BRIDGED_S // series.step_s)
+    filled = bridged(series.values, most=MAX_BRIDGED_S // series.step_s)
     known = np.where(np.isnan(filled), Quality.MISSING, np.maximum(series.qualities, Quality.ESTIMATED))
     whole = replace(series, values=filled, qualities=known).between(start_s, end_s)
     shape = -1, slot_s // series.step_s

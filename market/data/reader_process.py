@@ -29,8 +29,8 @@ from wattloom.processes import check_stop
 Result = TypeVar("Result")
 
 MEGABYTE: Final = 1 << 20
-LEAST_MEMORY_BYTES, MOST_MEMORY_BYTES, MEMORY_PER_BYTE = 1_024 * MEGABYTE, 4_096 * MEGABYTE, 100
-LEAST_CPU_S, MOST_CPU_S, CPU_S_PER_MEGABYTE = 60, 600, 20
+LEAST_MEMORY_BYTES, MAX_MEMORY_BYTES, MEMORY_PER_BYTE = 1_024 * MEGABYTE, 4_096 * MEGABYTE, 100
+LEAST_CPU_S, MAX_CPU_S, CPU_S_PER_MEGABYTE = 60, 600, 20
 
 WALL_PER_CPU: Final = 5
 """Wall-clock seconds allowed per CPU second: the machine may be busy, and workbooks use subprocesses."""
@@ -53,8 +53,8 @@ class ReadingLimits(NamedTuple):
     @classmethod
     def of(cls, size_bytes: int) -> "ReadingLimits":
         """Return the limits for a file of this size."""
-        memory_bytes = min(LEAST_MEMORY_BYTES + MEMORY_PER_BYTE * size_bytes, MOST_MEMORY_BYTES)
-        cpu_s = min(LEAST_CPU_S + CPU_S_PER_MEGABYTE * size_bytes // MEGABYTE, MOST_CPU_S)
+        memory_bytes = min(LEAST_MEMORY_BYTES + MEMORY_PER_BYTE * size_bytes, MAX_MEMORY_BYTES)
+        cpu_s = min(LEAST_CPU_S + CPU_S_PER_MEGABYTE * size_bytes // MEGABYTE, MAX_CPU_S)
         return cls(memory_bytes, cpu_s, WALL_PER_CPU * cpu_s)
 
 
@@ -246,7 +246,7 @@ def serve() -> None:
         signal.alarm(0)
         _send(answers, answer if len(answer) <= limits.memory_bytes // 3 else _pickled("costly", None))
         del request, read, answer
-        _limit(resource.RLIMIT_AS, MOST_MEMORY_BYTES)
+        _limit(resource.RLIMIT_AS, MAX_MEMORY_BYTES)
 
 
 def _answer(read: Callable[[], object]) -> bytes:

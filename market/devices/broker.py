@@ -22,8 +22,8 @@ from wattloom.logs import log
 KEEP_ALIVE_S: Final = 30
 MAX_PAYLOAD_BYTES: Final = 65_536
 
-MOST_MESSAGES, WINDOW_S = 1_000, 5
-"""Rate limit of one home on a shared connection: `MOST_MESSAGES` messages within `WINDOW_S` seconds."""
+MAX_MESSAGES, WINDOW_S = 1_000, 5
+"""Rate limit of one home on a shared connection: `MAX_MESSAGES` messages within `WINDOW_S` seconds."""
 
 MESSAGE_BYTES: Final = 1_000
 """For the rate limit, a message counts as one extra message for each `MESSAGE_BYTES` of its size."""
@@ -159,7 +159,7 @@ class Broker:
         if now_s - since_s > WINDOW_S:
             since_s, count = now_s, 0
         count += 1 + size_bytes // MESSAGE_BYTES
-        if count <= MOST_MESSAGES:
+        if count <= MAX_MESSAGES:
             self._counts[level] = since_s, count
             return
         self._unheard_since[level] = now_s

@@ -24,7 +24,7 @@ JUMP_BELIEVED_AFTER_S: Final = 900
 STUCK_SHARE: Final = 0.1
 """A battery's level counts as stuck if it stays the same while this share of the capacity flows."""
 
-MOST_STORED_WH: Final = 1e9
+MAX_STORED_WH: Final = 1e9
 """Upper limit for the level that a home reports if its model has no battery."""
 
 READINGS: Final = 3
@@ -122,7 +122,7 @@ def too_old(now: Telemetry) -> str:
 def _check_ranges(now: Telemetry, household: Household) -> None:
     most_w, battery = 3_000 * household.connection_kw, household.battery
     battery_w = 1_500 * battery.power_kw + NOISE_W if battery else most_w
-    stored_wh = 1_100 * battery.capacity_kwh if battery else MOST_STORED_WH
+    stored_wh = 1_100 * battery.capacity_kwh if battery else MAX_STORED_WH
     ranges = (
         ("grid power", now.grid_w, -most_w, most_w, "W"),
         ("solar power", now.sun_w, -NOISE_W, most_w, "W"),

@@ -29,7 +29,7 @@ from market.holds.database import DeclaredTrades, HoldDatabase, SqlBooks, orders
 from market.holds.ledger import LedgerViews
 from market.holds.rule import free_nano
 from network.client import Refused, list_all_async
-from wattloom.health import Check, Concern, Part
+from wattloom.health import Check, CheckDefinition, Part
 from wattloom.logs import log
 
 KEPT_TERMS: Final = 6
@@ -40,7 +40,7 @@ AFTER_REFUSAL_S: Final = 3_600
 
 NAMED: Final = 3
 
-LOST_ORDERS: Final = Concern(
+LOST_ORDERS: Final = CheckDefinition(
     Part.HOLDS,
     "lost_orders",
     "The utility: it pays for purses whose orders a restore has lost, until their payers are charged again.",

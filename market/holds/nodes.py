@@ -28,7 +28,7 @@ from market.holds.holds_pb2_grpc import HoldNodeStub
 from market.holds.tls import NAME, certificate_of
 from wattloom.rpc.border import reason_of
 
-PATIENCE_S: Final = 10.0
+TIMEOUT_S: Final = 10.0
 OPTIONS: Final = (("grpc.ssl_target_name_override", NAME), ("grpc.enable_http_proxy", 0))
 
 AGAIN: Final = {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.RESOURCE_EXHAUSTED}
@@ -53,7 +53,7 @@ class NodeConnection:
         """Call a method. May raise `NodeSilent` or `NodeRefused`."""
         channel = await self._connected()
         try:
-            return await getattr(HoldNodeStub(channel), method)(request, timeout=PATIENCE_S)
+            return await getattr(HoldNodeStub(channel), method)(request, timeout=TIMEOUT_S)
         except asyncio.CancelledError:
             task = asyncio.current_task()
             if task is None or task.cancelling():

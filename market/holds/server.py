@@ -19,7 +19,7 @@ from market.holds.roots import HoldTree
 from market.holds.service import MAX_REQUEST_BYTES, HoldService, status_of
 from market.holds.tls import NodeTls
 from network.client import AsyncClient
-from wattloom.health import Check, Concern, Part, check_certificates, check_disks, remembering
+from wattloom.health import Check, CheckDefinition, Part, check_certificates, check_disks, remembering
 from wattloom.logs import log
 from wattloom.rpc.rates import RateLimiter
 from wattloom.rpc.server import ANY_PORT, Listening, RpcServer
@@ -28,13 +28,13 @@ SERVICE: Final = wire.DESCRIPTOR.services_by_name["HoldNode"]
 IDLE_CALLS: Final = 2_048
 GRACE_S: Final = 5.0
 
-DATABASE: Final = Concern(
+DATABASE: Final = CheckDefinition(
     Part.HOLDS,
     "database",
     "Homes that trade privately: this node holds no payment and takes no declaration.",
     "Start the database server, or mend its connection or disk. No restart is needed.",
 )
-CERTIFICATE: Final = Concern(
+CERTIFICATE: Final = CheckDefinition(
     Part.HOLDS,
     "certificates",
     "Homes that trade privately: the ledger refuses the node once its certificate has expired.",

@@ -24,7 +24,7 @@ from market.homes.model import HomeModel, data_of, is_number
 
 IndexArray = npt.NDArray[np.int64]
 
-MOST_FORMS = 256
+MAX_FORMS = 256
 """Size of the LRU cache of compiled problems: 0.6 MB each for a day, 2 MB for a week."""
 
 
@@ -180,7 +180,7 @@ def compiled_model(home: Home, data: Sequence[Data]) -> CompiledModel:
     return _compiled(Alike((form, devices, tuple(map(_form, data))), home))
 
 
-@lru_cache(MOST_FORMS)
+@lru_cache(MAX_FORMS)
 def _compiled(homes: Alike[Home]) -> CompiledModel:
     return CompiledModel(homes.example)
 

@@ -21,7 +21,7 @@ from wattloom.form import WrongField
 
 SATURDAY: Final = 5
 
-MOST_WISH_WH: Final = 400_000
+MAX_WISH_WH: Final = 400_000
 
 HEAT_PER_KWH: Final = 3.0
 """The coefficient of performance (COP) that is assumed of every heat pump."""
@@ -77,7 +77,7 @@ class CarWish(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     """
 
     until_s: int
-    need_wh: Annotated[int, Meta(gt=0, le=MOST_WISH_WH)]
+    need_wh: Annotated[int, Meta(gt=0, le=MAX_WISH_WH)]
     at_once: bool = False
 
     def holds(self, at_s: int) -> bool:

@@ -16,7 +16,7 @@ from market.meter.registers import BRIDGED_S
 from wattloom.form import WrongField
 
 WH_PER_UNIT: Final = {"Wh": 1, "kWh": 1_000}
-MOST_UNITS: Final = 10**12
+MAX_UNITS: Final = 10**12
 
 FieldName = Annotated[str, Meta(min_length=1, max_length=200, description="a field such as SML.Total_in")]
 
@@ -120,7 +120,7 @@ def _field(fields: dict[str, object], name: str) -> object:
 def _number(fields: dict[str, object], name: str) -> Decimal:
     """Return a register exactly. Some readers publish numbers as text."""
     with suppress(ArithmeticError):
-        if 0 <= (value := Decimal(str(_field(fields, name)))) <= MOST_UNITS:
+        if 0 <= (value := Decimal(str(_field(fields, name)))) <= MAX_UNITS:
             return value
     raise MeterError(
         f"its {name} is not a meter reading; name a field whose value is a number, such as 1520.4"

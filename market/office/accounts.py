@@ -14,7 +14,7 @@ from market.billing.bank.items import Claim, Receivables
 from market.billing.bank.journal import JournalStep, MovementSource, WriteOff
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import require_resumed, writing
-from market.office.bank_files import PATIENCE_S
+from market.office.bank_files import TIMEOUT_S
 from market.office.change_log import command_user, log_action
 from market.office.customers import customers_of
 from market.town.folder import Town
@@ -83,7 +83,7 @@ def join(
     homes = list(dict.fromkeys(homes))
     if len(homes) < 2 - separate:
         raise BillingError("name the homes, such as home0001 home0002; at least two to join them")
-    with writing(folder, patience_s=PATIENCE_S):
+    with writing(folder, patience_s=TIMEOUT_S):
         require_resumed(folder)
         books = Receivables(folder)
         if unknown := [each for each in homes if each not in customers and each not in books.tenancies]:

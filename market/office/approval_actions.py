@@ -17,9 +17,9 @@ from market.office.payout_limit import PayoutLimit, payout_of
 from market.town.records.change_log import LoggedChange
 
 if TYPE_CHECKING:  # these modules write bank files, which makes requests
-    from market.office.bank import BankDesk
+    from market.office.bank import BankService
     from market.office.correction_effect import CorrectionEffect
-    from market.office.invoice_runs.single_documents import DocumentDesk
+    from market.office.invoice_runs.single_documents import DocumentService
     from market.office.price_corrections import CorrectionPlan
 
 
@@ -70,7 +70,7 @@ class Refund(_Action, frozen=True, kw_only=True, tag="refund"):
     invoices: list[int]
     anyway: bool
 
-    async def run(self, desk: "BankDesk", *, write: bool) -> Preview:
+    async def run(self, desk: "BankService", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         payments = desk.refunds(self.invoices, anyway=self.anyway)
         preview = payouts_preview(PayoutLimit(desk.town, desk.records), payments)
@@ -98,7 +98,7 @@ class Assignment(_Action, frozen=True, kw_only=True, tag="assignment"):
     movement_id: str
     invoices: list[int]
 
-    async def run(self, desk: "BankDesk", *, write: bool) -> Preview:
+    async def run(self, desk: "BankService", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         found = await desk.assign(self.movement_id, self.invoices, book=write)
         [movement] = found.lines
@@ -117,7 +117,7 @@ class WriteOff(_Action, frozen=True, kw_only=True, tag="write-off"):
     invoices: list[int]
     note: str
 
-    async def run(self, desk: "BankDesk", *, write: bool) -> Preview:
+    async def run(self, desk: "BankService", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         found = await desk.write_off(self.invoices, self.note, book=write)
         waived = (each for each in found.items if each.written_off_cents)
@@ -131,7 +131,7 @@ class MarkPaid(_Action, frozen=True, kw_only=True, tag="mark-paid"):
     invoices: list[int]
     note: str
 
-    async def run(self, desk: "BankDesk", *, write: bool) -> Preview:
+    async def run(self, desk: "BankService", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         found = await desk.settle(self.invoices, self.note, book=write)
         homes = {each.number: each.home for each in found.items}
@@ -141,7 +141,7 @@ class MarkPaid(_Action, frozen=True, kw_only=True, tag="mark-paid"):
 
 
 class Credit(_Action, frozen=True, kw_only=True, tag="credit"):
-    """A credit note; the fields are the arguments of `DocumentDesk.charge`."""
+    """A credit note; the fields are the arguments of `DocumentService.charge`."""
 
     home: str
     text: str
@@ -150,7 +150,7 @@ class Credit(_Action, frozen=True, kw_only=True, tag="credit"):
     day: date
     invoice: int | None
 
-    def run(self, desk: "DocumentDesk", *, write: bool) -> Preview:
+    def run(self, desk: "DocumentService", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         new = desk.charge(**msgspec.structs.asdict(self), write=write)
         return _preview_of(new, self.invoice, note=self.text)
@@ -161,7 +161,7 @@ class Cancellation(_Action, frozen=True, kw_only=True, tag="cancellation"):
 
     invoice: int
 
-    def run(self, desk: "DocumentDesk", *, write: bool) -> Preview:
+    def run(self, desk: "DocumentService", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         return _preview_of(desk.cancel(self.invoice, write=write), self.invoice)
 

@@ -41,12 +41,12 @@ from market.office.approval_actions import (
     payouts_preview,
 )
 from market.office.approval_requests import ApprovalRequest, close_request, confirm_request, store_request
-from market.office.bank import PATIENCE_S, BankDesk, BookingResult, LaterOrders
+from market.office.bank import TIMEOUT_S, BankService, BookingResult, LaterOrders
 from market.office.bank_files import as_bank, write_ready
 from market.office.cells import BadCells, Cells
 from market.office.change_log import author_of
 from market.office.correction_effect import correction_effect
-from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.invoice_runs.single_documents import DocumentService
 from market.office.payout_limit import PayoutLimit
 from market.office.payout_requests import held_payouts
 from market.office.price_corrections import CorrectionPlan, plan_correction, save_correction
@@ -106,8 +106,8 @@ def is_involved(person: ChangeAuthor, preview: Preview) -> bool:
     return not preview.changes or any(person.is_same_person(change.by) for change in preview.changes)
 
 
-class GuardedBankDesk(BankDesk):
-    """A `BankDesk` that raises `ApprovalNeeded` in place of work above the limit."""
+class GuardedBankDesk(BankService):
+    """A `BankService` that raises `ApprovalNeeded` in place of work above the limit."""
 
     async def assign(self, movement_id: str, numbers: Sequence[int], *, book: bool) -> BookingResult:
         """Assign a bank movement to invoices, unless that needs approval."""
@@ -148,8 +148,8 @@ class GuardedBankDesk(BankDesk):
             _hold(self.town, self.records, author_of(self.by), action, await action.run(self, write=False))
 
 
-class GuardedDocumentDesk(DocumentDesk):
-    """A `DocumentDesk` that raises `ApprovalNeeded` in place of a credit above the limit."""
+class GuardedDocumentDesk(DocumentService):
+    """A `DocumentService` that raises `ApprovalNeeded` in place of a credit above the limit."""
 
     def charge(
         self,
@@ -191,7 +191,7 @@ class GuardedDocumentDesk(DocumentDesk):
 
 
 @dataclass(frozen=True, slots=True)
-class ApprovalDesk:
+class ApprovalService:
     """Previews, approves and rejects requests as the person `by`.
 
     Its methods raise `BillingError` for a refusal, and `ClientError` if the ledger is down.
@@ -248,7 +248,7 @@ class ApprovalDesk:
                 by=self.by,
             )
         elif isinstance(action, DocumentAction):
-            with writing(self.town.invoices, patience_s=PATIENCE_S):
+            with writing(self.town.invoices, patience_s=TIMEOUT_S):
                 self.preview(request)
                 self._close(request, "approved")
                 action.run(replace(self._documents(), has_lock=True), write=True)
@@ -261,7 +261,7 @@ class ApprovalDesk:
     def reject(self, request: ApprovalRequest) -> None:
         """End a request without carrying it out. Its author may do this too."""
         if isinstance(request.action, Payouts):
-            with writing(self.town.invoices, patience_s=PATIENCE_S):
+            with writing(self.town.invoices, patience_s=TIMEOUT_S):
                 self._limit.reject(request.action.invoices)
         self._close(request, "rejected")
 
@@ -269,7 +269,7 @@ class ApprovalDesk:
         """Approve payouts and write their file, once somebody other than its author has seen each change."""
         if request.confirmed_by and self.by.is_same_person(request.confirmed_by):
             raise ApprovalRefused("This is your own request. Ask a colleague to approve it.")
-        with writing(self.town.invoices, patience_s=PATIENCE_S):
+        with writing(self.town.invoices, patience_s=TIMEOUT_S):
             payments = self._payouts(action)
             preview = _unchanged(request, payouts_preview(self._limit, payments))
             if is_involved(self.by, preview) and not request.confirmed_by:
@@ -290,7 +290,7 @@ class ApprovalDesk:
             payment for payment in held_payouts(self._limit, self.today) if payment.invoice.number in numbers
         ]
 
-    async def _book(self, request: ApprovalRequest, action: BankAction, desk: BankDesk) -> None:
+    async def _book(self, request: ApprovalRequest, action: BankAction, desk: BankService) -> None:
         async def check() -> None:
             if isinstance(action, Refund):
                 payments = desk.refunds(action.invoices, anyway=action.anyway)
@@ -333,11 +333,11 @@ class ApprovalDesk:
         except BadCells:
             raise _outdated() from None
 
-    def _documents(self) -> DocumentDesk:
-        return DocumentDesk(self.town, self.records, self.today, self._account)
+    def _documents(self) -> DocumentService:
+        return DocumentService(self.town, self.records, self.today, self._account)
 
-    def _bank(self, client: LedgerClient) -> BankDesk:
-        return BankDesk(self.town, self.records, client, self.today, self._account)
+    def _bank(self, client: LedgerClient) -> BankService:
+        return BankService(self.town, self.records, client, self.today, self._account)
 
     @property
     def _limit(self) -> PayoutLimit:

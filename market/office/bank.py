@@ -50,7 +50,7 @@ from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
-PATIENCE_S: Final = 5.0
+TIMEOUT_S: Final = 5.0
 """Timeout for the lock on the invoices, s."""
 
 
@@ -101,7 +101,7 @@ class LaterOrders(msgspec.Struct, frozen=True, kw_only=True):
 
 
 @dataclass(frozen=True, slots=True)
-class BankDesk:
+class BankService:
     """The bank operations of one day; `client` is the settlement agent, and `by` the clerk's account.
 
     Its methods raise `BillingError` for a refusal, and `ClientError` if the ledger is down. Then nothing
@@ -225,7 +225,7 @@ class BankDesk:
             yield Receivables(self.folder)
             return
         self.records.require_writable()  # the work must be recorded in the change log
-        with writing(self.folder, patience_s=PATIENCE_S):
+        with writing(self.folder, patience_s=TIMEOUT_S):
             books = Receivables(self.folder)
             await posting.learn(books, self.client, self.today)
             try:

@@ -27,7 +27,7 @@ from network.client import AsyncClient
 
 T = TypeVar("T")
 
-PATIENCE_S: Final = 5.0
+TIMEOUT_S: Final = 5.0
 """Timeout for the ledger, and for the lock on the invoices, s."""
 
 
@@ -106,7 +106,7 @@ async def write_ready(
     """
     folder = town.invoices
     customers = customers_of(town, records)
-    with writing(folder, patience_s=PATIENCE_S):
+    with writing(folder, patience_s=TIMEOUT_S):
         require_resumed(folder)
         follow_setting(folder, set_off=town.settings.accounts.set_off)
         written, _ = await write_guarded(town, records, client, today, customers)
@@ -120,7 +120,7 @@ def release(town: Town, numbers: Iterable[int], *, by: str = "") -> None:
     """Release payments held because of a restore, a return or `mark-paid`. May raise `BillingError`."""
     folder = town.invoices
     chosen = set(numbers)
-    with writing(folder, patience_s=PATIENCE_S), closing(town.records()) as records:
+    with writing(folder, patience_s=TIMEOUT_S), closing(town.records()) as records:
         require_resumed(folder)
         held = state_of(town, records, market_today(town, records)).waiting
         fields = {*blocking_returns.FIELDS, MARKED.field}
@@ -135,7 +135,7 @@ async def renew(
     """Preview or rewrite a bank file that was never sent, with new dates; raises as `write_ready`."""
     folder = town.invoices
     customers = customers_of(town, records)
-    with writing(folder, patience_s=PATIENCE_S):
+    with writing(folder, patience_s=TIMEOUT_S):
         require_resumed(folder)
         if write:  # `wattloom bill received` tells the ledger alone that the bank has collected
             await posting.learn(Receivables(folder), client, today)
@@ -166,7 +166,7 @@ def as_bank(town: Town, endpoint: Endpoint, act: Callable[[LedgerClient], Awaita
             endpoint.addresses,
             ca_certificate=endpoint.ca_certificate,
             identity=town.member("bank"),
-            patience_s=PATIENCE_S,
+            patience_s=TIMEOUT_S,
             clock=endpoint.clock,
         ) as client:
             return await act(client)

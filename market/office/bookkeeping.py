@@ -27,7 +27,7 @@ from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import issued_numbers, last_banked, require_whole, writing
 from market.endpoint import Endpoint, LedgerClient
-from market.office.bank_files import PATIENCE_S, as_bank
+from market.office.bank_files import TIMEOUT_S, as_bank
 from market.office.deposits import stored_deposits
 from market.office.home_table import write_table
 from market.town.folder import Town
@@ -49,7 +49,7 @@ def export_month(town: Town, endpoint: Endpoint, first: date, *, whole_year: boo
             make_export(first, [], Receivables(folder), None, deposits, whole_year=whole_year),
             warnings=warnings,
         )
-    with writing(folder, patience_s=PATIENCE_S):  # so that all figures are of one moment
+    with writing(folder, patience_s=TIMEOUT_S):  # so that all figures are of one moment
         issued = read_issued(folder)
         books = Receivables(folder)
         try:

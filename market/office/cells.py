@@ -33,7 +33,7 @@ YES: Final = frozenset({"yes", "y", "true", "1", "x", "ja", "j", "wahr"})
 NO: Final = frozenset({"no", "n", "false", "0", "", "nein", "falsch"})
 JOINERS: Final = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 """Invisible characters that are allowed, because Persian and Indian names need them."""
-MOST_COMPOSED: Final = 4
+MAX_COMPOSED: Final = 4
 """Code points that Unicode's NFC joins into one."""
 
 
@@ -78,7 +78,7 @@ def noting(problems: list[CellProblem]) -> Iterator[None]:
 def read_text(cell: str, column: str, *, longest: int) -> str:
     """Return one line of text with single spaces. May raise `CellProblem`."""
     text = " ".join(cell.split())
-    if len(text) <= MOST_COMPOSED * longest:  # else it is too long anyway, and composing it may take seconds
+    if len(text) <= MAX_COMPOSED * longest:  # else it is too long anyway, and composing it may take seconds
         text = unicodedata.normalize("NFC", text)
     if text.startswith("#") and text.endswith(("!", "?", "N/A", "NV", "##")):
         raise CellProblem("%(text)s is a spreadsheet's error; correct the cell's formula", column, text=text)

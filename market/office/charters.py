@@ -18,7 +18,7 @@ from chaincode.api.versions import ABANDONED_CHARTERS_IGNORED, JOINT_COMMUNITIES
 from chaincode.governance.messages import Parameters
 from chaincode.metering.joint_records import (
     MAX_MEMBERS,
-    MOST_OFFERED_WH,
+    MAX_OFFERED_WH,
     Charter,
     CharterMember,
     Community,
@@ -247,7 +247,7 @@ def draft_charter(
         raise CharterError(f"the first day must be after today, {today}, and within a year")
     if strangers := sorted(limits_kw.keys() - {"", *members}):
         raise CharterError(f"there is a limit of power for {strangers[0][:64]}, which is no member")
-    highest_kw = MOST_OFFERED_WH * 3_600 // settings.slot_s // WH_PER_KWH
+    highest_kw = MAX_OFFERED_WH * 3_600 // settings.slot_s // WH_PER_KWH
     if not all(1 <= each <= highest_kw for each in limits_kw.values()):
         raise CharterError(f"a member's limit of power is between 1 and {highest_kw} kW")
     start_s = day_start_s(first_day, settings.zone)

@@ -20,7 +20,7 @@ from market.billing.invoicing.self_billing import self_billed, vat_status
 from market.billing.invoicing.shared_fees import FeeShares, member_days
 from market.endpoint import Endpoint
 from market.office.customers import customers_of
-from market.office.invoice_runs.months import MorePrices, Office, read_month
+from market.office.invoice_runs.months import InvoiceRunContext, MorePrices, read_month
 from market.office.invoice_runs.split_bills import SplitPricing
 from market.office.price_corrections import CorrectionPlan
 from market.tariffs.tariff import NoPrice, Tariff
@@ -29,7 +29,7 @@ from market.town.price_corrections import read_corrections, with_corrections
 from market.town.readings.split_months import OwnValues, SplitMonth, read_split_month
 from market.town.records import Records
 
-MOST_SPLIT_MONTHS, MOST_DAILY_MONTHS = 600, 150
+MAX_SPLIT_MONTHS, MAX_DAILY_MONTHS = 600, 150
 """A page waits for the preview, so beyond this many months of all homes it takes an even sample of homes.
 Months of daily bills take longer than those of the official split.
 """
@@ -67,7 +67,7 @@ def correction_effect(
         and (each.until or last) >= first
         and not all(each.home in meters for meters in split.values())
     )
-    most = MOST_DAILY_MONTHS if town.mode.has_daily_bills else MOST_SPLIT_MONTHS
+    most = MAX_DAILY_MONTHS if town.mode.has_daily_bills else MAX_SPLIT_MONTHS
     sample = set(homes[:: -(-len(homes) * len(plan.tariffs) // most) or 1])
     before = Counter[str]()
     after = Counter[str]()
@@ -98,7 +98,7 @@ async def _read_billed(
 ) -> Month:
     """Return a month with the days that are billed so far."""
     async with ledger.client(town.member("utility")) as utility:
-        office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
+        office = InvoiceRunContext(town, records, utility, utility.acting_as(town.member("bank")), now_s)
         # In a running month, days that are not opened yet must not be billed by the tariff.
         is_running = first == office.today.replace(day=1)
         found = await read_month(

@@ -26,7 +26,7 @@ from market.office.cells import (
 from market.office.member_cells import member_cells, read_member_cells
 from market.town.mail import ascii_address
 
-LONGEST_LINE, MOST_LINES = 70, 5
+LONGEST_LINE, MAX_LINES = 70, 5
 
 LANGUAGES: Final = {
     **dict.fromkeys(("en", "english", "englisch"), Language.ENGLISH),
@@ -125,8 +125,8 @@ def _address(cells: Cells, before: tuple[str, ...], country: str) -> tuple[str, 
     found = tuple(filter(None, (read_text(line, "address", longest=LONGEST_LINE) for line in lines)))
     if "\n" not in whole and ", ".join(found) == " ".join(", ".join(before).split()):
         return before  # its only line may have a comma
-    if len(found) > MOST_LINES:
-        raise CellProblem("has more than %(most)s lines; join some", "address", most=MOST_LINES)
+    if len(found) > MAX_LINES:
+        raise CellProblem("has more than %(most)s lines; join some", "address", most=MAX_LINES)
     return found
 
 

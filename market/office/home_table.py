@@ -24,7 +24,7 @@ from market.office.damage import as_seen, damage_of, doubts_of_cells
 from market.office.member_cells import OF_NEW_MEMBERS
 from market.office.member_list import as_own_table
 
-MOST_ROWS: Final = 20_000
+MAX_ROWS: Final = 20_000
 
 HEADINGS: Final = {
     "home": "home id, pseudonym, haushalt",
@@ -216,7 +216,7 @@ def _table(lines: Iterator[Line], by_point: bool) -> HomeTable | None:
         direction = None
     rows = [
         _row(line, cells, columns, direction)
-        for line, cells in islice(lines, MOST_ROWS + 1)
+        for line, cells in islice(lines, MAX_ROWS + 1)
         if cells != header
     ]
     if not rows:
@@ -231,8 +231,8 @@ def _table(lines: Iterator[Line], by_point: bool) -> HomeTable | None:
             headings[column] = heading
     if {"house_number", "postcode", "town"} & set(columns) and not {"address", "street"} & set(columns):
         raise CellProblem("has parts of addresses without their streets; call that column street")
-    if len(rows) > MOST_ROWS or next(lines, None):
-        raise CellProblem("has more than %(most)s rows; split it", most=MOST_ROWS)
+    if len(rows) > MAX_ROWS or next(lines, None):
+        raise CellProblem("has more than %(most)s rows; split it", most=MAX_ROWS)
     _settle_day_order(rows)
     ignored = [printable(cell[:100]) for column, cell in zip(columns, header, strict=True) if not column]
     return HomeTable(rows, headings, list(filter(None, ignored)), by_point)

@@ -48,7 +48,7 @@ from market.office.member_cells import (
     unknown_tariffs,
 )
 from market.office.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
-from market.office.other_meters import PATIENCE_S, add_further_meter, further_meters
+from market.office.other_meters import TIMEOUT_S, add_further_meter, further_meters
 from market.office.roster import ImportRoster
 from market.tariffs.tariff import TariffError
 from market.town.folder import Town
@@ -167,7 +167,7 @@ def import_homes(
                 log_homes(town, by or command_user(), people, transaction, change)
                 log_points(transaction.log, by or command_user(), plan.point_changes)
 
-            with writing(town.invoices, patience_s=PATIENCE_S) if plan.further else nullcontext():
+            with writing(town.invoices, patience_s=TIMEOUT_S) if plan.further else nullcontext():
                 town.change_periods(
                     records, plan.homes, today=today, now_s=now_s, customers=plan.customers, log=log
                 )

@@ -23,7 +23,7 @@ from market.office.change_log import author_of, log_action
 from market.office.customers import customers_of
 from market.town.folder import Town
 from market.town.mail import (
-    MOST_UNANSWERED,
+    MAX_UNANSWERED,
     MailError,
     MailRefused,
     NoMailServer,
@@ -125,7 +125,7 @@ class PostRoom:
                 check_stop()
                 if mailing.last_s and abs(self.now_s - mailing.last_s) < pause_s:
                     continue
-                if unanswered == MOST_UNANSWERED:
+                if unanswered == MAX_UNANSWERED:
                     raise NoMailServer("the mail server has ended the connection")
                 customers = self._customers
                 try:

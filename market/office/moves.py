@@ -24,7 +24,7 @@ from market.town.refusals import ChangeRefused, ChangeTooLate, NameTaken, Refusa
 
 DAY: Final = timedelta(days=1)
 
-FIRST_YEAR, MOST_YEARS_AHEAD = 2000, 10
+FIRST_YEAR, MAX_YEARS_AHEAD = 2000, 10
 """The range of plausible years; a date outside it is taken for a typing mistake."""
 
 LONGEST_METER: Final = 130
@@ -319,7 +319,7 @@ def _slot_start_s(at: datetime, calendar: SlotCalendar) -> int:
 
 
 def _require_plausible(day: date, today: date) -> None:
-    if not FIRST_YEAR <= day.year <= today.year + MOST_YEARS_AHEAD:
+    if not FIRST_YEAR <= day.year <= today.year + MAX_YEARS_AHEAD:
         raise ChangeRefused(
-            RefusalReason.WRONG_YEAR, day=day, first=FIRST_YEAR, last=today.year + MOST_YEARS_AHEAD
+            RefusalReason.WRONG_YEAR, day=day, first=FIRST_YEAR, last=today.year + MAX_YEARS_AHEAD
         )

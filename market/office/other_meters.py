@@ -28,7 +28,7 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
 
 WEIGHT: Final = Limits(1_000_000, 2, ("%", "\N{PER MILLE SIGN}", "m²", "m2"))
-PATIENCE_S: Final = 5.0
+TIMEOUT_S: Final = 5.0
 
 
 def weight_cell(home: str) -> str:
@@ -55,7 +55,7 @@ def save_weights(
     """
     if not town.mode.has_other_meters:
         raise BillingError("only a community that supplies its members in full can split a meter")
-    with writing(town.invoices, patience_s=PATIENCE_S):
+    with writing(town.invoices, patience_s=TIMEOUT_S):
         problems = list[CellProblem]()
         weights = Weights()
         for home in (each.home for each in records.households() if each.home != meter.home):

@@ -48,7 +48,7 @@ from wattloom.form import WrongField
 
 SOURCE: Final = "entered in the console"
 
-MOST_TARIFFS: Final = 100
+MAX_TARIFFS: Final = 100
 
 
 class PriceRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -354,8 +354,8 @@ def _with_new_tariff(form: PriceForm, cells: Cells) -> Tariff:
             raise CellProblem("is blank; fill it in", "new_tariff")
         if stated.find(name):
             raise CellProblem("a tariff has this name already; choose another", "new_tariff")
-        if len(stated.tariffs or ()) >= MOST_TARIFFS:
-            raise CellProblem("a market can have %(most)s further tariffs", "new_tariff", most=MOST_TARIFFS)
+        if len(stated.tariffs or ()) >= MAX_TARIFFS:
+            raise CellProblem("a market can have %(most)s further tariffs", "new_tariff", most=MAX_TARIFFS)
         added = replace(stated, tariffs=(*(stated.tariffs or ()), NamedTariff(name=name)))
         return PriceForm(form.town, added, name, date.min, form.shown).changed(
             cells, None, replaces_later=False

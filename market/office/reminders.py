@@ -16,14 +16,14 @@ from market.billing.invoicing.numbering import require_resumed, writing
 from market.billing.invoicing.other_documents import cancelled
 from market.billing.letters.reminders import DueReminder, Hindrance, Reminder, due_reminders
 from market.billing.letters.texts import fee_text
-from market.office.bank import PATIENCE_S, BankDesk
+from market.office.bank import TIMEOUT_S, BankService
 from market.office.customers import customers_of
-from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.invoice_runs.single_documents import DocumentService
 from market.town.folder import Town
 from market.town.records import Records
 from market.units import money
 
-MOST_FEE_CENTS: Final = 5_000
+MAX_FEE_CENTS: Final = 5_000
 """A higher fee is taken for a slip, such as cents typed as euros."""
 
 
@@ -86,7 +86,7 @@ def preview_reminders(
 
 
 async def write_reminders(
-    desk: BankDesk, homes: Sequence[str] = (), *, fee_cents: int = 0, anyway: bool = False
+    desk: BankService, homes: Sequence[str] = (), *, fee_cents: int = 0, anyway: bool = False
 ) -> ReminderRun:
     """Write the reminders of some homes, or of all; raise `BillingError`, or `ClientError` before any is."""
     from market.billing.letters.reminder_pdf import write_reminder  # loads slowly
@@ -94,7 +94,7 @@ async def write_reminders(
     require_resumed(desk.folder)
     customers = customers_of(desk.town, desk.records)
     written = []
-    with writing(desk.folder, patience_s=PATIENCE_S):
+    with writing(desk.folder, patience_s=TIMEOUT_S):
         books = Receivables(desk.folder)
         await posting.learn(books, desk.client, desk.today)  # the ledger may know of payments
         due = due_reminders(books, customers, desk.today)
@@ -108,8 +108,8 @@ async def write_reminders(
 def _choose(
     books: Receivables, due: Sequence[DueReminder], homes: Sequence[str], *, fee_cents: int, anyway: bool
 ) -> tuple[list[Reminder], list[ListedReminder]]:
-    if not 0 <= fee_cents <= MOST_FEE_CENTS:
-        raise BillingError(f"fee: {money(fee_cents)} is too much; write at most {money(MOST_FEE_CENTS)}")
+    if not 0 <= fee_cents <= MAX_FEE_CENTS:
+        raise BillingError(f"fee: {money(fee_cents)} is too much; write at most {money(MAX_FEE_CENTS)}")
     owing = [(each, {books.heads[line.number].home for line in each.reminder.lines}) for each in due]
     if others := sorted(set(homes).difference(*(own for _, own in owing))):
         raise BillingError(
@@ -122,7 +122,7 @@ def _choose(
     return [replace(each.reminder, fee_cents=fee_cents if each.takes_fee else 0) for each in ready], held
 
 
-def _with_fee(desk: BankDesk, reminder: Reminder) -> Reminder:
+def _with_fee(desk: BankService, reminder: Reminder) -> Reminder:
     """Charge a reminder's fee, unless an earlier run charged it and crashed before writing the reminder."""
     from market.billing.invoicing.documents import invoices_of  # loads slowly
 
@@ -131,7 +131,7 @@ def _with_fee(desk: BankDesk, reminder: Reminder) -> Reminder:
     charges = (e for e in sent if e.kind is DocumentKind.CHARGE and e.number not in cancelled(sent))
     charge = next((each for each in charges if each.invoice.charges[0].name == text), None)
     if charge is None:
-        documents = DocumentDesk(desk.town, desk.records, desk.today, desk.by, has_lock=True)
+        documents = DocumentService(desk.town, desk.records, desk.today, desk.by, has_lock=True)
         [charge] = documents.charge(
             reminder.home, text, reminder.fee_cents, vat_percent=Decimal(0), write=True
         )

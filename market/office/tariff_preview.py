@@ -28,7 +28,7 @@ from market.town.folder import SETTINGS, Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
 
-RECENT_DAYS, MOST_HOMES = 30, 200
+RECENT_DAYS, MAX_HOMES = 30, 200
 """The comparison of tariffs covers this many days before today, and at most this many homes, sampled evenly.
 """
 
@@ -258,7 +258,7 @@ def _recent_bills(town: Town, records: Records, tariff: Tariff, today: date) -> 
     new = tariff.with_spot(prices)
     totals = []
     days = set[date]()
-    for home in homes[:: -(-len(homes) // MOST_HOMES) or 1]:
+    for home in homes[:: -(-len(homes) // MAX_HOMES) or 1]:
         found = {
             settings.calendar.day(each.slot_start_s): each
             for each in records.statements(start_s, end_s, home=home)

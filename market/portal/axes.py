@@ -17,7 +17,7 @@ from market.portal.formats import cents_unit, clock, the_place
 from market.portal.language import locale
 from market.units import NANO, WH_PER_KWH
 
-MOST_STEPS: Final = 5
+MAX_STEPS: Final = 5
 QUARTER_S: Final = 900
 HOURS_OF_DAY: Final = tuple(f"{hour:02d}:00" for hour in range(24))
 SUPERSCRIPTS: Final = str.maketrans("0123456789", "⁰¹²³⁴⁵⁶⁷⁸⁹")
@@ -72,7 +72,7 @@ def values(*rows: Sequence[int], unit: str, per_unit: int = 1, least: int = 1, d
     low, high = (pick([0, *(pick(row) for row in rows if row)]) for pick in (min, max))
     if high - low < least:
         low, high = (-least, 0) if low and not high else (low, low + least)
-    step = next(each for each in _round_steps() if -(-high // each) - low // each <= MOST_STEPS)
+    step = next(each for each in _round_steps() if -(-high // each) - low // each <= MAX_STEPS)
     bottom, top = low // step * step, -(-high // step) * step
     return Axis(_ticks(range(bottom, top + 1, step), per_unit, decimals, locale()), unit, bottom, top)
 
@@ -111,7 +111,7 @@ def charge(capacity_wh: int) -> Axis:
 
 def powers_of_ten(bottom: int, top: int, *, unit: str) -> Axis:
     """Return a logarithmic axis between two exponents."""
-    step = -(-(top - bottom) // MOST_STEPS)
+    step = -(-(top - bottom) // MAX_STEPS)
     ticks = [
         Tick(_percent(each, bottom, top), _power_of_ten(each))
         for each in range(bottom, top + 1)
@@ -122,7 +122,7 @@ def powers_of_ten(bottom: int, top: int, *, unit: str) -> Axis:
 
 def numbers(first: int, last: int, *, unit: str, step: int = 0) -> Axis:
     """Return a horizontal axis of whole numbers, such as iterations, with `first` and `last` at its ends."""
-    step = step or next(each for each in _round_steps() if last - first <= each * (MOST_STEPS + 1))
+    step = step or next(each for each in _round_steps() if last - first <= each * (MAX_STEPS + 1))
     shown = [first, *(each for each in range(first + step // 2 + 1, last + 1) if each % step == 0)]
     ticks = [Tick(_percent(each, first, max(last, first + 1)), str(each)) for each in shown]
     return Axis(ticks, unit, first, last)

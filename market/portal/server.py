@@ -35,7 +35,7 @@ TODAY: Final = frozenset({"/today", "/today.json"})
 LIVE: Final = "/live"
 OFFICE_PAGES, READINGS = "/office/", "/office/readings"
 METER_FILES: Final = f"{PREFIX}/meter-files"
-MOST_LISTENERS: Final = 5_000
+MAX_LISTENERS: Final = 5_000
 LISTENERS_OF_HOME: Final = 100
 """Maximum number of open pages with live updates, for all residents and guests of one home together, or for
 one office account.
@@ -131,7 +131,7 @@ class PortalServer:
         await asyncio.get_running_loop().shutdown_default_executor()
 
     async def _stream(self, headers: Iterable[tuple[bytes, bytes]], receive: Receive, send: Send) -> None:
-        if len(self._listeners) >= MOST_LISTENERS:
+        if len(self._listeners) >= MAX_LISTENERS:
             await refuse(send, 503)
             return
         if (account := await asyncio.to_thread(self._account, headers)) is None:

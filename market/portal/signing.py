@@ -25,7 +25,7 @@ from network.client import Client, ClientError, CommitUnknown, Refused
 from network.transactions import MAX_VALIDITY_S, NONCE_BYTES, SignedTransaction, Signer, sign
 from wattloom.errors import WattloomError
 
-PATIENCE_S: Final = 5.0
+TIMEOUT_S: Final = 5.0
 CONFIRM_WITHIN_S: Final = 540
 """A minute less than the ledger allows, because clocks differ."""
 
@@ -85,7 +85,7 @@ def client_of(signer: Signer | None = None) -> Client:
         endpoint.addresses,
         ca_certificate=endpoint.ca_certificate,
         identity=signer,
-        patience_s=PATIENCE_S,
+        patience_s=TIMEOUT_S,
         clock=endpoint.clock,
     )
 
@@ -136,9 +136,9 @@ def signed_by_portal(call: ContractCall, signer: Signer) -> SignedTransaction:
     nonce = request.form.get("nonce", b"", type=bytes.fromhex)
     until_s = request.form.get("valid_until_s", 0, type=int)
     now_s = the_portal().ledger().clock()
-    if current_app.config.get(RENEWS_FORMS) and until_s <= now_s + PATIENCE_S:
-        until_s += CONFIRM_WITHIN_S * (int(now_s + PATIENCE_S - until_s) // CONFIRM_WITHIN_S + 1)
-    if len(nonce) != NONCE_BYTES or not now_s + PATIENCE_S < until_s <= now_s + MAX_VALIDITY_S:
+    if current_app.config.get(RENEWS_FORMS) and until_s <= now_s + TIMEOUT_S:
+        until_s += CONFIRM_WITHIN_S * (int(now_s + TIMEOUT_S - until_s) // CONFIRM_WITHIN_S + 1)
+    if len(nonce) != NONCE_BYTES or not now_s + TIMEOUT_S < until_s <= now_s + MAX_VALIDITY_S:
         raise FormRefused(gettext("This form is too old. Check below what was done, then start again."))
     return _transaction(call, signer, nonce, until_s)
 

@@ -21,7 +21,7 @@ from network.wire import cometbft_pb2
 
 NOT_KEPT: Final = "HEIGHT_NOT_KEPT"
 
-MOST_BYTES: Final = 8 << 20
+MAX_BYTES: Final = 8 << 20
 """A read stops after the block that exceeds this size."""
 
 UNSIGNED: Final = frozenset(
@@ -107,7 +107,7 @@ class Reader:
         )
 
     def blocks(self, ledger: Description, first: int, last: int) -> list[ReadBlock]:
-        """Return blocks from `first` on, up to `last` or `MOST_BYTES`; `last` is one that the ledger has.
+        """Return blocks from `first` on, up to `last` or `MAX_BYTES`; `last` is one that the ledger has.
 
         Raises
         ------
@@ -155,7 +155,7 @@ def _read(client: Client, ledger: Description, first: int, last: int) -> list[Re
         for item in stream:
             found.append(item)
             size += len(item.block)
-            if size > MOST_BYTES:
+            if size > MAX_BYTES:
                 break
     events = defaultdict[int, list[Event]](list)
     for event in client.events(first, to_height=found[-1].height):

@@ -29,7 +29,7 @@ from market.read_model.search import (
 )
 from network.client import Description, Event, Refused, UnexpectedAnswer
 
-MOST_BLOCKS: Final = 1_000
+MAX_BLOCKS: Final = 1_000
 """Blocks that are read and written together."""
 
 PARTY: Final = re.compile(rb'"([a-z0-9][a-z0-9-]{0,63}\.[a-z0-9][a-z0-9-]{0,63})"')
@@ -62,12 +62,12 @@ class Indexer:
         if first > ledger.height:
             return False
         try:
-            blocks = reader.blocks(ledger, first, min(first + MOST_BLOCKS - 1, ledger.height))
+            blocks = reader.blocks(ledger, first, min(first + MAX_BLOCKS - 1, ledger.height))
         except Refused as refusal:
             if refusal.code != NOT_KEPT:
                 raise
             oldest = reader.oldest_kept(ledger, pruned=first)
-            blocks = reader.blocks(ledger, oldest, min(oldest + MOST_BLOCKS - 1, ledger.height))
+            blocks = reader.blocks(ledger, oldest, min(oldest + MAX_BLOCKS - 1, ledger.height))
         follows = state is not None and blocks[0].height == first
         if (
             state is not None

@@ -24,7 +24,7 @@ from wattloom.logs import log
 LINGER_S: Final = 0.01
 """Time to wait for more blocks before writing, s."""
 
-MOST_EVENTS: Final = 5_000
+MAX_EVENTS: Final = 5_000
 """Number of buffered events that forces a write."""
 
 
@@ -117,7 +117,7 @@ class Keeper:
                     batch += [await self._readable_with_records(event) for event in await coming]
                     coming = asyncio.ensure_future(anext(stream))
                     more, _ = await asyncio.wait([coming], timeout=LINGER_S)
-                    if more and len(batch) < MOST_EVENTS:
+                    if more and len(batch) < MAX_EVENTS:
                         continue
                     served = await asyncio.to_thread(self._apply_readable, number, batch)
                     if served is None:

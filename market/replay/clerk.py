@@ -11,7 +11,7 @@ from PIL import Image, ImageDraw
 
 from identity import files
 from market.billing.invoicing.documents import read_issued
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.office.customers import CUSTOMERS
 from market.replay.practice import bank
 from market.replay.practice.customers import FAMILY, GIVEN, STREETS, UTILITY, iban_of
@@ -81,7 +81,7 @@ def _draw_logo(colour: str) -> bytes:
 async def book_first_payment(market: Market, today: date) -> None:
     """Book a bank statement in which the first customer who pays by transfer has paid; safe to repeat.
 
-    Does nothing if no such invoice exists. Raises as `BankDesk.statement` does.
+    Does nothing if no such invoice exists. Raises as `BankService.statement` does.
     """
     invoices = read_issued(market.town.invoices)
     paid = next((each for each in invoices if not each.customer.mandate and each.payment.due_cents > 0), None)
@@ -91,5 +91,5 @@ async def book_first_payment(market: Market, today: date) -> None:
     item = bank.Item(amount, paid.customer.name, paid.customer.iban, paid.reference)
     entry = bank.AccountEntry(today, f"transfer-{paid.number}", bank.TRANSFER, [item])
     statement = bank.statement([entry], today, today, iban=paid.utility.iban)
-    desk = BankDesk(market.town, market.records, market.member("bank"), today)
+    desk = BankService(market.town, market.records, market.member("bank"), today)
     await desk.statement([(f"statement-{today}.xml", statement)], book=True)

@@ -12,7 +12,7 @@ from wattloom.health import is_foreseen
 
 ATTEMPTS: Final = 5
 
-PATIENCE_S: Final = 120
+TIMEOUT_S: Final = 120
 PATIENCE_SIMULATED_S: Final = 4 * 3_600
 """An expected fault, such as validators that the visitor has stopped, may last until either time is over."""
 
@@ -51,7 +51,7 @@ class FailureLimit:
         failures.count += 1
         may_recover = (
             is_foreseen(error)
-            and now_s - failures.since_s < PATIENCE_S
+            and now_s - failures.since_s < TIMEOUT_S
             and simulated_s - failures.since_simulated_s < PATIENCE_SIMULATED_S
         )
         if failures.count >= ATTEMPTS and not may_recover:

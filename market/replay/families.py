@@ -11,8 +11,8 @@ from chaincode.metering.billing import prices_of
 from chaincode.metering.prices import Prices
 from market.agents.answers import SMALLEST_ORDER_WH
 from market.agents.forecast.sharing_prices import SharingEstimate, fair_prices
-from market.agents.private.desk import TradeDesk
-from market.agents.private.trade import DeskTrade
+from market.agents.private.desk import PrivateTradeStore
+from market.agents.private.trade import StoredTrade
 from market.agents.store import Plan
 from market.households.household import Household
 from market.negotiation import terms as negotiation
@@ -42,7 +42,7 @@ REQUEST_EVERY_S, REQUEST_AHEAD_S = 3_600, 2 * 3_600
 """A family's request takes offers until the next one is published, and is for this much later, s."""
 
 LOOK_S: Final = 0.5
-PATIENCE_S: Final = 180
+TIMEOUT_S: Final = 180
 """Real time that the agents get for a step of the private sale before the demo goes on without it, s."""
 
 
@@ -225,10 +225,10 @@ def planned_wh(market: Market, plan: Plan | None, start_s: int) -> int:
     return plan.net_wh[place] if 0 <= place < len(plan.net_wh) else 0
 
 
-async def _reached(desk: TradeDesk, is_done: Callable[[DeskTrade], bool]) -> bool:
+async def _reached(desk: PrivateTradeStore, is_done: Callable[[StoredTrade], bool]) -> bool:
     """Wait for the agents to take the sale a step further; tell whether they have."""
     with suppress(TimeoutError):
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while (sale := desk.trade(SALE_ID)) is not None and not sale.is_closed and not is_done(sale):
                 await asyncio.sleep(LOOK_S)
             return sale is not None and is_done(sale)

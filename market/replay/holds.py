@@ -16,7 +16,7 @@ from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.parsing import parse
 from identity.tls import TlsAuthority, TlsIdentity
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.trade import TradeStage
 from market.agents.private.trader import STEP_S
 from market.endpoint import Endpoint
@@ -157,7 +157,9 @@ async def play_neighbour(
         await asyncio.sleep(STEP_S)
 
 
-def answer_offers(desk: TradeDesk, now_s: int, price_nano_per_wh: int = NEIGHBOUR_PRICE_NANO_PER_WH) -> None:
+def answer_offers(
+    desk: PrivateTradeStore, now_s: int, price_nano_per_wh: int = NEIGHBOUR_PRICE_NANO_PER_WH
+) -> None:
     """Accept or counter each trade whose turn it is; a sale from a public offer has that offer's price."""
     for trade in (each for each in desk.trades() if each.stage(now_s) is TradeStage.YOUR_TURN):
         offer = desk.offer_with_key(trade.key)

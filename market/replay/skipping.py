@@ -5,18 +5,18 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from market.agents.private.desk import TradeDesk
-from market.agents.private.trade import DeskTrade, TradeStage
+from market.agents.private.desk import PrivateTradeStore
+from market.agents.private.trade import StoredTrade, TradeStage
 from market.replay.network import JumpingClock
 from market.service.market import Market
 from market.town.agenda import Duty, Event
 from market.town.clock import NOTICE_SKIP_S, ReplayClock
 
-PATIENCE_S: Final = 10
+TIMEOUT_S: Final = 10
 """Real time in each slot that the agents get for the next step of a private trade, s."""
 
 
-async def skip_to(duty: Event, market: Market, desks: Sequence[TradeDesk]) -> None:
+async def skip_to(duty: Event, market: Market, desks: Sequence[PrivateTradeStore]) -> None:
     """Move the clock of a running market to a duty, and return once the duty is done.
 
     Agents trade privately in real time, so each slot first waits for the trades on `desks`.
@@ -25,7 +25,7 @@ async def skip_to(duty: Event, market: Market, desks: Sequence[TradeDesk]) -> No
     assert isinstance(clock, ReplayClock | JumpingClock)  # noqa: S101 - a demo has one of these
     while (now_s := int(clock.seconds())) < duty.at_s:
         with suppress(TimeoutError):
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(TIMEOUT_S):
                 await _until(
                     lambda: (
                         not any(
@@ -50,7 +50,7 @@ async def _until(is_done: Callable[[], bool]) -> None:
         await asyncio.sleep(NOTICE_SKIP_S)
 
 
-def awaits_agents(trade: DeskTrade, now_s: float) -> bool:
+def awaits_agents(trade: StoredTrade, now_s: float) -> bool:
     """Tell whether a trade's next step is up to an agent, and not to the family or the clock."""
     stage = trade.stage(int(now_s))
     if stage in (TradeStage.THEIR_TURN, TradeStage.AGREED):

@@ -23,7 +23,7 @@ from market.service.pace import TICK_S, TICKS_JUDGED, Stopwatch, judge_ticks
 from market.town.clock import Clock
 from market.town.records import Records
 from wattloom.errors import WattloomError
-from wattloom.health import Concern, Part
+from wattloom.health import CheckDefinition, Part
 from wattloom.logs import log
 from wattloom.supervision import Supervisor, Task
 
@@ -38,7 +38,7 @@ TICKING: Final = Task(
     does="hosted agents read and steer devices, and make the live balance",
 )
 
-STEERING: Final = Concern(
+STEERING: Final = CheckDefinition(
     Part.MARKET,
     "steering",
     "The homes named: their devices stay in their normal mode. They are billed as usual.",

@@ -88,7 +88,7 @@ async def remove_root_key(town: Town, endpoint: Endpoint, root: Authority) -> di
         root = await _hand_over(town, renewal, homes)
     key = Authority.load(town.keys / "ca").key if town.has_issuing_authority() else None
     async with aclosing(KeyRenewal(town, endpoint, root.issue_market_authority(key))) as renewal:
-        renewal.keep_authority()  # first, so that no member gets a certificate of a key that a crash loses
+        renewal.save_authority()  # first, so that no member gets a certificate of a key that a crash loses
         return await renewal.renew_members([*officers_of(town, homes), *(each.home for each in homes)], homes)
 
 
@@ -127,7 +127,7 @@ async def recertify(town: Town, endpoint: Endpoint, root: Authority) -> dict[str
         for pattern in ("client.key", "client.pem"):  # meters on this machine then enrol again
             for file in town.path.glob(f"{DEVICES}/*/{pattern}"):
                 file.unlink()
-        renewal.keep_authority()  # last, because the old CA's files show that this is unfinished
+        renewal.save_authority()  # last, because the old CA's files show that this is unfinished
     for note in town.keys.glob(f"*/{TAKEN_BACK_NOTE}"):
         note.unlink()
     return outcomes

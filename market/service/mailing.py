@@ -18,7 +18,7 @@ from market.office.mailing import GIVE_UP_AFTER_S, RETRY_AFTER_S, PostRoom, mail
 from market.service.health.moment import some_of
 from market.service.market import Market
 from network.client import ClientError
-from wattloom.health import Check, Concern, Part, State
+from wattloom.health import Check, CheckDefinition, Part, State
 from wattloom.logs import log
 from wattloom.supervision import Supervisor, Task
 
@@ -36,7 +36,7 @@ MAILING: Final = Task(
     fails_as=State.WARNING,
 )
 
-UNSENT: Final = Concern(
+UNSENT: Final = CheckDefinition(
     Part.MARKET,
     "unsent_mail",
     "The customers of the documents named: they may lack an invoice, a reminder or the notice of a debit.",

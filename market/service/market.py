@@ -118,7 +118,7 @@ class Market:
         self.spot_unavailable_s: dict[date, float] = {}
         self.late_asked_s = 0.0
         self.tariff_seen = date.min, 0
-        inventory.take_stock(town.path)
+        inventory.update_inventory(town.path)
         self.tariff = town.tariff()
         self.utility: Final = endpoint.client(town.member("utility"))
         self.reader: LedgerClient = self.utility

@@ -10,7 +10,7 @@ from market.office.bank import catch_up
 from market.service.duties.erasure import erase_due
 from market.service.market import Market
 from market.town.ledger import extend_certificate
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from wattloom.health import Part
 from wattloom.logs import log
 from wattloom.supervision import Task
@@ -26,14 +26,14 @@ HOUSEKEEPING: Final = Task(
 )
 
 
-async def keep_house(market: Market) -> None:
+async def run_housekeeping(market: Market) -> None:
     """Do the housekeeping now, and then every ten minutes."""
     town, records = market.town, market.records
 
     async def step() -> None:
         today = market.day(int(market.clock.seconds()))
         extend_certificate(town)
-        notes = await asyncio.to_thread(take_inbox, town, records)
+        notes = await asyncio.to_thread(import_inbox, town, records)
         for note in (*notes, *await asyncio.to_thread(erase_due, town, records, today)):
             log.info(note)
         await catch_up(town.invoices, market.member("bank"), today)

@@ -8,7 +8,7 @@ from statistics import median_low
 from typing import Final
 
 from market.agents.agent import HOLD_S
-from wattloom.health import Check, Concern, Part, State
+from wattloom.health import Check, CheckDefinition, Part, State
 from wattloom.supervision import Supervisor
 
 TICK_S: Final = 15
@@ -22,13 +22,13 @@ TICKS_JUDGED: Final = 3_600 // TICK_S
 
 _MORE_POWER: Final = "give the service a faster machine, or move homes to a second market."
 
-SLOT_WORK: Final = Concern(
+SLOT_WORK: Final = CheckDefinition(
     Part.MARKET,
     "slot_work",
     "All hosted homes: plans come late, and orders may miss their gate.",
     f"See whether the ledger or the database answers slowly. If not, {_MORE_POWER}",
 )
-TICK_WORK: Final = Concern(
+TICK_WORK: Final = CheckDefinition(
     Part.MARKET,
     "tick_work",
     "Homes whose devices the market steers: they react late, and return to their normal mode meanwhile.",

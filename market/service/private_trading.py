@@ -8,7 +8,7 @@ from typing import Final
 from chaincode.accounts.records import Account, Party
 from chaincode.existence.records import Spend
 from chaincode.registry.errors import PartyBound
-from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
+from market.agents.private.desk import PRIVATE, AskedOrder, PrivateTradeStore
 from market.agents.private.facts import TradingFacts
 from market.agents.private.purses import TradingHome
 from market.agents.private.receipts import MeterReceipts
@@ -69,9 +69,9 @@ def trading_facts(town: Town) -> TradingFacts:
     )
 
 
-def desk_of(town: Town, home: str) -> TradeDesk:
+def desk_of(town: Town, home: str) -> PrivateTradeStore:
     """Return a home's folder of private trades in the market's folder."""
-    return TradeDesk(town.path / PRIVATE / home)
+    return PrivateTradeStore(town.path / PRIVATE / home)
 
 
 @dataclass(frozen=True, slots=True)

@@ -121,7 +121,7 @@ class KeyRenewal:
         if present.spki == own.spki and present.not_after_s > own.not_after_s:
             self.authority = Authority(self.authority.key, (*self.authority.chain[:-1], present.der))
         if present.spki == own.spki:
-            self.keep_authority()
+            self.save_authority()
         return present.spki == own.spki
 
     async def renew_authority(self, *, path_length: int = 0) -> None:
@@ -148,7 +148,7 @@ class KeyRenewal:
             "registry:rotate_authority", succession
         )
         self.authority = renewed
-        self.keep_authority()
+        self.save_authority()
 
     async def renew_members(
         self, names: Iterable[str], homes: Iterable[Household], *, take_back: Collection[str] = ()
@@ -287,7 +287,7 @@ class KeyRenewal:
     async def _far_s(self) -> int:
         return (await self.registrar.describe()).block_time_s + KEY_DAYS * DAY_S
 
-    def keep_authority(self) -> None:
+    def save_authority(self) -> None:
         """Store the CA in the market's folder, unless its key must stay out of it."""
         folder = self._town.keys / "ca"
         if self._stores_authority and load_pem(folder / "ca.pem") != self.authority.chain:

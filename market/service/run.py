@@ -31,8 +31,8 @@ RETRY_S: Final = 10
 LONGEST_PAUSE_S: Final = 600
 """Upper limit of the pause before a failed duty is retried, s; it starts at `RETRY_S` and doubles."""
 
-MOST_LAG_S, LOOK_AGAIN_S, LOOKS = 30, 0.25, 80
-"""A late duty waits for the ledger if the ledger's time lags by more than `MOST_LAG_S`. It polls every
+MAX_LAG_S, LOOK_AGAIN_S, LOOKS = 30, 0.25, 80
+"""A late duty waits for the ledger if the ledger's time lags by more than `MAX_LAG_S`. It polls every
 `LOOK_AGAIN_S`, up to `LOOKS` times.
 """
 
@@ -166,7 +166,7 @@ async def _await_ledger(market: Market, event: Event) -> None:
 
     After the machine has slept or its clock was set, the ledger would refuse what is signed for the new time.
     """
-    lag_s = MOST_LAG_S * market.clock.pace
+    lag_s = MAX_LAG_S * market.clock.pace
     if market.clock.seconds() - event.at_s < lag_s:
         return
     for _ in range(LOOKS):

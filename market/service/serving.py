@@ -19,7 +19,7 @@ from market.service.hosting import Houses
 from market.service.live_balance import open_transformer
 from market.service.mailing import keep_logging, keep_mailing
 from market.service.market import Market
-from market.service.official_split import keep_house
+from market.service.official_split import run_housekeeping
 from market.service.on_demand import keep_billing
 from market.service.outages import keep_looking_for_outages
 from market.service.private_trading import keep_trading
@@ -100,7 +100,7 @@ async def serve_market(
         if not town.settings.has_agenda:
             beside = [watch(), declare(), keep_mailing(market, tasks), keep_logging(market, tasks)]
             async with running(*beside, *([keep_billing(market)] if town.settings.day.on_demand else [])):
-                await keep_house(market)
+                await run_housekeeping(market)
             return
         started_s = int(clock.seconds())  # else a first duty that a fault interrupts would be passed over
         async with running(

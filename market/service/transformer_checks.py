@@ -23,7 +23,7 @@ FROZEN_AFTER_S: Final = 600
 repeating its last value.
 """
 
-MOST_CONNECTIONS: Final = 3
+MAX_CONNECTIONS: Final = 3
 """A reading may exceed the sum of the homes' connection limits by this factor. The same factor applies to a
 single home's readings.
 """
@@ -38,7 +38,7 @@ SHORTEST_S: Final = 6 * 3_600
 homes could match by chance.
 """
 
-MOST_MISMATCH: Final = 0.25
+MAX_MISMATCH: Final = 0.25
 """The sign counts as wrong if the meter differs from the negated sum of the homes' readings by less than this
 share.
 """
@@ -78,7 +78,7 @@ class TransformerChecks:
     def check(self, grid_w: float, at_s: int) -> None:
         """Raise `DeviceError` if the live balance must not follow this reading."""
         carried_w = 1_000 * sum(each.connection_kw for each in self._homes)
-        if self._homes and abs(grid_w) > MOST_CONNECTIONS * carried_w:
+        if self._homes and abs(grid_w) > MAX_CONNECTIONS * carried_w:
             raise DeviceError(f"it shows {grid_w:,.0f} W, and all connections carry {carried_w:,.0f} W")
         if grid_w != self._shown_w:
             self._shown_w, self._shown_since_s = grid_w, at_s
@@ -108,7 +108,7 @@ class TransformerChecks:
             if len(places) * slots.step >= SHORTEST_S:
                 shown_w = np.array([np.mean(self._slots_w[slots[at]]) for at in places])
                 mismatch_w = np.abs(shown_w + counted_w[places]).sum()
-                if not self._is_reversed and mismatch_w < MOST_MISMATCH * np.abs(shown_w).sum():
+                if not self._is_reversed and mismatch_w < MAX_MISMATCH * np.abs(shown_w).sum():
                     self._is_reversed = True
                     if self._finding is not None:
                         self._finding.touch()

@@ -10,7 +10,7 @@ from market.read_model.database import ViewDatabase
 from market.town.folder import Town
 from market.town.proofs import keep_lineage
 from wattloom.databases import DatabaseUnusable
-from wattloom.health import Concern, Part, State
+from wattloom.health import CheckDefinition, Part, State
 from wattloom.supervision import Task, running
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ READ_MODEL: Final = Task(
     does="follows the ledger",
 )
 
-UNREADABLE_EVENTS: Final = Concern(
+UNREADABLE_EVENTS: Final = CheckDefinition(
     Part.MARKET,
     "unreadable_events",
     "The homes that this event concerns: the portal does not show it.",

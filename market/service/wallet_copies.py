@@ -10,7 +10,7 @@ from sqlalchemy import insert, select
 
 from identity import files
 from identity.credentials import AgentIdentity
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.purses import add_wallet, wallet_secret
 from market.holds.database import wallets
 from market.office.home_copies import hold_database
@@ -41,7 +41,7 @@ def read_copies(town: Town) -> dict[str, dict[str, bytes]]:
     return found
 
 
-def restore_wallets(desk: TradeDesk, secrets: dict[str, bytes]) -> None:
+def restore_wallets(desk: PrivateTradeStore, secrets: dict[str, bytes]) -> None:
     """Recreate a home's missing wallets. Its trader then searches for their purses."""
     with desk.locked():
         for agent_id, secret in secrets.items():

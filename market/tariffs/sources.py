@@ -46,7 +46,7 @@ SMALL_BYTES: Final = 4 * 1024 * 1024
 HEAD_BYTES: Final = 65_536
 """The number of bytes at the start of a file that are searched for its bidding zone."""
 
-MOST_CAUSES: Final = 3
+MAX_CAUSES: Final = 3
 """Number of files that a message names."""
 
 
@@ -197,10 +197,10 @@ class PriceSource:
         elif len(missing) < len(quarters):
             first = local_time(missing[0], self._zone)
             causes.insert(0, f"{self.name} lacks {len(missing)} quarter hours, from {first:%H:%M} on")
-        more = [f"{len(causes) - MOST_CAUSES} more files give no prices"] * (len(causes) > MOST_CAUSES)
+        more = [f"{len(causes) - MAX_CAUSES} more files give no prices"] * (len(causes) > MAX_CAUSES)
         if found.passed_over and not found.problems and len(causes) == len(found.passed_over):
             more.append("No other file has that day")
-        cause = ". ".join([*causes[:MOST_CAUSES], *more]) or f"{self.name} lacks that day"
+        cause = ". ".join([*causes[:MAX_CAUSES], *more]) or f"{self.name} lacks that day"
         return cause.encode(errors="replace").decode()  # a file name may not be valid UTF-8
 
     def token(self) -> str:

@@ -194,7 +194,7 @@ class Town:
         """Return the folder of the market's own ledger."""
         return LedgerFolder(self.path / "ledger")
 
-    def take_duties(self, tell: Callable[[str], None]) -> IO[str]:
+    def acquire_service_lock(self, tell: Callable[[str], None]) -> IO[str]:
         """Take the service lock, waiting while another service holds it."""
         path = self.path / "service.lock"
         try:

@@ -9,7 +9,7 @@ from identity import files
 from market.billing.invoicing.numbering import last_number, read_gap
 from market.town.folder import SALT_KEY, Town
 from wattloom import DAY_S
-from wattloom.health import Check, Concern, Part
+from wattloom.health import Check, CheckDefinition, Part
 
 LAST_BACKUP: Final = "last-backup.json"
 
@@ -19,13 +19,13 @@ LATE_S, TOO_LATE_S = 36 * 3_600, 7 * DAY_S
 After a week, the days that were opened in advance on the backup's ledger have run out.
 """
 
-BACKUP: Final = Concern(
+BACKUP: Final = CheckDefinition(
     Part.MARKET,
     "backup",
     "All homes: what came after the last backup is lost with this machine.",
     "Run `wattloom market backup` daily and after invoices, and keep the files on another machine.",
 )
-RESTORE: Final = Concern(
+RESTORE: Final = CheckDefinition(
     Part.MARKET,
     "restore",
     "All homes: no invoice is written, so that no number or bank file is issued twice.",
@@ -49,7 +49,7 @@ def note_backup(town: Town, *, made_at_s: int, last_invoice: int) -> None:
 
 def check_backup(town: Town, *, now_s: int) -> Iterator[Check]:
     """Yield the check of the last backup's age, and a warning if a restore still holds invoices back."""
-    yield BACKUP.judge(lambda: _age(town, now_s))
+    yield BACKUP.run(lambda: _age(town, now_s))
     if (since_s := read_gap(town.invoices).held_since_s) is not None:
         yield RESTORE.warning("invoices are held since the restore", since_s=min(since_s, now_s))
 

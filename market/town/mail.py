@@ -28,11 +28,11 @@ from market.town.settings import MAIL_ADDRESS, MailSettings
 from wattloom.errors import WattloomError
 from wattloom.timely import answer_in_time
 
-PATIENCE_S: Final = 20.0
-FINAL_PATIENCE_S: Final = 600.0
+TIMEOUT_S: Final = 20.0
+FINAL_TIMEOUT_S: Final = 600.0
 """Timeout for the answer to a whole message, which the server may scan first. Source: RFC 5321, 4.5.3.2.6."""
 
-DATA_PATIENCE_S: Final = 120.0
+DATA_TIMEOUT_S: Final = 120.0
 """Timeout for the answer to the command DATA. Source: RFC 5321, 4.5.3.2.4."""
 
 LONGEST_REASON: Final = 300
@@ -58,7 +58,7 @@ SENDERS_FAULT: Final = re.compile(
 )
 """Replies that blame the sender, whatever their code. Sources: RFC 3463, 3.2; Exchange Online, Postfix."""
 
-MOST_UNANSWERED: Final = 3
+MAX_UNANSWERED: Final = 3
 """A batch ends after this many unanswered messages in a row, because such messages must not be sent again."""
 
 
@@ -87,7 +87,7 @@ class NoMailServer(NotSent):
 
 
 class _Server(smtplib.SMTP):
-    final_patience_s = FINAL_PATIENCE_S
+    final_patience_s = FINAL_TIMEOUT_S
     has_message = False
     """Whether the server has asked for the message, so that it may have got it."""
 
@@ -107,7 +107,7 @@ class _Server(smtplib.SMTP):
     def getreply(self) -> tuple[int, bytes]:
         """Read a reply. If the reply is too slow or does not come, close the connection."""
         sock = cast("socket.socket", self.sock)
-        usual_s = min(DATA_PATIENCE_S, self.final_patience_s) if self._has_offered else PATIENCE_S
+        usual_s = min(DATA_TIMEOUT_S, self.final_patience_s) if self._has_offered else TIMEOUT_S
         sock.settimeout(self.final_patience_s if self.has_message else usual_s)
         try:
             with answer_in_time(sock):
@@ -135,13 +135,13 @@ def connected(settings: MailSettings, folder: Path, *, is_awaited: bool = False)
         try:
             trust = ssl.create_default_context(cafile=folder / settings.ca if settings.ca else None)
             server = (
-                _TlsServer(host, port, timeout=PATIENCE_S, context=trust)
+                _TlsServer(host, port, timeout=TIMEOUT_S, context=trust)
                 if settings.security == "tls"
-                else _Server(host, port, timeout=PATIENCE_S)
+                else _Server(host, port, timeout=TIMEOUT_S)
             )
             stack.enter_context(closing(server))
             server.name_client()
-            server.final_patience_s = PATIENCE_S if is_awaited else FINAL_PATIENCE_S
+            server.final_patience_s = TIMEOUT_S if is_awaited else FINAL_TIMEOUT_S
             if settings.security == "starttls":
                 server.starttls(context=trust)
             server.ehlo_or_helo_if_needed()

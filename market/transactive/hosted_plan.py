@@ -23,7 +23,7 @@ from market.transactive.participant import WORTH_A_THREAD
 from market.units import NANO, WH_PER_KWH, Array, from_pico, to_pico
 from wattloom.logs import log
 
-MOST_SOLVERS: Final = 300
+MAX_SOLVERS: Final = 300
 """Maximum number of flexible hosted homes that answer the agents' prices. The others keep the joint plan."""
 
 HOSTED_FOR_AN_AGENT: Final = 3
@@ -77,7 +77,7 @@ async def begin(
     if plan is None:
         return Beginning(terms)
     plans_kwh, is_final = {"start_kwh": plan.trade_kwh, "start_flow_kwh": plan.flow_kwh}, agents < MIN_AGENTS
-    homes.hold(plan.trade_kwh, plan.flow_kwh, but=0 if is_final else MOST_SOLVERS)
+    homes.hold(plan.trade_kwh, plan.flow_kwh, but=0 if is_final else MAX_SOLVERS)
     if not is_final and len(parties) < HOSTED_FOR_AN_AGENT * agents:
         return Beginning(terms, plans_kwh=plans_kwh)
     iterations = 1 if is_final else terms.max_iterations
@@ -96,7 +96,7 @@ async def begin_joint(
     plan = await _plan_beside_duties(homes, parties, [], terms, keeps_peak=keeps_peak)
     if plan is None:
         return Beginning(terms)
-    homes.hold(plan.trade_kwh, plan.flow_kwh, but=MOST_SOLVERS)
+    homes.hold(plan.trade_kwh, plan.flow_kwh, but=MAX_SOLVERS)
     return Beginning(terms, plans_kwh={"start_kwh": plan.trade_kwh, "start_flow_kwh": plan.flow_kwh})
 
 

@@ -27,7 +27,7 @@ from chaincode.transactive.errors import (
     WrongPhase,
 )
 from chaincode.transactive.masked_records import (
-    MOST_MOVED,
+    MAX_MOVED,
     NANO_KWH_PER_MWH,
     JoinMasked,
     MaskedView,
@@ -351,7 +351,7 @@ class Participant:
         moved = (((decisions - anchors) * NANO / NANO_KWH_PER_MWH) ** 2).sum(axis=1)
         numbers = [
             *np.rint(np.append(trades.sum(axis=0), sums) * NANO).astype(np.int64).tolist(),
-            int(np.minimum(moved, MOST_MOVED).sum()),
+            int(np.minimum(moved, MAX_MOVED).sum()),
             int(np.maximum(to_wh(trades), 0).sum()),
             view.masking.hosted if self._party_id == view.session.coordinator else 1,
         ]

@@ -17,7 +17,7 @@ from network.application.execution import BlockResult, DecidedBlock
 from network.block_records import make_record, read_genesis_hash, write_genesis_hash, write_record
 from network.chain.genesis import Genesis
 from network.cometbft.answers import answer_query, block_response, outcome_of
-from network.cometbft.rest import Rest, is_marker
+from network.cometbft.idle import IdleController, is_marker
 from network.engine import NewBlock
 from network.pause import Pause
 from network.state.store import Store
@@ -61,7 +61,7 @@ class LedgerApplication(AbciApplication):
         *,
         indexes_events: bool = True,
         announce: Callable[[NewBlock], None] = lambda _: None,
-        rest: Rest | None = None,
+        rest: IdleController | None = None,
     ) -> None:
         self._application = application
         self._store = store

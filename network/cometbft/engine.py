@@ -16,7 +16,7 @@ from network.chain.errors import HeightMissing
 from network.chain.genesis import Genesis
 from network.chain.validators import Flag, ValidatorSet
 from network.cometbft.chain_reader import ChainReader
-from network.cometbft.rest import Rest
+from network.cometbft.idle import IdleController
 from network.cometbft.rpc import RpcClient, RpcError, RpcUnavailable
 from network.cometbft.snapshot_headers import HEADERS_AFTER, collect_headers
 from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
@@ -181,7 +181,9 @@ class CometEngine(Engine):
         self._rpc = RpcClient(rpc_address)
         self._chain = ChainReader(self._rpc)
         self.snapshot_heights: Callable[[], Iterable[int]] = tuple
-        self.rest = Rest(application, RpcClient(rpc_address), peers=peers, has_unsettled=self._outbox.remind)
+        self.rest = IdleController(
+            application, RpcClient(rpc_address), peers=peers, has_unsettled=self._outbox.remind
+        )
         application.rested_until_s = self.rest.rested_until_s
         self.rest.start()
         self.backfill.start()

@@ -9,7 +9,7 @@ from network.block_records import oldest_height, prune_records
 from network.chain.encoding import NS_PER_S
 from network.chain.genesis import Genesis
 from network.cometbft.adapter import LedgerApplication
-from network.cometbft.rest import Rest
+from network.cometbft.idle import IdleController
 from network.cometbft.snapshot_form import SnapshotInfo
 from network.cometbft.snapshot_headers import HEADERS_AFTER
 from network.cometbft.snapshots import Snapshots
@@ -110,7 +110,7 @@ class NodeApplication(SnapshotCalls, LedgerApplication):
         *,
         keep_blocks: int | None,
         announce: Callable[[NewBlock], None],
-        rest: Rest | None = None,
+        rest: IdleController | None = None,
     ) -> None:
         SnapshotCalls.__init__(self, snapshots)
         LedgerApplication.__init__(

@@ -32,7 +32,7 @@ from network.consortium.errors import FolderError, ProposalMalformed
 from network.consortium.layout import NetworkFolder, NodeFolder
 from wattloom.ports import LOOPBACK
 
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 """How long the gateways are retried, s. It covers a few consensus rounds with validators down."""
 AGAIN_AFTER_S = 0.2
 
@@ -66,7 +66,7 @@ def administrator_client(network: NetworkFolder, organisation: str) -> Client:
     """
     identity = administrator(network, organisation)
     own_first = sorted(network.nodes(), key=lambda node: node.settings().organisation != organisation)
-    return gateway_client(network, own_first, identity=identity, patience_s=PATIENCE_S)
+    return gateway_client(network, own_first, identity=identity, patience_s=TIMEOUT_S)
 
 
 def submit_patiently(client: Client, function: str, argument: Record, result: type[R]) -> R:
@@ -76,7 +76,7 @@ def submit_patiently(client: Client, function: str, argument: Record, result: ty
     ------
     ClientError : see `Client.submit`
     """
-    deadline_s = time.monotonic() + PATIENCE_S
+    deadline_s = time.monotonic() + TIMEOUT_S
     while True:
         try:
             return client.submit(function, argument, result).result

@@ -95,7 +95,7 @@ def readiness_command(
 def proposals_command(network: Network, as_json: AsJson = False) -> None:
     """List the proposals, their votes and their outcomes."""
     from network.consortium.governance import (
-        PATIENCE_S,
+        TIMEOUT_S,
         all_proposals,
         any_administrator_client,
         proposal_row,
@@ -103,7 +103,7 @@ def proposals_command(network: Network, as_json: AsJson = False) -> None:
 
     with answered():
         folder = NetworkFolder.open(network)
-        client = any_administrator_client(folder, folder.nodes(), patience_s=PATIENCE_S)
+        client = any_administrator_client(folder, folder.nodes(), patience_s=TIMEOUT_S)
         if client is None:
             raise FolderError(
                 f"{folder.organisations_path} holds no administrator's key of a member: "

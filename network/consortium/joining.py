@@ -28,7 +28,7 @@ from network.consortium.addresses import Host, NodeAddress, address_of, other_no
 from network.consortium.create import ANYWHERE, new_authority, new_folder, sync_tree, write_organisation
 from network.consortium.errors import FolderError, JoiningRefused
 from network.consortium.gateways import root_certificates
-from network.consortium.governance import PATIENCE_S, administrator
+from network.consortium.governance import TIMEOUT_S, administrator
 from network.consortium.layout import (
     NetworkFolder,
     NodeFolder,
@@ -197,7 +197,7 @@ def join(path: Path, *, genesis_hash: str, from_genesis: bool = False) -> Networ
     gateways = [each.gateway for each in invitation.nodes]
     identity = administrator(folder, own.organisation)
     with Client(
-        gateways, ca_certificate=roots, identity=identity, chain_id=genesis.chain_id, patience_s=PATIENCE_S
+        gateways, ca_certificate=roots, identity=identity, chain_id=genesis.chain_id, patience_s=TIMEOUT_S
     ) as client:
         validator_ids = _validator_ids(client, own.organisation)
     # Any node may be the archive that has the first blocks.

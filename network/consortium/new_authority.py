@@ -23,7 +23,7 @@ from network.chain.validator_key import ValidatorKey
 from network.client import Client, Refused
 from network.consortium.create import ADMIN_ROLE, new_authority
 from network.consortium.errors import FolderError, ProposalMalformed
-from network.consortium.governance import PATIENCE_S, gateway_client
+from network.consortium.governance import TIMEOUT_S, gateway_client
 from network.consortium.layout import ADMIN_NAME, NetworkFolder, NodeFolder, NodeKind
 from wattloom import DAY_S
 
@@ -103,7 +103,7 @@ def adopt_authority(network: NetworkFolder, organisation: str, *, password: str 
     registrar = new.issue_client(
         f"renewal-{secrets.token_hex(6)}", role="registrar", not_before_s=since_s, days=1
     )
-    with gateway_client(network, network.nodes(), identity=registrar, patience_s=PATIENCE_S) as client:
+    with gateway_client(network, network.nodes(), identity=registrar, patience_s=TIMEOUT_S) as client:
         replacement = _approved(client, new)
         admin = new.issue_client(ADMIN_NAME, role=ADMIN_ROLE, not_before_s=since_s)
         shutil.rmtree(folder / ADMIN_NAME, ignore_errors=True)

@@ -26,6 +26,7 @@ from network.cometbft.node_application import NodeApplication
 from network.cometbft.snapshot_headers import serve_headers
 from network.cometbft.snapshots import Snapshots
 from network.consortium.checks import require_node
+from network.consortium.engine_supervisor import EngineSupervisor
 from network.consortium.errors import NotReady
 from network.consortium.housekeeping import Housekeeping
 from network.consortium.layout import NodeFolder, write_whole
@@ -39,7 +40,6 @@ from network.consortium.processes import (
     say_why_stopped,
     write_pid_file,
 )
-from network.consortium.redialling import Redialling
 from network.engine import EngineStopped
 from network.engine_binary import find_engine
 from network.gateway import serve_gateway
@@ -184,7 +184,9 @@ def _run(
             on_end=lambda error: ending.because(f"the application failed: {error}"),
         )
         stack.enter_context(server)
-        process = Redialling(partial(_start_engine, program, folder, ending, store), folder, engine, store)
+        process = EngineSupervisor(
+            partial(_start_engine, program, folder, ending, store), folder, engine, store
+        )
         stack.callback(process.stop)
         engine.collectors = [NodeMetrics(folder, process), PluginMetrics(folder, store)]
         gateway = serve_gateway(
@@ -212,7 +214,7 @@ def _start_engine(program: Path, folder: NodeFolder, ending: _Ending, store: Sto
 
 
 async def _serve(
-    gateway: Awaitable[None], process: Redialling, housekeeping: Housekeeping, ending: _Ending
+    gateway: Awaitable[None], process: EngineSupervisor, housekeeping: Housekeeping, ending: _Ending
 ) -> None:
     async def watch() -> None:
         try:

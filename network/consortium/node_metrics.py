@@ -6,10 +6,10 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from network.application.watchdog import long_calls
+from network.consortium.engine_supervisor import EngineSupervisor
 from network.consortium.expiry import certificate_ends
 from network.consortium.layout import NetworkFolder, NodeFolder
 from network.consortium.plugin_alarms import disagreement_at, suspended_timers
-from network.consortium.redialling import Redialling
 from network.signing import spare_validators
 from network.state.history import read_version
 from network.state.store import Store
@@ -18,7 +18,7 @@ from network.state.store import Store
 class NodeMetrics(Collector):
     """Reports what `wattloom network status` raises alarms for."""
 
-    def __init__(self, folder: NodeFolder, links: Redialling) -> None:
+    def __init__(self, folder: NodeFolder, links: EngineSupervisor) -> None:
         self._folder = folder
         self._links = links
 

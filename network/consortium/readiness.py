@@ -22,7 +22,7 @@ from network.consortium.layout import NetworkFolder, NodeFolder, NodeKind
 from network.consortium.markets import MarketReadiness, ask_markets
 from network.consortium.processes import why_stopped
 
-PATIENCE_S = 3.0
+TIMEOUT_S = 3.0
 """How long one gateway may take to answer."""
 
 
@@ -120,7 +120,7 @@ def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readi
         nodes=nodes,
         elsewhere=sorted((seated or set()) - {node.name for node in folders}),
         is_ready=bool(validators) and all(node.ready for node in validators),
-        markets=None if seated is None else ask_markets(network, answering, wanted, patience_s=PATIENCE_S),
+        markets=None if seated is None else ask_markets(network, answering, wanted, patience_s=TIMEOUT_S),
         differences=list(builds.differences()),
     )
 
@@ -182,7 +182,7 @@ def readiness_row(node: NodeReadiness) -> tuple[str, ...]:
 
 
 def _describe(network: NetworkFolder, node: NodeFolder) -> Description | None:
-    with gateway_client(network, [node], patience_s=PATIENCE_S) as client:
+    with gateway_client(network, [node], patience_s=TIMEOUT_S) as client:
         try:
             return client.describe()
         except NotAnswered:
@@ -196,7 +196,7 @@ def _ask_ledger(
     if not answering:
         return None, None
     try:
-        client = any_administrator_client(network, answering, patience_s=PATIENCE_S)
+        client = any_administrator_client(network, answering, patience_s=TIMEOUT_S)
         if client is None:
             return None, None
         with client:
@@ -217,7 +217,7 @@ def _newest(described: Sequence[Description]) -> int:
 def _ask_builds(network: NetworkFolder, answering: Sequence[NodeFolder]) -> list[Build] | None:
     """Return the builds that organisations have declared, or None if the ledger cannot be asked."""
     try:
-        client = any_administrator_client(network, answering, patience_s=PATIENCE_S)
+        client = any_administrator_client(network, answering, patience_s=TIMEOUT_S)
         if client is None:
             return None
         with client:

@@ -15,7 +15,7 @@ from network.consortium.create import ADMIN_ROLE
 from network.consortium.errors import FolderError
 from network.consortium.expiry import end_of, is_due
 from network.consortium.gateways import gateway_addresses, gateway_roots
-from network.consortium.governance import PATIENCE_S, administrator
+from network.consortium.governance import TIMEOUT_S, administrator
 from network.consortium.layout import ADMIN_NAME, NetworkFolder
 from network.consortium.new_authority import bind_administrator
 
@@ -100,7 +100,7 @@ def renew_administrator(network: NetworkFolder, authority: Authority) -> None:
         ca_certificate=gateway_roots(network),
         identity=registrar,
         chain_id=network.genesis().chain_id,
-        patience_s=PATIENCE_S,
+        patience_s=TIMEOUT_S,
     ) as client:
         bind_administrator(client, organisation, renewed)
     pending.replace(pending.with_name("client.pem"))

@@ -11,7 +11,7 @@ from identity.digests import seat_statement
 from network.chain.validator_key import ValidatorKey
 from network.client import Client
 from network.consortium.errors import SeatNotTaken
-from network.consortium.governance import PATIENCE_S, administrator, gateway_client, submit_patiently
+from network.consortium.governance import TIMEOUT_S, administrator, gateway_client, submit_patiently
 from network.consortium.layout import NetworkFolder, NodeFolder, NodeKind
 from network.consortium.probe import probe_node
 
@@ -31,13 +31,13 @@ def take_seat(network: NetworkFolder, name: str, *, tell: Callable[[str], None] 
     ------
     FolderError : there is no such node, or no key of its organisation's administrator
     SeatNotTaken : it does not run or catch up, or its key is offered no seat
-    Refused : the ledger refused, for `PATIENCE_S` if too few others sign
+    Refused : the ledger refused, for `TIMEOUT_S` if too few others sign
     """
     node = network.node(name)
     settings = node.settings()
     key = ValidatorKey.load(node.validator_key_path)
     identity = administrator(network, settings.organisation)
-    with gateway_client(network, [node], identity=identity, patience_s=PATIENCE_S) as client:
+    with gateway_client(network, [node], identity=identity, patience_s=TIMEOUT_S) as client:
         _wait_caught_up(node, tell)
         found = _find_seat(node, client, key.public_key)
         if isinstance(found, SeatOffer):

@@ -37,12 +37,12 @@ _CHUNK = 1 << _CHUNK_BITS
 _PLACES = [bytes([place]) for place in range(_CHUNK)]
 
 # Where a node, and where both its children, stand in a heap: computing that takes as long as the hash.
-_MOST_LEAVES = BUCKETS_PER_CONTRACT // _CHUNK
-_NODES = [slice(HASH_BYTES * node, HASH_BYTES * (node + 1)) for node in range(2 * _MOST_LEAVES)]
-_CHILDREN = [slice(2 * node.start, 2 * node.stop) for node in _NODES[:_MOST_LEAVES]]
+_MAX_LEAVES = BUCKETS_PER_CONTRACT // _CHUNK
+_NODES = [slice(HASH_BYTES * node, HASH_BYTES * (node + 1)) for node in range(2 * _MAX_LEAVES)]
+_CHILDREN = [slice(2 * node.start, 2 * node.stop) for node in _NODES[:_MAX_LEAVES]]
 _PATHS = [
     [(_CHILDREN[node >> up], _NODES[node >> up]) for up in range(1, node.bit_length())]
-    for node in range(2 * _MOST_LEAVES)
+    for node in range(2 * _MAX_LEAVES)
 ]
 
 EMPTY_CHUNK_ROOTS = Path(__file__).with_name("empty_chunk_roots.json")
@@ -138,15 +138,15 @@ def empty_tree(contract: str) -> ContractTree:
     stored = msgspec.json.decode(EMPTY_CHUNK_ROOTS.read_bytes(), type=dict[str, bytes])
     roots = stored.get(contract) or empty_chunk_roots(contract)
     top = _heap([roots[at : at + HASH_BYTES] for at in range(0, len(roots), HASH_BYTES)])
-    return ContractTree(contract, top, (None,) * _MOST_LEAVES)
+    return ContractTree(contract, top, (None,) * _MAX_LEAVES)
 
 
 def empty_chunk_roots(contract: str) -> bytes:
     """Compute the concatenated roots of all chunks of a contract that has no keys."""
-    return b"".join(_heap_root(_empty_chunk(contract, number)) for number in range(_MOST_LEAVES))
+    return b"".join(_heap_root(_empty_chunk(contract, number)) for number in range(_MAX_LEAVES))
 
 
-@functools.lru_cache(maxsize=64 * _MOST_LEAVES)
+@functools.lru_cache(maxsize=64 * _MAX_LEAVES)
 def _empty_chunk(contract: str, number: int) -> bytes:
     return _heap(empty_leaves(contract, range(number * _CHUNK, (number + 1) * _CHUNK)))
 

@@ -35,7 +35,7 @@ START_S = int(time.time()) - 1_800
 READER: Any = object()
 """In place of an identity: the ledger's own reader."""
 
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 START_PATIENCE_S = 300.0
 
 
@@ -75,7 +75,7 @@ class Ledger:
             "addresses": turned,
             "ca_certificate": self.ca_pem,
             "chain_id": self.chain_id,
-            "patience_s": PATIENCE_S,
+            "patience_s": TIMEOUT_S,
             **options,
         }
         return Client(identity=self.reader if identity is READER else identity, **options)

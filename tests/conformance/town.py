@@ -14,7 +14,7 @@ from chaincode.registry.records import Home
 from network.client import Client, Event, Receipt, Refused, State
 from network.transactions import SignedTransaction, Signer
 from tests.conformance.coverage import Exercised
-from tests.conformance.ledgers import PATIENCE_S, READER, START_S, Ledger
+from tests.conformance.ledgers import READER, START_S, TIMEOUT_S, Ledger
 
 T = TypeVar("T")
 _numbers = count(1)
@@ -73,7 +73,7 @@ class Member:
         if height <= self._height:
             return
         if tx_id:
-            assert self.client.status(tx_id, wait_s=PATIENCE_S).state is State.COMMITTED
+            assert self.client.status(tx_id, wait_s=TIMEOUT_S).state is State.COMMITTED
         else:
             list(self.client.blocks(height, to_height=height))
         self._height = height

@@ -10,7 +10,7 @@ from wattloom.processes import cache_folder
 
 CACHE = cache_folder() / "containers"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-PATIENCE_S = 600
+TIMEOUT_S = 600
 NSPAWN = (
     "systemd-nspawn",
     "--quiet",
@@ -69,9 +69,9 @@ def run(*command, **options):
 
 def until(find, what):
     """Return what `find` returns, as soon as that is true."""
-    end_s = time.monotonic() + PATIENCE_S
+    end_s = time.monotonic() + TIMEOUT_S
     while not (found := find()):
-        assert time.monotonic() < end_s, f"waited {PATIENCE_S} s for {what}"
+        assert time.monotonic() < end_s, f"waited {TIMEOUT_S} s for {what}"
         time.sleep(1)
     return found
 

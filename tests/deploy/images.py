@@ -8,7 +8,7 @@ import subprocess
 
 import psutil
 
-from tests.deploy.containers import CACHE, INSTALLERS, MOUNTS, NSPAWN, PATH, PATIENCE_S, run, until
+from tests.deploy.containers import CACHE, INSTALLERS, MOUNTS, NSPAWN, PATH, TIMEOUT_S, run, until
 from tests.docs.pages import ROOT
 from wattloom.processes import tied_to_this_thread
 
@@ -97,12 +97,12 @@ class Service:
 
     def run(self, command=""):
         """Run a command that must succeed, by default the service's, and return its standard output."""
-        return run(*self._in_new_container(command), timeout=PATIENCE_S)
+        return run(*self._in_new_container(command), timeout=TIMEOUT_S)
 
     def attempt(self, command):
         words = self._in_new_container(command)
         return subprocess.run(
-            words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE_S
+            words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S
         )
 
     def start(self):
@@ -127,10 +127,10 @@ class Service:
         """Send SIGTERM to the service's program, as a container's init does; it must end in order."""
         processes = psutil.Process(self._process.pid).children(recursive=True)
         next(each for each in processes if each.name() == "wattloom").terminate()
-        assert self._process.wait(PATIENCE_S) == 0, self._log.read_text()
+        assert self._process.wait(TIMEOUT_S) == 0, self._log.read_text()
         assert not re.findall(".*(?:Traceback|Read-only file|Permission denied).*", self._log.read_text())
 
     def kill(self):
         if self._process:
             self._process.terminate()  # systemd-nspawn then kills its container
-            self._process.wait(PATIENCE_S)
+            self._process.wait(TIMEOUT_S)

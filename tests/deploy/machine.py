@@ -13,7 +13,7 @@ from tests.deploy.containers import (
     MOUNTS,
     NSPAWN,
     PATH,
-    PATIENCE_S,
+    TIMEOUT_S,
     copy_checkout,
     run,
     until,
@@ -120,14 +120,14 @@ class Machine:
         if self._nspawn.poll() is None:
             self._nspawn.send_signal(signal.SIGTERM)
         try:
-            self._nspawn.wait(PATIENCE_S)
+            self._nspawn.wait(TIMEOUT_S)
         except subprocess.TimeoutExpired:
             self._systemd.kill()
             raise
 
     def run(self, script):
         """Run a script in the guide's root shell, and return its standard output."""
-        return run(*self.shell, "-euo", "pipefail", "-c", root_shell() + script, timeout=PATIENCE_S)
+        return run(*self.shell, "-euo", "pipefail", "-c", root_shell() + script, timeout=TIMEOUT_S)
 
     def wait_for(self, command):
         """Repeat a command until it succeeds, and return what it printed then."""

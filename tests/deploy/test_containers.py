@@ -13,7 +13,7 @@ from prometheus_client import CollectorRegistry
 from tests.docs.pages import ROOT
 from tests.sources import SOURCES
 from wattloom.cli import app
-from wattloom.health import Concern, Part
+from wattloom.health import CheckDefinition, Part
 from wattloom.healthcheck import faults
 from wattloom.monitoring import serving_metrics
 from wattloom.ports import free_ports
@@ -60,7 +60,7 @@ PARTS = {"market": Part.MARKET, "portal": Part.PORTAL, "identity": Part.IDENTITY
 def test_a_server_is_healthy_while_it_answers_and_no_check_of_its_own_part_fails(name):
     command, test = SERVICES[name]["command"], SERVICES[name]["healthcheck"]["test"]
     assert test[4] == command[command.index("--metrics-port") + 1]
-    own, other = (Concern(part, "disk", "", "") for part in (PARTS[name], Part.LEDGER))
+    own, other = (CheckDefinition(part, "disk", "", "") for part in (PARTS[name], Part.LEDGER))
     [port], checks = free_ports(1), [own.warning("is nearly full"), other.failing("is full")]
     with serving_metrics(port, CollectorRegistry(), lambda: checks):
         assert run_health_check(test, port) == (0, "ok\n")

@@ -25,11 +25,11 @@ TEXT = Page(ROOT / "docs/reference/network-operations.md").text
 OPEN_FOR = OpenFor.__metadata__[0]
 
 LIMITS = {
-    "validators' seats; listed observers": [seats.MOST_SEATS, observers.MOST_OBSERVERS],
+    "validators' seats; listed observers": [seats.MAX_SEATS, observers.MAX_OBSERVERS],
     "active validators that no vote goes below": [quorum.LEAST_ACTIVE],
     "open proposals of an organisation; withdrawn ones whose time has not ended": [
-        proposals.MOST_OPEN,
-        proposals.MOST_WITHDRAWN,
+        proposals.MAX_OPEN,
+        proposals.MAX_WITHDRAWN,
     ],
     "seconds in which an offered seat can be taken": [validators.OFFER_S],
     "a proposal is open for": [OPEN_FOR.ge, OPEN_FOR.le],

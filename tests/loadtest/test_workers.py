@@ -18,7 +18,7 @@ from network.consortium import processes
 from network.consortium.governance import administrator_client
 from network.consortium.layout import NetworkFolder
 from tests.network.consortium.shell import assert_mistake, run
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 from wattloom.ports import free_address, reserve_hundred
 
 MEMBERS = ("north", "east")
@@ -41,7 +41,7 @@ def staging(engine_program, tmp_path_factory):
         assert run("confirm", path / name, founding, "--genesis-hash", genesis_hash).exit_code == 0
     nodes = [NetworkFolder(path / name).node(f"{name}-1") for name in MEMBERS]
     try:
-        processes.start(nodes, ready_s=PATIENCE_S)
+        processes.start(nodes, ready_s=TIMEOUT_S)
         yield path
     finally:
         processes.stop(nodes)

@@ -16,7 +16,7 @@ from market.commands.bill import main as bill
 from market.commands.market import main as market
 from market.households.household import Household
 from market.town.readings.day_readings import readings_of
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from tests.market.billing.samples import write_tariff
 from tests.market.data.standards.samples import END, day, feed, nem12, series, stream, usage_point
 from tests.market.service.town import (
@@ -52,7 +52,7 @@ def by_inbox(town, file):
     """Put a file into the market's folder; return the journal's notes, and each home's kWh."""
     (town.inbox / file.name).write_bytes(file.read_bytes())
     with closing(town.records()) as records:
-        notes, known = take_inbox(town, records), readings_of(town, records, FIRST).known
+        notes, known = import_inbox(town, records), readings_of(town, records, FIRST).known
     return notes, {home: sum(each.net_wh) / 1000 for home, each in known.items()}
 
 

@@ -21,7 +21,7 @@ from network.solo.sequencer import SoloEngine
 from network.solo.start import create_ledger
 from network.transactions import READING, SignedTransaction, sign
 from network.wire.gateway_pb2 import Committed
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 CHAIN_ID = "test-chain"
 ORGANISATION = "hills"
@@ -115,7 +115,7 @@ class Waiter:
             self.blocks.append(block)
             self._news.notify_all()
 
-    def block_where(self, holds, timeout_s: float = PATIENCE_S) -> NewBlock:  # type: ignore[no-untyped-def]
+    def block_where(self, holds, timeout_s: float = TIMEOUT_S) -> NewBlock:  # type: ignore[no-untyped-def]
         """Return the first block for which `holds(block)`, waiting for it if need be."""
         with self._news:
             assert self._news.wait_for(lambda: any(holds(block) for block in self.blocks), timeout_s)

@@ -4,7 +4,7 @@ import threading
 
 from network.engine import Busy, EngineStopped
 from network.transactions import SignedTransaction
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 
 class HeldEngine:
@@ -36,7 +36,7 @@ class HeldEngine:
                 self.held.append(transaction)
                 self._news.notify_all()
 
-    def wait_held(self, count: int, timeout_s: float = PATIENCE_S) -> None:
+    def wait_held(self, count: int, timeout_s: float = TIMEOUT_S) -> None:
         with self._news:
             assert self._news.wait_for(lambda: len(self.held) >= count, timeout_s)
 

@@ -7,11 +7,11 @@ from typing import TypeVar
 T = TypeVar("T")
 
 LOOK_AGAIN_S = 0.05
-PATIENCE_S = 240.0
+TIMEOUT_S = 240.0
 """Only a machine that hangs takes so long: no test depends on how fast it is."""
 
 
-def wait_for(look: Callable[[], T], what: str, *, patience_s: float = PATIENCE_S) -> T:
+def wait_for(look: Callable[[], T], what: str, *, patience_s: float = TIMEOUT_S) -> T:
     """Return what `look` sees as soon as it is true; fail the test, naming it, when patience ends."""
     ends_s = time.monotonic() + patience_s
     while not (found := look()):

@@ -26,7 +26,7 @@ from wattloom.cli import app
 from wattloom.logs import configure
 from wattloom.ports import free_address, reserve_hundred
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 TYPES = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
 DATA_IN_KEYS = re.compile(r"\d{4}[\d-]*|^\d+$")  # dates, and numbers of homes and invoices
 TARIFF = "--tariff de-energy-sharing-2026"
@@ -41,7 +41,7 @@ class Shell:
 
     def run(self, line: str, *, codes=(0,), until: str | None = None) -> str:
         """Run a command in this process; with `until`, again and again until it prints that."""
-        ends_s = time.monotonic() + PATIENCE_S
+        ends_s = time.monotonic() + TIMEOUT_S
         while True:
             configure()  # as `main` does: the log stays out of stdout
             done = CliRunner().invoke(app, shlex.split(line), catch_exceptions=False)

@@ -35,7 +35,7 @@ from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
 from tests.market.service.duties.support import lose_copies
 from tests.network.community import as_pruned_node
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 from tests.releases.shell import run, unpack
 
 pytestmark = pytest.mark.long
@@ -88,7 +88,7 @@ def client_of(town, *endpoints, member="auditor"):
         ca_certificate=endpoints[0].ca_certificate,
         identity=town.member(member),
         clock=endpoints[0].clock,
-        patience_s=PATIENCE_S,
+        patience_s=TIMEOUT_S,
     )
 
 
@@ -112,11 +112,11 @@ def held_at(point, count=1):
     def hold(name):
         if name == point and (seen.append(name) or len(seen) == count):
             reached.set()
-            released.wait(PATIENCE_S)
+            released.wait(TIMEOUT_S)
 
     failpoints.listen(hold)
     try:
-        yield lambda: reached.wait(PATIENCE_S), released.set
+        yield lambda: reached.wait(TIMEOUT_S), released.set
     finally:
         released.set()
         failpoints.listen(None)
@@ -146,7 +146,7 @@ def test_the_town_makes_a_new_proof_of_archived_days_also_after_it_has_lost_its_
         assert asyncio.run(copy()) == []
         assert records.archived_roots() == roots
         proof = prove_bills(
-            town, endpoint, records.statements(0, 2**40, home="home0002"), patience_s=PATIENCE_S
+            town, endpoint, records.statements(0, 2**40, home="home0002"), patience_s=TIMEOUT_S
         )
     earlier = decode((stored / "proof.json").read_bytes(), BillProof)
     assert proof.archived == earlier.archived != []
@@ -205,7 +205,7 @@ def test_a_market_of_4b3a78b_is_refused_after_it_has_asked_for_a_proof_and_so_ta
                 return failure_of(error).code
 
         assert as_then("auditor") == answer
-        monkeypatch.setattr(callers, "STATE_ALONE_S", 10 * PATIENCE_S)
+        monkeypatch.setattr(callers, "STATE_ALONE_S", 10 * TIMEOUT_S)
         key = "metering", f"period/town/{argument['slot_start_s']}"
         assert client.prove_state([key]).values == []
         assert (as_then("auditor"), as_then("utility")) == ("ARCHIVED", answer)
@@ -219,7 +219,7 @@ def test_while_it_recovers_the_ledger_makes_blocks_and_has_callers_wait_or_tells
     stored, answers, tmp_path, monkeypatch
 ):
     town, (function, argument, _) = copy_of(stored / "town", tmp_path), answers[0]
-    monkeypatch.setattr(backfill, "HURRY_S", 10 * PATIENCE_S)
+    monkeypatch.setattr(backfill, "HURRY_S", 10 * TIMEOUT_S)
     with held_at("block executed again", 5) as (reached, release), serving(town) as (engine, endpoint):
         assert reached()
         with client_of(town, endpoint) as client:

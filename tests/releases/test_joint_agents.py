@@ -55,7 +55,7 @@ asyncio.run(main())
 
 
 async def test_agents_of_an_earlier_release_plan_with_another_utilitys_homes(tmp_path, exported, monkeypatch):
-    monkeypatch.setattr(masked_session, "PATIENCE_S", 3_600)
+    monkeypatch.setattr(masked_session, "TIMEOUT_S", 3_600)
     old = Installation(exported("71083aa"), SharedClock(tmp_path))
     async with joint_markets(tmp_path) as (north, east), asyncio.TaskGroup() as tasks:
         for name in NAMES[:3]:

@@ -18,7 +18,7 @@ from chaincode.api.records import encode
 from chaincode.api.state import MemoryReader, Overlay
 from chaincode.installed import CONTRACTS, RULES
 
-MOST_BYTES = 60_000
+MAX_BYTES = 60_000
 EACH = 3
 """Of calls that end alike, so many are kept, each from another test."""
 
@@ -97,10 +97,7 @@ class Recorder:
             return
         tests.add(self.test)
         state = {name: dict(ctx.overlay.scan(name, "", "\x7f")) for name in (*CONTRACTS, execution.LEDGER)}
-        if (
-            len(arguments) + sum(len(value) for rows in state.values() for value in rows.values())
-            < MOST_BYTES
-        ):
+        if len(arguments) + sum(len(value) for rows in state.values() for value in rows.values()) < MAX_BYTES:
             call = {"function": function, "kind": kind, "arguments": arguments, "tx_id": ctx.tx_id}
             where = {"block": ctx.block, "position": ctx.position, "caller": ctx.caller}
             self.vectors.append(Vector(test=self.test, state=state, **call, **where))

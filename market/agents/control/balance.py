@@ -28,11 +28,11 @@ METER_LAG_S: Final = 480
 STEPS: Final = 1_000
 """Resolution of a signal: its figures are whole thousandths."""
 
-MOST_W: Final = 2e6
+MAX_W: Final = 2e6
 """Upper bound of any power in a report, W: twice the largest grid connection."""
 
 
-Power = Annotated[float, Meta(ge=-MOST_W, le=MOST_W)]
+Power = Annotated[float, Meta(ge=-MAX_W, le=MAX_W)]
 
 
 class Room(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,8 +60,8 @@ class BalanceReport(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     draw_w: Power
-    less_w: Annotated[float, Meta(ge=0, le=MOST_W)] = 0.0
-    more_w: Annotated[float, Meta(ge=0, le=MOST_W)] = 0.0
+    less_w: Annotated[float, Meta(ge=0, le=MAX_W)] = 0.0
+    more_w: Annotated[float, Meta(ge=0, le=MAX_W)] = 0.0
     room: Room | None = None
 
     def at(self, share: float) -> float:

@@ -25,7 +25,7 @@ REACTION_S: Final = 3_600
 MEMORY_S: Final = 12 * 3_600
 """After this time, a correction shrinks by a step: its cause may have been an open window."""
 
-PATIENCE_S: Final = 1_800
+TIMEOUT_S: Final = 1_800
 RECOVERY_S: Final = 3 * 3_600
 """After these times outside the band, the family is told: if the rooms do not recover, and in any case."""
 
@@ -97,7 +97,7 @@ class _Edge:
         if self.left_s is None or room >= self.sign * aim_c - SWING_K:
             return False
         is_recovering = room > self.left_room + NEAR_K
-        return at_s - self.left_s >= (RECOVERY_S if is_recovering else PATIENCE_S)
+        return at_s - self.left_s >= (RECOVERY_S if is_recovering else TIMEOUT_S)
 
     def _change(self, least: float, room: float, at_s: int) -> None:
         self.least = least

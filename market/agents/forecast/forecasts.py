@@ -85,7 +85,7 @@ SUN_MEMORY: Final = 0.8
 NO_SUN_KWH: Final = 0.05
 """If no more generation than this is expected in a slot, kWh, its reading is not used to infer clouds."""
 
-MOST_SUN: Final = 2.0
+MAX_SUN: Final = 2.0
 """Upper bound on the ratio of measured to usual sun."""
 
 
@@ -100,7 +100,7 @@ def with_surprise(
     used, shone = seen
     more = (used - load_kwh[:, 0])[:, None] * LOAD_MEMORY**hours
     usual = sun_kwh[:, 0]
-    part = np.clip(np.divide(shone, usual, out=np.ones_like(usual), where=usual > NO_SUN_KWH), 0.0, MOST_SUN)
+    part = np.clip(np.divide(shone, usual, out=np.ones_like(usual), where=usual > NO_SUN_KWH), 0.0, MAX_SUN)
     load = np.maximum(load_kwh + more, 0.0)
     sun = sun_kwh * (1.0 + (part - 1.0)[:, None] * SUN_MEMORY**hours)
     load[:, 0], sun[:, 0] = seen

@@ -35,7 +35,7 @@ LEAST_SUN_KW: Final = 0.3
 TESTED_SHARE: Final = 0.25
 """The newest share of the readings, which tests a model that was fitted to the rest."""
 
-MOST_ERROR_SHARE, MOST_ERROR_K = 0.8, 1.0
+MAX_ERROR_SHARE, MAX_ERROR_K = 0.8, 1.0
 """The largest error of a good model: as a share of the average house's error, and in itself."""
 
 OUTLIER_K: Final = 0.5
@@ -130,7 +130,7 @@ def fit_house(days: Mapping[int, Reading], starts: range, zone: tzinfo) -> House
     older = round(hours * (1 - TESTED_SHARE))
     newest = known.part(slice(older, None))
     error_k, average_error_k = map(newest.error_k, (_fitted(known.part(slice(older))), HouseModel()))
-    is_good = error_k <= min(MOST_ERROR_SHARE * average_error_k, MOST_ERROR_K)
+    is_good = error_k <= min(MAX_ERROR_SHARE * average_error_k, MAX_ERROR_K)
     return HouseFit(
         verdict=FitVerdict.LEARNED if is_good else FitVerdict.NO_BETTER,
         hours=hours,

@@ -37,7 +37,7 @@ NEAR_ENOUGH = 1e-4
 kWh.
 """
 
-MOST_STALLS = 3
+MAX_STALLS = 3
 """Maximum number of homes to leave out, one at a time, when prices do not converge. Each attempt can take
 minutes.
 """
@@ -144,7 +144,7 @@ def plan_together(
 
     Raises
     ------
-    NotConverged : prices do not converge even without the `MOST_STALLS` costliest homes
+    NotConverged : prices do not converge even without the `MAX_STALLS` costliest homes
     """
     taking_part = list(range(len(homes)))
     stalls = 0
@@ -162,7 +162,7 @@ def plan_together(
         except NotConverged:
             if broken := np.flatnonzero(sides.broken).tolist():
                 taking_part = without(broken, "no solver finds its answer to the prices")
-            elif (stalls := stalls + 1) <= MOST_STALLS:
+            elif (stalls := stalls + 1) <= MAX_STALLS:
                 taking_part = without([_costliest(planning)], STALLED)
             else:
                 raise

@@ -18,7 +18,7 @@ from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.escrow.records import Order
 from identity import files
 from market.agents.private.codes import code_of, key_of
-from market.agents.private.trade import DeskOffer, DeskTrade, TradeStage, is_usual, terms_of
+from market.agents.private.trade import StoredOffer, StoredTrade, TradeStage, is_usual, terms_of
 from market.negotiation.errors import (
     BadAddress,
     Ended,
@@ -39,14 +39,14 @@ PRIVATE: Final = "private"
 
 CODE, PURSES, ORDER, TAKE_OUT = "code.json", "purses.json", "order-{:.16}.json", "take-out.json"
 
-MOST_OWN_OFFERS, MOST_SPARE_KEYS = 50, 10
+MAX_OWN_OFFERS, MAX_SPARE_KEYS = 50, 10
 """The maximum numbers of a home's own offers and of its codes.
 
 An offer counts until its hold would expire, and a code until `forget` deletes it. Each uses a key on the
 backbone, where all hosted homes share one limit.
 """
 
-MOST_PUBLIC_OFFERS: Final = 10
+MAX_PUBLIC_OFFERS: Final = 10
 """The maximum number of a home's public offers for the future, including those that it has withdrawn."""
 
 T = TypeVar("T")
@@ -81,7 +81,7 @@ class AskedOrder(Record, frozen=True, kw_only=True):
     until_s: int
 
 
-class TradeDesk:
+class PrivateTradeStore:
     """A home's folder of private trades, created on first use. A damaged file raises `Unreadable`."""
 
     def __init__(self, path: Path) -> None:
@@ -111,8 +111,8 @@ class TradeDesk:
         TooManyNegotiations : the home has made too many codes lately
         """
         with self.locked():
-            if len(self._spare_keys()) >= MOST_SPARE_KEYS:
-                raise TooManyNegotiations(f"the home has {MOST_SPARE_KEYS} unused codes")
+            if len(self._spare_keys()) >= MAX_SPARE_KEYS:
+                raise TooManyNegotiations(f"the home has {MAX_SPARE_KEYS} unused codes")
             name = self._new_key()
             self._write(CODE, name)
         return code_of(self.key(name).public_key)
@@ -125,15 +125,15 @@ class TradeDesk:
         """Return a key by its name. May raise `KeyFileError`."""
         return NegotiationKey.load(self.path / "keys" / name)
 
-    def trades(self) -> list[DeskTrade]:
+    def trades(self) -> list[StoredTrade]:
         """Return all trades, the latest delivery first."""
         found = filter(None, (self.trade(file.stem) for file in self.path.glob("trades/*.json")))
         return sorted(found, key=lambda each: (-each.delivery.start, each.trade_id))
 
-    def trade(self, trade_id: str) -> DeskTrade | None:
+    def trade(self, trade_id: str) -> StoredTrade | None:
         """Return a trade; None if there is no such trade."""
         is_name = trade_id.isascii() and trade_id.isalnum() and len(trade_id) <= 64
-        return self._read(f"trades/{trade_id}.json", DeskTrade) if is_name else None
+        return self._read(f"trades/{trade_id}.json", StoredTrade) if is_name else None
 
     def offer(
         self,
@@ -147,7 +147,7 @@ class TradeDesk:
         name: str = "",
         their_name: str = "",
         trade_id: str = "",
-    ) -> DeskTrade:
+    ) -> StoredTrade:
         """Start a trade with an offer under a new key. If `trade_id` exists already, return that trade.
 
         Raises
@@ -165,15 +165,15 @@ class TradeDesk:
             if (known := self.trade(trade_id)) is not None:
                 return known
             own = (each for each in self.trades() if each.messages[0].message.sender is each.side)
-            if sum(at_s < each.terms.expires_at_s for each in own) >= MOST_OWN_OFFERS:
-                raise TooManyNegotiations(f"the home has made {MOST_OWN_OFFERS} offers")
+            if sum(at_s < each.terms.expires_at_s for each in own) >= MAX_OWN_OFFERS:
+                raise TooManyNegotiations(f"the home has made {MAX_OWN_OFFERS} offers")
             key = NegotiationKey.generate()
             seller, buyer = (key.public_key, theirs)[:: 1 if side is Side.SELLER else -1]
             first = Message(
                 kind=MessageKind.OFFER, sender=side, seller=seller, buyer=buyer, answers=None, terms=terms
             )
             said = _said(Negotiation(side), first, key, at_s)
-            trade = DeskTrade(
+            trade = StoredTrade(
                 trade_id=trade_id,
                 key=self._new_key(key),
                 side=side,
@@ -185,16 +185,16 @@ class TradeDesk:
             self.put(trade)
         return trade
 
-    def public_offers(self) -> list[DeskOffer]:
+    def public_offers(self) -> list[StoredOffer]:
         """Return the home's public offers, the earliest delivery first."""
-        found = (self._read(f"offers/{file.name}", DeskOffer) for file in self.path.glob("offers/*.json"))
+        found = (self._read(f"offers/{file.name}", StoredOffer) for file in self.path.glob("offers/*.json"))
         return sorted(filter(None, found), key=lambda each: (each.delivery.start, each.offer_id))
 
-    def public_offer(self, offer_id: str) -> DeskOffer | None:
+    def public_offer(self, offer_id: str) -> StoredOffer | None:
         """Return one of the home's public offers; None if there is no such offer."""
         return next((each for each in self.public_offers() if each.offer_id == offer_id), None)
 
-    def offer_with_key(self, name: str) -> DeskOffer | None:
+    def offer_with_key(self, name: str) -> StoredOffer | None:
         """Return the public offer to which a key belongs, if any."""
         return next((each for each in self.public_offers() if each.key == name), None)
 
@@ -203,7 +203,7 @@ class TradeDesk:
         offered = (each.key for each in self.public_offers() if each.is_open(at_s))
         return set(filter(None, (self.code_key(), *offered)))
 
-    def publish(self, terms: Terms, *, at_s: int, offer_id: str = "") -> DeskOffer:
+    def publish(self, terms: Terms, *, at_s: int, offer_id: str = "") -> StoredOffer:
         """Have the agent publish an offer under a new key. If `offer_id` exists already, return that offer.
 
         Raises
@@ -216,14 +216,14 @@ class TradeDesk:
         with self.locked():
             if (known := self.public_offer(offer_id)) is not None:
                 return known
-            if sum(at_s < each.delivery.start for each in self.public_offers()) >= MOST_PUBLIC_OFFERS:
-                raise TooManyNegotiations(f"the home has made {MOST_PUBLIC_OFFERS} public offers")
-            offer = DeskOffer(offer_id=offer_id or secrets.token_hex(8), key=self._new_key(), terms=terms)
+            if sum(at_s < each.delivery.start for each in self.public_offers()) >= MAX_PUBLIC_OFFERS:
+                raise TooManyNegotiations(f"the home has made {MAX_PUBLIC_OFFERS} public offers")
+            offer = StoredOffer(offer_id=offer_id or secrets.token_hex(8), key=self._new_key(), terms=terms)
             files.make_folder(self.path / "offers")
             self._write(f"offers/{offer.offer_id}.json", offer)
         return offer
 
-    def withdraw(self, offer: DeskOffer, *, at_s: int) -> None:
+    def withdraw(self, offer: StoredOffer, *, at_s: int) -> None:
         """Withdraw a public offer, close its key, and decline its negotiations. Agreed sales continue."""
         with self.locked():
             for trade in self.trades():
@@ -231,39 +231,39 @@ class TradeDesk:
                     self.put(replace(trade, left=trade.side))
             self._change_offer(offer, is_withdrawn=True)
 
-    def note_offer(self, offer: DeskOffer, **changes: object) -> DeskOffer:
+    def note_offer(self, offer: StoredOffer, **changes: object) -> StoredOffer:
         """Store the agent's progress with a public offer, and return the offer as it now stands."""
         with self.locked():
             return self._change_offer(offer, **changes)
 
-    def _change_offer(self, offer: DeskOffer, **changes: object) -> DeskOffer:
+    def _change_offer(self, offer: StoredOffer, **changes: object) -> StoredOffer:
         before = self.public_offer(offer.offer_id) or offer
         if (after := replace(before, **changes)) != before:
             self._write(f"offers/{offer.offer_id}.json", after)
         return after
 
-    def accept(self, trade_id: str, *, answers: str, at_s: int) -> DeskTrade:
+    def accept(self, trade_id: str, *, answers: str, at_s: int) -> StoredTrade:
         """Accept the terms of the message that `answers` names. May raise `MessageRefused`."""
         return self._answer(trade_id, answers, MessageKind.ACCEPT, at_s)
 
     def counter(
         self, trade_id: str, *, answers: str, energy_wh: int, price_nano_per_wh: int, at_s: int
-    ) -> DeskTrade:
+    ) -> StoredTrade:
         """Answer with another energy or price for the same time. May raise `MessageRefused`."""
         changes = {"energy_wh": energy_wh, "price_nano_per_wh": price_nano_per_wh}
         return self._answer(trade_id, answers, MessageKind.COUNTER, at_s, **changes)
 
-    def leave(self, trade_id: str, *, at_s: int) -> DeskTrade:
+    def leave(self, trade_id: str, *, at_s: int) -> StoredTrade:
         """Decline or withdraw from a trade; raise `Ended` if the money is held or delivery has begun."""
 
-        def leave(trade: DeskTrade) -> DeskTrade:
+        def leave(trade: StoredTrade) -> StoredTrade:
             if trade.left is None and not trade.may_leave(at_s):
                 raise Ended("the money is held, or delivery has begun")
             return replace(trade, left=trade.left or trade.side)
 
         return self.change(trade_id, leave)
 
-    def change(self, trade_id: str, how: Callable[[DeskTrade], DeskTrade]) -> DeskTrade:
+    def change(self, trade_id: str, how: Callable[[StoredTrade], StoredTrade]) -> StoredTrade:
         """Apply `how` to the stored trade under the lock, and return it; raise `BadAddress` if unknown."""
         with self.locked():
             before = self.trade(trade_id)
@@ -273,11 +273,11 @@ class TradeDesk:
                 self.put(after)
         return after
 
-    def put(self, trade: DeskTrade) -> None:
+    def put(self, trade: StoredTrade) -> None:
         """Store a trade. The caller must hold the lock."""
         self._write(f"trades/{trade.trade_id}.json", trade)
 
-    def drop(self, trade: DeskTrade) -> None:
+    def drop(self, trade: StoredTrade) -> None:
         """Delete a trade. The caller must hold the lock."""
         (self.path / "trades" / f"{trade.trade_id}.json").unlink()
 
@@ -337,8 +337,10 @@ class TradeDesk:
                 DESK_FOLDER.write(self.path)
             yield
 
-    def _answer(self, trade_id: str, answers: str, kind: MessageKind, at_s: int, **changes: int) -> DeskTrade:
-        def answer(trade: DeskTrade) -> DeskTrade:
+    def _answer(
+        self, trade_id: str, answers: str, kind: MessageKind, at_s: int, **changes: int
+    ) -> StoredTrade:
+        def answer(trade: StoredTrade) -> StoredTrade:
             last = trade.negotiation.last
             terms = replace(trade.terms, **changes)
             if (last.answers, last.sender, last.kind, last.terms) == (answers, trade.side, kind, terms):

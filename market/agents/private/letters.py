@@ -21,8 +21,8 @@ from chaincode.registry.records import Signature
 from identity.digests import with_lengths
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
-from market.agents.private.desk import TradeDesk
-from market.agents.private.trade import DeskTrade, PayeePurse, ShownName, is_usual
+from market.agents.private.desk import PrivateTradeStore
+from market.agents.private.trade import PayeePurse, ShownName, StoredTrade, is_usual
 from market.holds.home import Payment
 from market.negotiation.errors import MessageRefused, NegotiationError
 from market.negotiation.mailbox import Mailbox
@@ -35,17 +35,17 @@ from wattloom.supervision import running
 
 _LABEL: Final = b"wattloom/private/letter/v1"
 
-MOST_UNANSWERED: Final = 20
+MAX_UNANSWERED: Final = 20
 """While a code has this many unanswered offers for the future, it drops new offers. An offer is unanswered
 until the family agrees or declines, even if it is withdrawn. A new code starts from zero.
 """
 
-MOST_RECEIVED: Final = 100
+MAX_RECEIVED: Final = 100
 """While a home has this many received offers, including declined ones, it drops new offers under all its
 codes. An offer counts until its delivery begins, or if it was agreed, until its hold would expire.
 """
 
-MOST_LAPSED: Final = 200
+MAX_LAPSED: Final = 200
 """Maximum number of lapsed offers that a home keeps. The oldest are deleted first."""
 
 LINGER_S: Final = 600
@@ -81,7 +81,7 @@ class Word(Record, frozen=True, kw_only=True):
         return sha256(encode(self)).hexdigest()
 
 
-class TradeLetter(Record, frozen=True, kw_only=True):
+class TradeMessage(Record, frozen=True, kw_only=True):
     """A `Word` signed by its sender. `confirms` is the hash of the word that it acknowledges, if any."""
 
     sender: PublicKey
@@ -90,7 +90,7 @@ class TradeLetter(Record, frozen=True, kw_only=True):
     signature: Signature
 
 
-def word_of(trade: DeskTrade) -> Word:
+def word_of(trade: StoredTrade) -> Word:
     """Build the `Word` that tells the neighbour this home's current state of a trade."""
     own = [each for each in trade.messages if each.message.sender is trade.side]
     sells, payment = trade.side is Side.SELLER, trade.payment
@@ -105,20 +105,20 @@ def word_of(trade: DeskTrade) -> Word:
     )
 
 
-def letter_of(trade: DeskTrade, key: NegotiationKey, confirms: str | None) -> TradeLetter:
+def letter_of(trade: StoredTrade, key: NegotiationKey, confirms: str | None) -> TradeMessage:
     """Return the home's `Word` about a trade as a signed letter to its neighbour."""
     word = word_of(trade)
     signature = key.signing.sign(_statement(trade.their_key, word, confirms))
-    return TradeLetter(sender=key.public_key, word=word, confirms=confirms, signature=signature)
+    return TradeMessage(sender=key.public_key, word=word, confirms=confirms, signature=signature)
 
 
-def is_unconfirmed(trade: DeskTrade) -> bool:
+def is_unconfirmed(trade: StoredTrade) -> bool:
     """Tell whether the home has said something that the neighbour has not confirmed."""
     word = word_of(trade)
     return bool(word.message or word.has_left or trade.payment) and word.digest != trade.confirmed
 
 
-def with_word(trade: DeskTrade, word: Word, at_s: int) -> DeskTrade:
+def with_word(trade: StoredTrade, word: Word, at_s: int) -> StoredTrade:
     """Return the trade updated with the neighbour's word. Invalid parts of the word are ignored."""
     message = word.message
     if message is not None and trade.left is None and message.message.sender is trade.other_side:
@@ -141,8 +141,8 @@ def with_word(trade: DeskTrade, word: Word, at_s: int) -> DeskTrade:
 
 
 def take_letter(
-    desk: TradeDesk, name: str, key: NegotiationKey, letter: TradeLetter, at_s: int
-) -> DeskTrade | None:
+    desk: PrivateTradeStore, name: str, key: NegotiationKey, letter: TradeMessage, at_s: int
+) -> StoredTrade | None:
     """Verify and apply a letter sent to one of the home's keys; return its trade, or None if it has none.
 
     Raises
@@ -163,7 +163,7 @@ def take_letter(
             if offer is not None and (trade.side, trade.delivery) != (Side.SELLER, offer.delivery):
                 return None
             lapsed = [each for each in trades if not each.is_agreed and at_s >= each.delivery.start]
-            for stored_trade in lapsed[MOST_LAPSED:]:
+            for stored_trade in lapsed[MAX_LAPSED:]:
                 desk.drop(stored_trade)
         trade = with_word(trade, letter.word, at_s)
         if letter.confirms == word_of(trade).digest:
@@ -174,21 +174,21 @@ def take_letter(
 
 
 def _offered(
-    name: str, key: NegotiationKey, letter: TradeLetter, trades: Sequence[DeskTrade], at_s: int
-) -> DeskTrade | None:
+    name: str, key: NegotiationKey, letter: TradeMessage, trades: Sequence[StoredTrade], at_s: int
+) -> StoredTrade | None:
     first = letter.word.message
     coming = (each for each in trades if each.key == name and at_s < each.delivery.start)
     unanswered = sum(not each.is_agreed and each.left is not each.side for each in coming)
     received = (each for each in trades if each.messages[0].message.sender is not each.side)
     ends_s = (each.terms.expires_at_s if each.is_agreed else each.delivery.start for each in received)
-    if first is None or unanswered >= MOST_UNANSWERED or sum(at_s < each for each in ends_s) >= MOST_RECEIVED:
+    if first is None or unanswered >= MAX_UNANSWERED or sum(at_s < each for each in ends_s) >= MAX_RECEIVED:
         return None
     offer = first.message
     side = Side.BUYER if offer.sender is Side.SELLER else Side.SELLER
     is_ours = (offer.key_of(side), offer.key_of(offer.sender)) == (key.public_key, letter.sender)
     if not is_ours or not is_usual(offer.terms):
         return None
-    return DeskTrade(
+    return StoredTrade(
         trade_id=secrets.token_hex(8),
         key=name,
         side=side,
@@ -204,7 +204,7 @@ def _statement(recipient: bytes, word: Word, confirms: str | None) -> bytes:
 class Post:
     """A home's mailboxes on the backbone, one for each key in use; close it at the end."""
 
-    def __init__(self, desk: TradeDesk, backbone: Backbone, now_s: Callable[[], float]) -> None:
+    def __init__(self, desk: PrivateTradeStore, backbone: Backbone, now_s: Callable[[], float]) -> None:
         self._desk = desk
         self._backbone = backbone
         self._now_s = now_s
@@ -229,7 +229,7 @@ class Post:
                 await stack.enter_async_context(running(self._receive(name, key, mailbox)))
                 self._open[name] = key, mailbox, stack.pop_all()
 
-    async def send(self, trade: DeskTrade, confirms: str | None = None) -> None:
+    async def send(self, trade: StoredTrade, confirms: str | None = None) -> None:
         """Try once to send the home's `Word` about a trade. Failures are only logged; the caller retries."""
         if trade.key not in self._open:
             return
@@ -248,7 +248,7 @@ class Post:
         while True:
             async with mailbox.next_content() as content:
                 try:
-                    letter = decode(content, TradeLetter)
+                    letter = decode(content, TradeMessage)
                     trade = await self._take(name, key, letter)
                     if trade is not None and letter.confirms is None:
                         await self.send(trade, letter.word.digest)
@@ -257,7 +257,7 @@ class Post:
                 except Exception as error:  # noqa: BLE001 - such as a full disk; the sender repeats it
                     log.warning("letter not taken", reason=str(error))
 
-    async def _take(self, name: str, key: NegotiationKey, letter: TradeLetter) -> DeskTrade | None:
+    async def _take(self, name: str, key: NegotiationKey, letter: TradeMessage) -> StoredTrade | None:
         """Store a letter when it is its turn, pause, and return the current state of its trade."""
         async with self._turn:
             began_s = time.thread_time()

@@ -10,20 +10,20 @@ from collections.abc import Iterable
 from chaincode.api import NotFound
 from chaincode.escrow.offers import Offer, Offered, OfferRef, PublishOffer, WithdrawOffer
 from chaincode.escrow.statements import offer_statement, publication_statement, purpose_of
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.purses import AgentPurses, Waits
-from market.agents.private.trade import DeskOffer, DeskTrade, Obstacle
+from market.agents.private.trade import Obstacle, StoredOffer, StoredTrade
 from market.holds.errors import NodeRefused
 from market.holds.wallet import KeptPurse
 from wattloom.errors import WattloomError
 
 
-def wanted_wh(offer: DeskOffer, trades: Iterable[DeskTrade], at_s: int) -> int:
+def wanted_wh(offer: StoredOffer, trades: Iterable[StoredTrade], at_s: int) -> int:
     """Return the energy that the ledger should list. It can never rise, so only held sales lower it."""
     return offer.terms.energy_wh - offer.sold_wh(trades) if offer.is_open(at_s) else 0
 
 
-async def advance_offer(desk: TradeDesk, offer: DeskOffer, wallets: list[AgentPurses]) -> None:
+async def advance_offer(desk: PrivateTradeStore, offer: StoredOffer, wallets: list[AgentPurses]) -> None:
     """Take all steps of an offer that are possible now, and store what it is waiting for.
 
     `wallets` begins with the wallet of the agent's current key. Each step is safe to repeat.
@@ -39,7 +39,7 @@ async def advance_offer(desk: TradeDesk, offer: DeskOffer, wallets: list[AgentPu
         raise
 
 
-async def _next(desk: TradeDesk, offer: DeskOffer, wallets: list[AgentPurses]) -> dict[str, object]:
+async def _next(desk: PrivateTradeStore, offer: StoredOffer, wallets: list[AgentPurses]) -> dict[str, object]:
     """Do an offer's next step, and return the fields that it changes; none if nothing is to be done."""
     now_s = int(wallets[0].now_s())
     purses = next((each for each in wallets if each.wallet.owns(offer.purse or "")), None)
@@ -69,7 +69,7 @@ async def _next(desk: TradeDesk, offer: DeskOffer, wallets: list[AgentPurses]) -
 
 
 async def _list(
-    desk: TradeDesk, offer: DeskOffer, purses: AgentPurses, purse: KeptPurse, unsold_wh: int
+    desk: PrivateTradeStore, offer: StoredOffer, purses: AgentPurses, purse: KeptPurse, unsold_wh: int
 ) -> int:
     """Take one step towards listing `unsold_wh` on the ledger, and return the energy to store as listed."""
     if purses.now_s() >= offer.delivery.start:

@@ -18,7 +18,7 @@ from chaincode.existence.records import Spend
 from identity import files
 from identity.credentials import AgentIdentity
 from market.agents.private.desk import AskedOrder, PurseSums
-from market.agents.private.trade import DeskTrade, Obstacle, PayeePurse
+from market.agents.private.trade import Obstacle, PayeePurse, StoredTrade
 from market.holds.declarations import Countersignature, TradeSide
 from market.holds.errors import NodeRefused, NoPurse
 from market.holds.home import Payment, PurseOwner
@@ -162,7 +162,7 @@ class AgentPurses(PurseOwner):
         """Tell whether a purse is for a public offer, to which a purchase from it would be linked."""
         return purse.name in self.reserved or bool(purse.view.purse.offers)
 
-    async def open_payees(self, trade: DeskTrade) -> list[PayeePurse]:
+    async def open_payees(self, trade: StoredTrade) -> list[PayeePurse]:
         """Open a purse to receive the payment for each term from which the buyer may pay, and return them."""
         newest = (await self.nodes()).term.number
         terms = [await self._term(number) for number in range(max(newest - 1, 1), newest + 1)]
@@ -172,7 +172,7 @@ class AgentPurses(PurseOwner):
             if trade.terms.expires_at_s <= each.ends_at_s
         ]
 
-    async def hold(self, trade: DeskTrade) -> Payment:
+    async def hold(self, trade: StoredTrade) -> Payment:
         """Have the hold nodes hold a purchase's price, only once; raise `Waits` until a purse covers it."""
         deals = {each.term: trade.deal(each.purse) for each in trade.payees}
         for purse in self.wallet.purses(from_term=min(deals)):
@@ -192,7 +192,7 @@ class AgentPurses(PurseOwner):
         deal = deals[purse.place.term]
         return await self.pay(deal, expires_at_s=trade.terms.expires_at_s, purse=purse.name)
 
-    async def _fund(self, trade: DeskTrade) -> Obstacle:
+    async def _fund(self, trade: StoredTrade) -> Obstacle:
         """Order the smallest purse that covers a purchase; return what the trade waits for then."""
         amount_nano = purse_for(trade.terms.amount_nano, self._home.amounts_nano)
         if amount_nano is None:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from chaincode.auction.messages import ExposureRef
 from market.agents.forecast.history import expected_of
-from market.agents.private.trade import DeskOffer, DeskTrade, most_sold_w, promised_wh
+from market.agents.private.trade import StoredOffer, StoredTrade, most_sold_w, promised_wh
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
@@ -21,9 +21,9 @@ def unsold_surplus_wh(
     calendar: SlotCalendar,
     slots: range,
     *,
-    trades: Sequence[DeskTrade],
+    trades: Sequence[StoredTrade],
     now_s: int,
-    offers: Sequence[DeskOffer] = (),
+    offers: Sequence[StoredOffer] = (),
 ) -> dict[int, int]:
     """Return the expected export by slot start, less the home's private sales and open public `offers`."""
     still_open = [each for each in trades if not each.is_closed]
@@ -43,7 +43,7 @@ def unbought_demand_wh(
     calendar: SlotCalendar,
     slots: range,
     *,
-    trades: Sequence[DeskTrade],
+    trades: Sequence[StoredTrade],
     now_s: int,
 ) -> dict[int, int]:
     """Return the expected import by slot start, less the home's private purchases."""

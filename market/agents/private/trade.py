@@ -21,7 +21,7 @@ SETTLE_WITHIN_S: Final = 2 * DAY_S
 QUARTER_S, LONGEST_S = 900, 4 * 3_600
 """Delivery takes whole quarter hours, and at most this long, s."""
 
-MOST_WH, MOST_NANO_PER_WH = 1_000_000, 5_000_000
+MAX_WH, MAX_NANO_PER_WH = 1_000_000, 5_000_000
 NAME_LETTERS: Final = 40
 
 ShownName = Annotated[str, Meta(max_length=NAME_LETTERS)]
@@ -65,7 +65,7 @@ class PayeePurse(Record, frozen=True, kw_only=True):
     purse: PurseId
 
 
-class DeskTrade(Record, frozen=True, kw_only=True):
+class StoredTrade(Record, frozen=True, kw_only=True):
     """The stored state of a private trade. Steps only ever add fields, so each step can safely be repeated.
 
     Fields
@@ -180,7 +180,7 @@ class DeskTrade(Record, frozen=True, kw_only=True):
         return self.payment is None and self.left is None and at_s < self.delivery.start
 
 
-class DeskOffer(Record, frozen=True, kw_only=True):
+class StoredOffer(Record, frozen=True, kw_only=True):
     """The stored state of a home's public offer. Its sales are the trades that have its key.
 
     Fields
@@ -212,11 +212,11 @@ class DeskOffer(Record, frozen=True, kw_only=True):
         """Tell whether buyers may still start a negotiation."""
         return not self.is_withdrawn and self.listed_wh != 0 and at_s < self.delivery.start
 
-    def sold_wh(self, trades: Iterable[DeskTrade]) -> int:
+    def sold_wh(self, trades: Iterable[StoredTrade]) -> int:
         """Return the energy for which buyers' money has been held."""
         return sum(each.terms.energy_wh for each in trades if each.key == self.key and each.is_checked)
 
-    def free_wh(self, trades: Iterable[DeskTrade]) -> int:
+    def free_wh(self, trades: Iterable[StoredTrade]) -> int:
         """Return the energy that the home has not promised to any buyer."""
         promised = (each for each in trades if each.key == self.key and each.is_promised_sale)
         return self.terms.energy_wh - sum(each.terms.energy_wh for each in promised)
@@ -237,7 +237,7 @@ def delivery_of(terms: Terms) -> range:
     return range(terms.starts_at_s, terms.expires_at_s - SETTLE_WITHIN_S)
 
 
-def most_sold_w(trades: Iterable[DeskTrade], delivery: range) -> float:
+def most_sold_w(trades: Iterable[StoredTrade], delivery: range) -> float:
     """Return the highest total power of a home's promised sales during `delivery`, W."""
     sales = [each for each in trades if each.is_promised_sale]
     return max(
@@ -246,7 +246,7 @@ def most_sold_w(trades: Iterable[DeskTrade], delivery: range) -> float:
     )
 
 
-def promised_wh(trades: Iterable[DeskTrade], side: Side, start_s: int, end_s: int) -> float:
+def promised_wh(trades: Iterable[StoredTrade], side: Side, start_s: int, end_s: int) -> float:
     """Return the energy that a home has promised to buy, or to sell, between two times."""
     total_wh = 0.0
     for trade in trades:
@@ -262,6 +262,6 @@ def is_usual(terms: Terms) -> bool:
     return (
         delivery.start % QUARTER_S == delivery.stop % QUARTER_S == 0
         and 0 < delivery.stop - delivery.start <= LONGEST_S
-        and terms.energy_wh <= MOST_WH
-        and 0 < terms.price_nano_per_wh <= MOST_NANO_PER_WH
+        and terms.energy_wh <= MAX_WH
+        and 0 < terms.price_nano_per_wh <= MAX_NANO_PER_WH
     )

@@ -21,11 +21,11 @@ from msgspec.structs import replace
 from chaincode.api import ChaincodeError
 from chaincode.escrow.errors import NotDelivered
 from chaincode.escrow.statements import commitment_id, purpose_of
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.letters import Post, is_unconfirmed, word_of
 from market.agents.private.listing import advance_offer, wanted_wh
 from market.agents.private.purses import AgentPurses, TradingHome, Waits, made_at_ns, open_wallets, sums_of
-from market.agents.private.trade import DeskOffer, DeskTrade, Obstacle
+from market.agents.private.trade import Obstacle, StoredOffer, StoredTrade
 from market.holds.errors import NodeRefused, NodeSilent, PaymentRefused
 from market.holds.home import Payment
 from market.holds.payee import SETTLE_S, check_payment
@@ -111,7 +111,7 @@ class PrivateTrader:
     """Advances the private trades in one home's folder. Call `step` repeatedly, and `close` at the end."""
 
     def __init__(
-        self, desk: TradeDesk, backbone: Backbone, home: TradingHome, turns: Turns | None = None
+        self, desk: PrivateTradeStore, backbone: Backbone, home: TradingHome, turns: Turns | None = None
     ) -> None:
         self.desk: Final = desk
         self.home = home
@@ -120,7 +120,7 @@ class PrivateTrader:
         self._retries = Retries(home.now_s)
         self._stack = AsyncExitStack()
         self._opened: list[AgentPurses] = []
-        self._trades: tuple[int, list[DeskTrade]] = 0, []
+        self._trades: tuple[int, list[StoredTrade]] = 0, []
         self._tidied_s = 0.0
         self._faults: dict[str, WattloomError] = {}
 
@@ -169,7 +169,7 @@ class PrivateTrader:
             else:
                 self._faults.pop(name, None)
 
-    def _open_trades(self) -> list[DeskTrade]:
+    def _open_trades(self) -> list[StoredTrade]:
         """Return the trades that need the agent, the earliest first; read them only after a change."""
         changed_ns = (self.desk.path / "trades").stat().st_mtime_ns
         if changed_ns != self._trades[0]:
@@ -178,7 +178,7 @@ class PrivateTrader:
             self._trades = changed_ns if is_settled else 0, found[::-1]
         return self._trades[1]
 
-    async def _advance(self, trade: DeskTrade) -> None:
+    async def _advance(self, trade: StoredTrade) -> None:
         """Take all steps of a trade that are possible now, and store what the trade is waiting for."""
         try:
             while changes := await self._next(trade):
@@ -192,11 +192,11 @@ class PrivateTrader:
             self._store(trade, obstacle=Obstacle.DECLARATION if trade.paid or announces else Obstacle.SERVERS)
             raise
 
-    async def _list(self, offer: DeskOffer) -> None:
+    async def _list(self, offer: StoredOffer) -> None:
         await advance_offer(self.desk, offer, await self._wallets())
 
-    def _store(self, trade: DeskTrade, **changes: object) -> DeskTrade:
-        def change(now: DeskTrade) -> DeskTrade:
+    def _store(self, trade: StoredTrade, **changes: object) -> StoredTrade:
+        def change(now: StoredTrade) -> StoredTrade:
             if now.left is not None:  # the family was quicker; a hold that is never sent expires
                 return replace(now, is_closed=True)
             kept = now.obstacle if "is_closed" in changes else None
@@ -204,7 +204,7 @@ class PrivateTrader:
 
         return self.desk.change(trade.trade_id, change)
 
-    async def _next(self, trade: DeskTrade) -> dict[str, object]:
+    async def _next(self, trade: StoredTrade) -> dict[str, object]:
         """Do a trade's next step, and return the fields that it adds; none if it is not the agent's turn."""
         now_s = self.home.now_s()
         payment = trade.payment
@@ -227,21 +227,21 @@ class PrivateTrader:
         await purses.declare(payment)
         return {"is_declared": True}
 
-    async def _offer_purses(self, trade: DeskTrade) -> dict[str, object]:
+    async def _offer_purses(self, trade: StoredTrade) -> dict[str, object]:
         if trade.payees:
             raise Waits(Obstacle.NEIGHBOUR)
         if not (payees := await (await self._purses(trade)).open_payees(trade)):
             raise Waits(Obstacle.SERVERS)  # the hold nodes have opened no new term
         return {"payees": payees}
 
-    async def _hold(self, trade: DeskTrade) -> dict[str, object]:
+    async def _hold(self, trade: StoredTrade) -> dict[str, object]:
         if not await self.home.services.has_meter():
             raise Waits(Obstacle.METER)
         if not trade.payees:
             raise Waits(Obstacle.NEIGHBOUR)
         return {"payment": await (await self._purses(trade)).hold(trade)}
 
-    async def _check(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
+    async def _check(self, trade: StoredTrade, payment: Payment) -> dict[str, object]:
         """Verify that the agreed price is held for the agreed time, and that the payment can be declared."""
         purses = await self._purses(trade)
         commitment = payment.held.commitment
@@ -261,7 +261,7 @@ class PrivateTrader:
             return {"left": trade.side, "obstacle": Obstacle.VALID_PAYMENT}
         return {"is_checked": True}
 
-    async def _settle(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
+    async def _settle(self, trade: StoredTrade, payment: Payment) -> dict[str, object]:
         now_s = self.home.now_s()
         commitment = payment.held.commitment
         is_in_time = now_s <= commitment.expires_at_s
@@ -288,7 +288,7 @@ class PrivateTrader:
             return {"is_closed": True}
         raise Waits(Obstacle.RECEIPT if trade.is_announced else Obstacle.ANNOUNCEMENT)
 
-    async def _announce_or_wait(self, trade: DeskTrade, payment: Payment) -> bool:
+    async def _announce_or_wait(self, trade: StoredTrade, payment: Payment) -> bool:
         """As the seller, announce the sale. As the buyer, raise `Waits` until the sale is announced.
 
         Returns False if the trade is already paid, which can happen after a restore.
@@ -331,7 +331,7 @@ class PrivateTrader:
         self._tidied_s = self.home.now_s()
         self.desk.forget(int(self._tidied_s) - KEPT_S, offers_before_s=int(self._tidied_s) - DAY_S)
 
-    async def _purses(self, trade: DeskTrade) -> AgentPurses:
+    async def _purses(self, trade: StoredTrade) -> AgentPurses:
         """Return the wallet that owns one of the trade's purses, or else that of the current key."""
         wallets = await self._wallets()
         names = [each.purse for each in trade.payees]
@@ -362,7 +362,7 @@ class PrivateTrader:
         self.desk.note_purses(sums_of((each.wallet for each in wallets), int(self.home.now_s()), searched_ns))
 
 
-def _may_go_on(trade: DeskTrade, now_s: float) -> bool:
+def _may_go_on(trade: StoredTrade, now_s: float) -> bool:
     """Tell whether a trade can still be paid or declared."""
     if trade.left is not None:
         return False
@@ -373,7 +373,7 @@ def _may_go_on(trade: DeskTrade, now_s: float) -> bool:
     return now_s < trade.delivery.start
 
 
-def _talks(trade: DeskTrade, now_s: int) -> bool:
+def _talks(trade: StoredTrade, now_s: int) -> bool:
     """Tell whether messages about a trade may still need to be exchanged with the neighbour."""
     until_s = trade.terms.expires_at_s if trade.is_agreed else trade.delivery.start
     return now_s < until_s and (not trade.is_closed or is_unconfirmed(trade))

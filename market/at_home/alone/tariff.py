@@ -52,7 +52,7 @@ SOURCES: Final = {
 FALLBACK_CENTS: Final = Decimal(10)
 """The spot price that plans assume until the first prices have arrived, cents per kWh."""
 
-MOST_PERIODS: Final = 12
+MAX_PERIODS: Final = 12
 
 _VALID_FROM: Final = date(2000, 1, 1)
 """A `Tariff` needs a first day, and a family states none."""
@@ -126,12 +126,12 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     cents_per_kwh: Cents
     feed_in_cents_per_kwh: Cents
     connection_kw: Annotated[float, Meta(ge=1, le=1_000)] = 14.0
-    periods: Annotated[tuple[PricePeriod, ...], Meta(max_length=MOST_PERIODS)] = ()
+    periods: Annotated[tuple[PricePeriod, ...], Meta(max_length=MAX_PERIODS)] = ()
     spot_source: Annotated[str, Meta(max_length=2_000)] = ""
     bidding_zone: Annotated[str, Meta(max_length=40)] = ""
     spot_vat_percent: Annotated[float, Meta(ge=0, le=100)] | UnsetType = UNSET
     feed_in_follows_spot: bool = False
-    feed_in_periods: Annotated[tuple[PricePeriod, ...], Meta(max_length=MOST_PERIODS)] | UnsetType = UNSET
+    feed_in_periods: Annotated[tuple[PricePeriod, ...], Meta(max_length=MAX_PERIODS)] | UnsetType = UNSET
     hourly: bool | UnsetType = UNSET
     holidays: Annotated[str, Meta(max_length=40, description="a code such as AT or DE-BY")] | UnsetType = (
         UNSET

@@ -21,7 +21,7 @@ from market.at_home.page.status import PageBackend
 from market.portal.asgi import Message, Receive, Send, show_page
 
 CODE_FILE: Final = "page-code"
-MOST_CONNECTIONS: Final = 100
+MAX_CONNECTIONS: Final = 100
 CLOSING_S: Final = 2
 """Timeout for open requests at shutdown, s."""
 
@@ -71,7 +71,7 @@ def serving(app: Flask, settings: PageSettings) -> Iterator[str]:
                 log_config=None,
                 log_level="error",
                 proxy_headers=False,
-                limit_concurrency=MOST_CONNECTIONS,
+                limit_concurrency=MAX_CONNECTIONS,
                 timeout_graceful_shutdown=CLOSING_S,
             )
         )

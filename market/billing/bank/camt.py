@@ -34,7 +34,7 @@ FLOAT_ERROR: Final = Decimal("1e-8")
 
 NO_REFERENCE: Final = {"NOTPROVIDED", "NONREF", "N/A"}
 LONGEST_TEXT: Final = 1_000
-MOST_INTERIM_BALANCES: Final = 100
+MAX_INTERIM_BALANCES: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +161,7 @@ class _Reader:
         They must match the entries, because a report may also omit older entries.
         """
         interim = [each for each in report.iterfind("Bal") if _text(each, "Tp/CdOrPrtry/Cd") == "ITBD"]
-        interim = interim[:MOST_INTERIM_BALANCES]
+        interim = interim[:MAX_INTERIM_BALANCES]
         for first, last in product(
             interim if opening is None else [opening], interim if closing is None else [closing]
         ):

@@ -12,10 +12,10 @@ from xml.parsers import expat
 from market.billing.bills.key import BillingError
 from market.data.standards.other_formats import START_BYTES, name_of_text_file
 
-MOST_BYTES: Final = 64 << 20
+MAX_BYTES: Final = 64 << 20
 """Size limit of a file, and of an unpacked archive: about 50,000 payments with details."""
 
-MOST_FILES, MOST_ELEMENTS, MOST_DEPTH = 2_000, 2_000_000, 40
+MAX_FILES, MAX_ELEMENTS, MAX_DEPTH = 2_000, 2_000_000, 40
 
 DOWNLOAD: Final = "download the statement from your bank again, as camt.053, camt.052 or camt.054"
 
@@ -40,7 +40,7 @@ def read_file(file: Path) -> bytes:
     """Read a file, stopping just past the size limit. May raise `StatementError`."""
     try:
         with file.open("rb") as content:
-            return content.read(MOST_BYTES + 1)
+            return content.read(MAX_BYTES + 1)
     except OSError as error:
         raise StatementError(
             str(file), f"cannot be read: {error.strerror}", "name the bank's file"
@@ -52,8 +52,8 @@ def documents_in(name: str, data: bytes) -> Iterator[tuple[str, Element]]:
 
     An archive's other files, such as the statement as PDF, are left out. Raises `StatementError`.
     """
-    if len(data) > MOST_BYTES:
-        raise StatementError(name, f"has more than {MOST_BYTES >> 20} MiB", "download fewer days at a time")
+    if len(data) > MAX_BYTES:
+        raise StatementError(name, f"has more than {MAX_BYTES >> 20} MiB", "download fewer days at a time")
     if not data.startswith(b"PK"):
         yield name, _parse(name, data)
         return
@@ -77,11 +77,11 @@ def _other_format(name: str, data: bytes) -> StatementError | None:
 
 
 def _unpack(name: str, data: bytes) -> Iterator[tuple[str, bytes]]:
-    left = MOST_BYTES
+    left = MAX_BYTES
     try:
         with zipfile.ZipFile(io.BytesIO(data)) as archive:
-            if len(archive.infolist()) > MOST_FILES:
-                raise StatementError(name, f"has more than {MOST_FILES} files", "download fewer days")
+            if len(archive.infolist()) > MAX_FILES:
+                raise StatementError(name, f"has more than {MAX_FILES} files", "download fewer days")
             for member in sorted(archive.infolist(), key=lambda each: each.filename):
                 if member.is_dir() or member.filename.startswith("__MACOSX/"):
                     continue
@@ -91,7 +91,7 @@ def _unpack(name: str, data: bytes) -> Iterator[tuple[str, bytes]]:
                 with archive.open(member) as packed:
                     content = packed.read(left + 1)
                 if (left := left - len(content)) < 0:
-                    problem = f"unpacks to more than {MOST_BYTES >> 20} MiB"
+                    problem = f"unpacks to more than {MAX_BYTES >> 20} MiB"
                     raise StatementError(name, problem, "download fewer days at a time")
                 yield f"{name}: {printable(member.filename)[-80:]}", content
     except RuntimeError as error:
@@ -108,8 +108,8 @@ def _parse(name: str, data: bytes) -> Element:
     def begin(tag: str, attributes: dict[str, str]) -> None:
         nonlocal depth, elements
         depth, elements = depth + 1, elements + 1
-        if depth > MOST_DEPTH or elements > MOST_ELEMENTS:
-            raise StatementError(name, f"has more than {MOST_ELEMENTS} elements, or {MOST_DEPTH} levels")
+        if depth > MAX_DEPTH or elements > MAX_ELEMENTS:
+            raise StatementError(name, f"has more than {MAX_ELEMENTS} elements, or {MAX_DEPTH} levels")
         builder.start(tag.rpartition(":")[2], attributes)
 
     def end(tag: str) -> None:

@@ -20,7 +20,7 @@ from market.billing.bank.orders import Order
 from market.billing.bank.swiss import referenced_numbers
 from market.billing.invoicing.ranges import PRINTED, printed_in
 
-MOST_FEE_CENTS: Final = 3_000
+MAX_FEE_CENTS: Final = 3_000
 """Largest difference between a return and its order that counts as a fee unless the bank states one."""
 
 _WORD = r"(?:invoices?|inv|rechnung(?:en|s)?|rechn|rg|re)"
@@ -33,7 +33,7 @@ _GLUED = r"(?:invoice|rechnung|gutschrift|nummer|nr|no|referenz|reference|ref|sv
 """Words that a bank may join to the number after them, when it removes a line break."""
 _GAP = r"[\s./_\u2010-\u2015-]{0,3}"
 
-MOST_SUGGESTED: Final = 5
+MAX_SUGGESTED: Final = 5
 
 
 def numbers_in(text: str) -> list[int]:
@@ -129,7 +129,7 @@ class Matcher:
 
     def _in_doubt(self, movement: Movement, doubt: Doubt, named: Sequence[int] = ()) -> Decision:
         own = (each for each in self._by_iban.get(movement.iban, ()) if self._books.claims[each].unpaid_cents)
-        suggested = tuple(dict.fromkeys([*named, *self._maybe_returned(movement), *own]))[:MOST_SUGGESTED]
+        suggested = tuple(dict.fromkeys([*named, *self._maybe_returned(movement), *own]))[:MAX_SUGGESTED]
         return Decision(movement_id=movement.movement_id, doubt=doubt, suggested=suggested)
 
     def _maybe_returned(self, movement: Movement) -> list[int]:
@@ -194,8 +194,8 @@ def _for_order(movement: Movement, order: Order) -> Decision | None:
     cents = -order.cents if is_return else order.cents
     fee_cents = cents - movement.cents
     is_undone = is_return or movement.is_reversal
-    if fee_cents not in {0, movement.fee_cents} and not (is_undone and 0 < fee_cents <= MOST_FEE_CENTS):
-        is_fee_back = movement.is_reversal and not is_return and -MOST_FEE_CENTS <= fee_cents < 0
+    if fee_cents not in {0, movement.fee_cents} and not (is_undone and 0 < fee_cents <= MAX_FEE_CENTS):
+        is_fee_back = movement.is_reversal and not is_return and -MAX_FEE_CENTS <= fee_cents < 0
         if not is_fee_back:
             return None
     return Decision(

@@ -59,13 +59,13 @@ R = TypeVar("R", bound=Record)
 METERING: Final = "metering"
 SERVICES: Final = "services"
 
-MOST_PERIODS: Final = 31
+MAX_PERIODS: Final = 31
 
 NEWEST_FORMAT: Final = 4
 
 ATTEMPTS, NEXT_BLOCK_S = 10, 0.5
 
-MOST_BYTES: Final = 32 << 20
+MAX_BYTES: Final = 32 << 20
 """Size limit of a proof file. A month of quarter-hour readings takes about 2 % of it."""
 
 UNSEALED: Final = (
@@ -115,7 +115,7 @@ class BillProof(Record, frozen=True, kw_only=True):
     format: Literal[1, 2, 3, 4] = 1
     total_nano: int | None = None
     invoice: Invoiced | None = None
-    periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MOST_PERIODS)]
+    periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MAX_PERIODS)]
     state: StateProof
     archived: list[ProvenRow] | UnsetType = UNSET
 

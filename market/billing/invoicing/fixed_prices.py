@@ -12,7 +12,7 @@ from market.tariffs.invoice_lines import FROM_NEIGHBOURS, TO_NEIGHBOURS, Deliver
 
 SIDES: Final = {FROM_NEIGHBOURS: 1, TO_NEIGHBOURS: -1}
 
-MOST_ROUNDING: Final = 0.005
+MAX_ROUNDING: Final = 0.005
 """The largest part of a line's amount that may come from rounding each slot's share to whole Wh."""
 
 
@@ -43,6 +43,6 @@ def _fixed_price(delivered: Delivered, side: int) -> Decimal | UnsetType:
         return UNSET
     nano_per_wh = round(prices.pop())
     exact_nano = nano_per_wh * int(energy_wh.sum())
-    if abs(int(paid_nano.sum()) - exact_nano) > MOST_ROUNDING * abs(exact_nano):
+    if abs(int(paid_nano.sum()) - exact_nano) > MAX_ROUNDING * abs(exact_nano):
         return UNSET
     return Decimal(nano_per_wh) / 10**6

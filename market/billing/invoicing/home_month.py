@@ -32,7 +32,7 @@ from market.tariffs.invoice_lines import (
 )
 from market.tariffs.tariff import SlotPrices, Tariff
 
-MOST_ROUNDING_NANO = 2 * NANO_PER_CENT
+MAX_ROUNDING_NANO = 2 * NANO_PER_CENT
 """Largest rounding difference: charges, VAT and income are each rounded by at most half a cent."""
 
 
@@ -183,7 +183,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         for each, rows, due in zip(billed, figures, expected, strict=True)
         for sentence in _faults(tariff, each, rows, due)
     ]
-    if not wrong and abs(reconciliation.rounding_nano) > MOST_ROUNDING_NANO:
+    if not wrong and abs(reconciliation.rounding_nano) > MAX_ROUNDING_NANO:
         cents = reconciliation.rounding_nano / NANO_PER_CENT
         wrong.append(f"the invoice has {cents:.1f} cents that neither the ledger nor the tariff explains")
     estimated = {each.period.slot_start_s for each in billed if each.statement.estimated}

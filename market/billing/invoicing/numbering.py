@@ -215,7 +215,7 @@ def note_written(folder: Path) -> None:
         documents=len(issued_numbers(folder)),
         bank_records=_bank_records(folder),
     )
-    inventory.take_stock(folder.parent)
+    inventory.update_inventory(folder.parent)
     if now != _last_written(folder):
         files.replace(_note_of(folder), encode(now), mode=files.PRIVATE)
 

@@ -27,7 +27,7 @@ SPLIT_FLOWS: Final = (
 
 CHART_HEIGHT: Final = 36
 
-MOST_MONTHS_BY_DAY: Final = 3
+MAX_MONTHS_BY_DAY: Final = 3
 """A longer period has a bar for each month."""
 
 METERS: Final = (96, 37, 37), "LRR"
@@ -122,7 +122,7 @@ def _draw_other_meter(paper: PdfDocument, months: Sequence[MeterShare], words: W
 
 def _draw_chart(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> None:
     """Draw the energy of each day or month: incoming above the axis, outgoing below it."""
-    by_month = len(issued.extras.months) > MOST_MONTHS_BY_DAY
+    by_month = len(issued.extras.months) > MAX_MONTHS_BY_DAY
     title = words.say("Each month, in kWh") if by_month else words.say("Each day, in kWh")
     paper.put(title, size=7.5, colour=PALE)
     bars = _month_bars(issued, words) if by_month else _day_bars(issued, words)

@@ -11,7 +11,7 @@ from market.billing.pdf.invoice_private_trades import private_sentences, total_w
 from market.billing.wording import Wording
 from market.tariffs.invoice_lines import to_cents
 
-MOST_DAYS: Final = 6
+MAX_DAYS: Final = 6
 """Most changed days that a correction lists."""
 
 
@@ -243,7 +243,7 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
         yield words.say("Days added: %(days)s", days=days)
     changed = list(issued.changed_days())
     read = [(before, after) for before, after in changed if before.metered_wh != after.metered_wh]
-    for before, after in read[:MOST_DAYS]:
+    for before, after in read[:MAX_DAYS]:
         if issued.by_official_split:
             yield from _changed_shares(before, after, words)
             continue
@@ -251,7 +251,7 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
         yield words.say(
             "%(day)s: %(after)s kWh in place of %(before)s kWh", day=words.day(after.day), **energy
         )
-    if days := words.days(after.day for _, after in read[MOST_DAYS:]):
+    if days := words.days(after.day for _, after in read[MAX_DAYS:]):
         yield words.say("More days with other readings: %(days)s", days=days)
     if days := words.days(after.day for before, after in changed if before.metered_wh == after.metered_wh):
         yield (

@@ -12,7 +12,7 @@ import msgspec
 from market.billing.bank import swiss
 from market.billing.invoicing.issued import IssuedInvoice
 
-MOST_NAMED: Final = 5
+MAX_NAMED: Final = 5
 """Most homes or letters that one warning lists."""
 
 
@@ -68,5 +68,5 @@ def missing_fonts(invoices: Sequence[IssuedInvoice]) -> str:
 
 def _some(names: Sequence[str]) -> str:
     names = list(dict.fromkeys(names))
-    more = len(names) - MOST_NAMED
-    return ", ".join(names[:MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
+    more = len(names) - MAX_NAMED
+    return ", ".join(names[:MAX_NAMED]) + (f" and {more} more" if more > 0 else "")

@@ -24,7 +24,7 @@ from market.billing.bills.inputs import (
     with_billed_sellers,
 )
 from market.billing.bills.key import SharingKey, make_period, read_key
-from market.billing.bills.proof import MOST_BYTES, MOST_PERIODS, NEWEST_FORMAT, BillProof, make_proof
+from market.billing.bills.proof import MAX_BYTES, MAX_PERIODS, NEWEST_FORMAT, BillProof, make_proof
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import read_signed, salts_of, vouch
 from market.billing.bills.split_proof import SplitProof
@@ -297,8 +297,8 @@ def prove(
     ordered = sorted(
         (read_record(each, Statement) for each in statements), key=lambda each: each.slot_start_s
     )
-    if len(ordered) > MOST_PERIODS:
-        fail(f"{len(ordered)} statements are too many for one proof: name at most {MOST_PERIODS}")
+    if len(ordered) > MAX_PERIODS:
+        fail(f"{len(ordered)} statements are too many for one proof: name at most {MAX_PERIODS}")
 
     def tariff_of(period: Period) -> str:
         first, end = (local_time(at_s, terms.zone).date() for at_s in (period.slot_start_s, period.end_s))
@@ -311,8 +311,8 @@ def prove(
 
 def _kind_of_proof(file: Path) -> type[BillProof | SplitProof] | None:
     try:
-        if file.stat().st_size > MOST_BYTES:
-            fail(f"{file}: has more than {MOST_BYTES >> 20} MiB, so it is neither a proof nor a statement")
+        if file.stat().st_size > MAX_BYTES:
+            fail(f"{file}: has more than {MAX_BYTES >> 20} MiB, so it is neither a proof nor a statement")
         text = file.read_bytes()
         if b'"bill-proof"' in text:
             return BillProof

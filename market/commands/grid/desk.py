@@ -38,13 +38,13 @@ class _Clock(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True)
-class Desk:
+class GridLedgerAccess:
     """A member's access to a ledger, with the clock of its market."""
 
     ledger: LedgerOptions
 
     @classmethod
-    def of(cls, ledger: LedgerOptions, usual: str = GRID_OPERATOR) -> "Desk":
+    def of(cls, ledger: LedgerOptions, usual: str = GRID_OPERATOR) -> "GridLedgerAccess":
         """Return a desk that signs as `usual`, if the options name no member and the folder has that key."""
         if not ledger.town.is_dir() and ledger.ledger_ca is None:
             raise GridError(

@@ -7,7 +7,7 @@ import msgspec
 import typer
 
 from chaincode.services.records import HOUR_S
-from market.commands.grid.desk import Desk, print_record
+from market.commands.grid.desk import GridLedgerAccess, print_record
 from market.grid import limits, parsing
 from market.grid.figures import GroupFigures, figures_of
 from market.local_time import SlotCalendar, time_zone
@@ -41,7 +41,7 @@ def group(
     """Name the homes behind a feeder or transformer; a group that exists keeps its limits."""
     if bool(homes) == remove:
         fail("name the group's homes, or give --remove without any")
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
     found = desk.run(lambda client: limits.set_group(client, desk.organisation, name, homes or []))
     print_record(
         found,
@@ -80,7 +80,7 @@ def limit(
     """State a group's import and export limits for a time. They replace both earlier limits."""
     if bool(import_kw or export_kw) == lift:
         fail("give --import-kw or --export-kw, or --lift without them")
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
     start_s = parsing.moment_s("START", start, desk.zone)
     end_s = parsing.moment_s("END", end, desk.zone)
     window = limits.window_of(start_s, end_s, import_kw, export_kw)
@@ -120,7 +120,7 @@ def show_limits(
     as_json: AsJson = False,
 ) -> None:
     """Show a day's limits, plans, congestion prices and shortfalls; exit with 1 if a limit is at risk."""
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
     calendar = _calendar(desk, zone, slot_minutes)
 
     async def read(client: AsyncClient) -> tuple[date, list[GroupFigures]]:
@@ -153,7 +153,7 @@ class _Slots(msgspec.Struct, frozen=True):
     slot_minutes: int | None = None
 
 
-def _calendar(desk: Desk, zone: str | None, slot_minutes: int | None) -> SlotCalendar:
+def _calendar(desk: GridLedgerAccess, zone: str | None, slot_minutes: int | None) -> SlotCalendar:
     if slot_minutes not in (None, 15, 30, 60):
         fail(f"--slot-minutes {slot_minutes}: write 15, 30 or 60")
     file = desk.ledger.town / SETTINGS

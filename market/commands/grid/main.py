@@ -10,7 +10,7 @@ from market.commands.grid import limits as grid_limits
 from market.commands.grid import openadr as grid_openadr
 from market.commands.grid import reports as grid_reports
 from market.commands.grid import setup as grid_setup
-from market.commands.grid.desk import Desk, ProgrammeName, Start, print_record
+from market.commands.grid.desk import GridLedgerAccess, ProgrammeName, Start, print_record
 from market.grid import operator, parsing
 from market.grid.overview import reserve_at
 from market.units import NANO, WH_PER_KWH
@@ -19,12 +19,12 @@ from network.ledger_options import LedgerOptions, with_ledger
 from wattloom.terminal import AsJson, Commands, fail, warn
 
 USUAL: Final = Terms(service=Service.RESERVE, price_nano_per_wh=0, penalty_nano_per_wh=0)
-MOST_MINUTES: Final = 25 * 60
+MAX_MINUTES: Final = 25 * 60
 WEEK_MINUTES: Final = 7 * 24 * 60
 HIGH_PER_KWH, HIGH_PER_KW_H = 5, 1
 """Prices at or above these were probably meant in cents."""
 
-MOST_HOME_KW: Final = 499
+MAX_HOME_KW: Final = 499
 """A larger value was probably meant in watts: the smallest usual promise is 500 W."""
 
 
@@ -65,10 +65,10 @@ def open_programme(
         ),
     ] = USUAL.gate_s // 60,
     longest_minutes: Annotated[
-        int, typer.Option(min=1, max=MOST_MINUTES, help="Length of the longest event, in minutes.")
+        int, typer.Option(min=1, max=MAX_MINUTES, help="Length of the longest event, in minutes.")
     ] = USUAL.longest_s // 60,
     call_minutes: Annotated[
-        int, typer.Option(min=1, max=MOST_MINUTES, help="Length of the longest call of reserve, in minutes.")
+        int, typer.Option(min=1, max=MAX_MINUTES, help="Length of the longest call of reserve, in minutes.")
     ] = USUAL.call_s // 60,
     least_kw: Annotated[
         str, typer.Option(metavar="NUMBER", help="Smallest promise of a home, in kW.")
@@ -112,7 +112,7 @@ def open_programme(
     if terms.ready_nano_per_wh and service is not Service.RESERVE:
         fail("--ready-price: belongs to --service reserve")
     parsing.checked(OpenProgramme(programme_id=name, terms=terms))
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
     opened = desk.run(lambda client: operator.open_programme(client, desk.organisation, name, terms))
     print_record(opened, f"{name} is open: homes of {desk.organisation} can opt in", as_json=as_json)
     for option, nano_per_wh, high in (
@@ -129,7 +129,7 @@ def open_programme(
 def close_programme(name: ProgrammeName, ledger: LedgerOptions) -> None:
     """Close a programme; events that are announced go on, and are paid."""
     parsing.checked(ProgrammeId(programme_id=name))
-    Desk.of(ledger).run(lambda client: operator.close_programme(client, name))
+    GridLedgerAccess.of(ledger).run(lambda client: operator.close_programme(client, name))
     typer.echo(f"{name} is closed")
 
 
@@ -137,7 +137,7 @@ def announce(
     name: ProgrammeName,
     start: Start,
     minutes: Annotated[
-        int, typer.Option(min=1, max=MOST_MINUTES, help="Length of the event, in minutes, such as 120.")
+        int, typer.Option(min=1, max=MAX_MINUTES, help="Length of the event, in minutes, such as 120.")
     ],
     ledger: LedgerOptions,
     kw: Annotated[
@@ -149,7 +149,7 @@ def announce(
     as_json: AsJson = False,
 ) -> None:
     """Announce hours of demand response, or hours in which reserve stands ready, and lock their cost."""
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
     ref = desk.event(name, start)
     wanted_w = 0 if kw is None else parsing.power_w("--kw", kw)
     if kw is not None and not wanted_w:
@@ -173,7 +173,7 @@ def announce(
 
 def cancel(name: ProgrammeName, start: Start, ledger: LedgerOptions) -> None:
     """Cancel an event whose promises are not firm yet."""
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
     ref = desk.event(name, start)
     desk.run(lambda client: operator.cancel(client, ref))
     typer.echo(f"{name} from {desk.time(ref.start_s)} is cancelled")
@@ -187,14 +187,14 @@ def call(
         int | None,
         typer.Option(
             min=1,
-            max=MOST_MINUTES,
+            max=MAX_MINUTES,
             help="Length of the call, in minutes, such as 30. Default: the longest that is allowed.",
         ),
     ] = None,
     as_json: AsJson = False,
 ) -> None:
     """Call the reserve that stands ready, from the next slot on."""
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
 
     async def act(client: AsyncClient) -> GridEvent:
         board = await operator.read_board(client, desk.organisation)
@@ -226,23 +226,23 @@ def opt_in(
 ) -> None:
     """Opt a home in to a programme, for events that are announced from now on (home)."""
     power_w = parsing.power_w("--kw", kw)
-    if power_w > MOST_HOME_KW * WH_PER_KWH:
+    if power_w > MAX_HOME_KW * WH_PER_KWH:
         fail(f"--kw {kw}: is too much for a home; if that is watts, write {power_w / WH_PER_KWH**2:g}")
     request = parsing.checked(OptIn(programme_id=name, power_w=power_w))
-    Desk(ledger).run(lambda client: client.submit("services:opt_in", request))
+    GridLedgerAccess(ledger).run(lambda client: client.submit("services:opt_in", request))
     typer.echo(f"the home's agent may promise up to {request.power_w / WH_PER_KWH:g} kW in {name}")
 
 
 def opt_out(name: ProgrammeName, ledger: LedgerOptions) -> None:
     """Take a home out of a programme; it must skip events that are announced by itself (home)."""
     request = parsing.checked(ProgrammeId(programme_id=name))
-    Desk(ledger).run(lambda client: client.submit("services:opt_out", request))
+    GridLedgerAccess(ledger).run(lambda client: client.submit("services:opt_out", request))
     typer.echo(f"the home has left {name}")
 
 
 def skip(name: ProgrammeName, start: Start, ledger: LedgerOptions) -> None:
     """Let a home skip an event at no cost, before its promises are firm (home)."""
-    desk = Desk(ledger)
+    desk = GridLedgerAccess(ledger)
     ref = desk.event(name, start)
     desk.run(lambda client: client.submit("services:skip", ref))
     typer.echo(f"the home skips {name} from {desk.time(ref.start_s)}")

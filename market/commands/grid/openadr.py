@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from identity import files
-from market.commands.grid.desk import Desk
+from market.commands.grid.desk import GridLedgerAccess
 from market.grid.openadr.server import VtnClient
 from market.grid.openadr.sync import Follower
 from market.grid.operator import GridError
@@ -47,7 +47,7 @@ def openadr(
     if not secret or not secret.isprintable():
         fail(f"--secret-file {secret_file}: must hold the client secret, alone on one line")
     server = VtnClient(url, client_id, secret, token_url=token_url, ca=server_ca)
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
 
     async def follow(client: AsyncClient) -> list[str]:
         follower = Follower(server, client, desk.organisation, tell)

@@ -10,7 +10,7 @@ from chaincode.services.delivery import asked_wh, calls_of
 from chaincode.services.records import GridEvent, Phase, Promise, Service
 from identity.parsing import parse
 from market.billing.bills.archive import WithArchive
-from market.commands.grid.desk import Desk, ProgrammeName, Start, print_record
+from market.commands.grid.desk import GridLedgerAccess, ProgrammeName, Start, print_record
 from market.grid import operator
 from market.grid.overview import SHOWN_DAYS, GridOverview, ProgrammeOffer, read_overview
 from market.service.duties.grid_services import audit_event
@@ -32,7 +32,7 @@ class EventReport(msgspec.Struct, frozen=True, kw_only=True):
 
 def status(ledger: LedgerOptions, days: Days = SHOWN_DAYS, as_json: AsJson = False) -> None:
     """Show what the community offers in each programme, and what each event has delivered."""
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
     found = _overview(desk, days)
     if as_json:
         print_record(found, "", as_json=True)
@@ -52,7 +52,7 @@ def status(ledger: LedgerOptions, days: Days = SHOWN_DAYS, as_json: AsJson = Fal
         show_table(names, [_event_row(desk, each) for each in found.events])
 
 
-def _overview(desk: Desk, days: int) -> GridOverview:
+def _overview(desk: GridLedgerAccess, days: int) -> GridOverview:
     async def read(client: AsyncClient) -> GridOverview:
         at_s = (await client.describe()).block_time_s
         return await read_overview(client, desk.organisation, at_s=at_s, days=days)
@@ -67,7 +67,7 @@ def _offer_row(offer: ProgrammeOffer) -> tuple[object, ...]:
     return programme.programme_id, terms.service, *prices, programme.homes, _k(programme.power_w), share
 
 
-def _event_row(desk: Desk, each: GridEvent) -> tuple[object, ...]:
+def _event_row(desk: GridLedgerAccess, each: GridEvent) -> tuple[object, ...]:
     is_settled, minutes = each.phase is Phase.SETTLED, (each.end_s - each.start_s) // 60
     done = (
         (_k(each.asked_wh), _k(each.relief_wh), f"{each.paid_nano / NANO:.2f}") if is_settled else ("",) * 3
@@ -89,7 +89,7 @@ def _k(units: int) -> str:
 
 def event(name: ProgrammeName, start: Start, ledger: LedgerOptions, as_json: AsJson = False) -> None:
     """Show an event's calls, and what each home has promised, delivered and earned."""
-    desk = Desk.of(ledger)
+    desk = GridLedgerAccess.of(ledger)
     ref = desk.event(name, start)
 
     async def read(client: AsyncClient) -> EventReport:
@@ -134,7 +134,7 @@ def audit(ledger: LedgerOptions, days: Days = SHOWN_DAYS) -> None:
 
     The exit code is 1 if the ledger has other deliveries.
     """
-    desk = Desk.of(ledger, "auditor")
+    desk = GridLedgerAccess.of(ledger, "auditor")
     town = Town(ledger.town)
     settled = [each for each in reversed(_overview(desk, days).events) if each.phase is Phase.SETTLED]
 

@@ -14,7 +14,7 @@ from chaincode.accounts.records import Account, Amount, Party
 from chaincode.api.records import split_party
 from identity import digests, files
 from identity.credentials import ClientIdentity
-from market.commands.grid.desk import Desk
+from market.commands.grid.desk import GridLedgerAccess
 from market.grid import operator, parsing
 from market.town.folder import GRID_OPERATOR, SETTINGS, Town
 from market.town.ledger import endpoint_of
@@ -25,7 +25,7 @@ from network.ledger_options import LedgerOptions
 from wattloom.errors import WattloomError
 from wattloom.terminal import fail, require_folder, warn
 
-MOST_MONEY: Final = 10**9
+MAX_MONEY: Final = 10**9
 
 Money = Annotated[str, typer.Argument(metavar="AMOUNT", help="Amount in the market's currency, such as 500.")]
 Reference = Annotated[
@@ -146,10 +146,10 @@ def fund(
     amount: Money, reference: Reference, ledger: LedgerOptions, name: OperatorName = GRID_OPERATOR
 ) -> None:
     """Credit what a grid operator has paid to the utility's bank account (settlement agent)."""
-    bank = Desk.of(ledger, "bank")
+    bank = GridLedgerAccess.of(ledger, "bank")
     payment = _payment(bank, name, amount, reference)
     if (ledger.town / "keys" / "registrar").is_dir():
-        registrar = Desk(replace(ledger, member="registrar"))
+        registrar = GridLedgerAccess(replace(ledger, member="registrar"))
         is_new = registrar.run(lambda client: operator.open_account(client, payment.party_id))
         if is_new and name != GRID_OPERATOR:
             warn(f"{name} had no account; if --name is misspelt, take the money back: wattloom grid refund")
@@ -160,12 +160,12 @@ def refund(
     amount: Money, reference: Reference, ledger: LedgerOptions, name: OperatorName = GRID_OPERATOR
 ) -> None:
     """Debit free money that the utility pays back to a grid operator (settlement agent)."""
-    bank = Desk.of(ledger, "bank")
+    bank = GridLedgerAccess.of(ledger, "bank")
     _move(bank, _payment(bank, name, amount, reference), is_refund=True)
 
 
-def _payment(bank: Desk, name: str, amount: str, reference: str) -> Amount:
-    amount_nano = parsing.scaled("AMOUNT", amount, NANO, most=MOST_MONEY)
+def _payment(bank: GridLedgerAccess, name: str, amount: str, reference: str) -> Amount:
+    amount_nano = parsing.scaled("AMOUNT", amount, NANO, most=MAX_MONEY)
     if not amount_nano:
         fail("AMOUNT: is 0; give what was paid, such as 500")
     if not reference:
@@ -175,7 +175,7 @@ def _payment(bank: Desk, name: str, amount: str, reference: str) -> Amount:
     )
 
 
-def _move(bank: Desk, payment: Amount, *, is_refund: bool) -> None:
+def _move(bank: GridLedgerAccess, payment: Amount, *, is_refund: bool) -> None:
     async def act(client: AsyncClient) -> tuple[bool, Account]:
         if is_new := await (operator.pay_out if is_refund else operator.pay_in)(client, payment):
             _log_payment(bank.ledger.town, payment, is_refund=is_refund)

@@ -36,7 +36,7 @@ def approvals(
     The limit is `approval_above` under [accounts] in market.toml.
     """
     from market.office.approval_requests import waiting_requests
-    from market.office.approvals import ApprovalDesk  # loads slowly
+    from market.office.approvals import ApprovalService  # loads slowly
 
     if (approve and reject) or (number is None and (approve or reject)):
         fail("name one request by its number, with either --approve or --reject")
@@ -50,7 +50,7 @@ def approvals(
         ledger = endpoint_of(town)
         today = bank_today(town, records, ledger.clock)
         now_s = int(ledger.clock())
-        desk = ApprovalDesk(town, records, lambda: ledger, today, now_s, command_user())
+        desk = ApprovalService(town, records, lambda: ledger, today, now_s, command_user())
         if reject:
             desk.reject(request)
             return tell(f"request {number} is rejected")

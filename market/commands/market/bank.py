@@ -13,7 +13,7 @@ from market.billing.bank.delivery import read_file
 from market.billing.bank.items import Receivables, State
 from market.billing.bank.reasons import reason_in_words
 from market.billing.invoicing.ranges import find_numbers, name_invoices, with_printed
-from market.office.bank import BankDesk, BookingResult, LaterOrders
+from market.office.bank import BankService, BookingResult, LaterOrders
 from market.office.bank_files import as_bank
 from market.office.today import bank_today
 from market.town.folder import Town
@@ -152,7 +152,7 @@ def arrears(
         lines = lines_of(Receivables(Town(folder).invoices))
         (show_json if as_json else partial(_show_lines, folder))(lines)
         return
-    found, problem = at_desk(folder, BankDesk.arrears)
+    found, problem = at_desk(folder, BankService.arrears)
     if problem:
         warn(f"payments that only the ledger knows may be missing: {problem}")
     for statement in found.after_gap[-3:]:
@@ -203,8 +203,8 @@ def refund(
     _show_orders(folder, found, as_json=as_json)
 
 
-def at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
-    """Run `act` with the market's `BankDesk` for today; exit with an error if the ledger fails."""
+def at_desk(folder: Path, act: Callable[[BankService], Awaitable[T]]) -> T:
+    """Run `act` with the market's `BankService` for today; exit with an error if the ledger fails."""
     from market.office.approvals import GuardedBankDesk  # loads slowly
 
     town = Town(folder)

@@ -19,7 +19,7 @@ from market.town.records import Records
 from network.client import Client, ClientError
 from wattloom.terminal import AsJson, fail, show_json, tell
 
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 LINE_WIDTH = 100
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
@@ -43,7 +43,7 @@ def _desk(folder: Path, *, write: bool = False) -> Iterator[_Desk]:
     try:
         with (
             closing(town.records()) as records,
-            endpoint.blocking_client(town.member("utility"), patience_s=PATIENCE_S) as utility,
+            endpoint.blocking_client(town.member("utility"), patience_s=TIMEOUT_S) as utility,
         ):
             if write:
                 records.require_writable()

@@ -179,7 +179,7 @@ def _run(
 
     with ExitStack() as ending:
         for place, (each, ledger) in enumerate(zip(examples, ledgers, strict=True)):
-            ending.enter_context(each.town.take_duties(tell))
+            ending.enter_context(each.town.acquire_service_lock(tell))
             ending.enter_context(_serving_portal(each, place, addresses, state, ledger))
         sign_ins = f"the names are {example.NAME} and {example.STAFF}, with the password {example.PASSWORD}"
         tell(f"watch them at {_urls(addresses)[0]}/demo, which has a tour; {sign_ins}")

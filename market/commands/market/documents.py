@@ -16,7 +16,7 @@ from wattloom.terminal import AsJson, show_json, show_table, warn
 
 if TYPE_CHECKING:
     from market.billing.invoicing.issued import IssuedInvoice
-    from market.office.invoice_runs.single_documents import DocumentDesk
+    from market.office.invoice_runs.single_documents import DocumentService
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Home = Annotated[str, typer.Argument(help="Name of a home, such as home0001.")]
@@ -138,7 +138,7 @@ def reissue(folder: Folder, invoice: Number, write: Write = False, as_json: AsJs
 
 
 @contextmanager
-def _desk(folder: Path) -> Iterator["DocumentDesk"]:
+def _desk(folder: Path) -> Iterator["DocumentService"]:
     from market.office.approvals import GuardedDocumentDesk
     from market.office.today import bank_today
 
@@ -147,7 +147,7 @@ def _desk(folder: Path) -> Iterator["DocumentDesk"]:
         yield GuardedDocumentDesk(town, records, bank_today(town, records, time.time))
 
 
-def _show(desk: "DocumentDesk", new: Sequence["IssuedInvoice"], *, write: bool, as_json: bool) -> None:
+def _show(desk: "DocumentService", new: Sequence["IssuedInvoice"], *, write: bool, as_json: bool) -> None:
     from market.billing.invoicing.ranges import with_printed
     from market.billing.pdf.logo import logo_warnings
     from market.billing.pdf.particulars import missing_particulars

@@ -32,7 +32,7 @@ Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town
 NAMED: Final = 5
 """Meters in one line of the table; JSON has all."""
 
-MOST_SILENT: Final = 20
+MAX_SILENT: Final = 20
 
 
 def add_home(
@@ -217,9 +217,9 @@ def readings(
     show_table(("day", "measured", "estimated", "missing", "awaited meters"), rows)
     if silent:
         columns = ("home", "silent meters", "since", "days estimated", "days missing", "next estimate")
-        show_table(columns, map(_silent_row, silent[:MOST_SILENT]))
-    if len(silent) > MOST_SILENT:
-        typer.echo(f"and {len(silent) - MOST_SILENT} more; --json lists all")
+        show_table(columns, map(_silent_row, silent[:MAX_SILENT]))
+    if len(silent) > MAX_SILENT:
+        typer.echo(f"and {len(silent) - MAX_SILENT} more; --json lists all")
 
 
 def _silent_row(silent: SilentMeter) -> tuple[object, ...]:

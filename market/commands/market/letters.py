@@ -14,7 +14,7 @@ from market.billing.invoicing.ranges import name_invoices
 from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.reminders import REMINDERS, read_reminders
 from market.commands.market.bank import Folder, at_desk
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.office.invoice_runs.single_documents import cents_of
 from market.office.reminders import ListedReminder, ReminderRun, listed, preview_reminders, write_reminders
 from market.office.today import market_now_s
@@ -57,7 +57,7 @@ def remind(
 
     fee_cents = cents_of(fee)
 
-    async def act(desk: BankDesk) -> ReminderRun:
+    async def act(desk: BankService) -> ReminderRun:
         if write:
             return await write_reminders(desk, homes or (), fee_cents=fee_cents, anyway=anyway)
         return preview_reminders(

@@ -49,7 +49,7 @@ def practice(
         tell(f"open http://localhost:{address.rpartition(':')[2]}")
         tell(f"sign in as {CLERK}, with the password: {PASSWORD}")
 
-    with until_stopped(), found.town.take_duties(tell):
+    with until_stopped(), found.town.acquire_service_lock(tell):
         with closing(Accounts.of(found.town)) as accounts:
             if accounts.account(CLERK) is None:
                 now_s = int(time.time())

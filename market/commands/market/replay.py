@@ -139,7 +139,7 @@ def replay(
 
         if network_of(to).exists():
             end_children_with_this_process()
-        with replayed.town.take_duties(shown.begin), running_network(network_of(to), shown.begin):
+        with replayed.town.acquire_service_lock(shown.begin), running_network(network_of(to), shown.begin):
             admit_manufacturers(network_of(to), replayed.town)
             was_finished = replayed.is_finished()
             grid = standing_limit(replayed, import_kw=import_limit_kw, export_kw=export_limit_kw)

@@ -47,7 +47,7 @@ def serve(
         fail(f"{folder}: is a practice market; run it with `wattloom market practice {folder}`")
     run = partial(serve_market, town, metrics_port=metrics_port, tell=tell)
     try:
-        with town.take_duties(tell), ExitStack() as stack:
+        with town.acquire_service_lock(tell), ExitStack() as stack:
             if portal:
                 stack.enter_context(portal_commands.portal_beside(town, address, is_replayed=False))
                 tell(f"open http://localhost:{address.rpartition(':')[2]}")

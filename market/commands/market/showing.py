@@ -12,7 +12,7 @@ from typing import Final, NoReturn
 from chaincode.accounts.debts import DebtStatement
 from chaincode.accounts.records import Debt, PageOfOrganisations
 from chaincode.api.versions import OFFER_KEYS
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import PrivateTradeStore
 from market.commands.market import example
 from market.endpoint import Endpoint
 from market.office.utilities import balance_cents, statement_days
@@ -117,12 +117,8 @@ async def show(
                 family.begin_requests()  # not earlier, which would slow the start
                 await family.order()
                 await stack.enter_async_context(running(family.keep_ordering()))
-        if state.neighbour_code and (await markets[0].utility.describe()).rules_version >= OFFER_KEYS:
-            for each, market in zip(
-                examples, markets, strict=True
-            ):  # not earlier, which would slow the start
-                visitor, *neighbours = example.cast_of(each)
-                await stack.enter_async_context(running(keep_offering(market, visitor, neighbours)))
+        if state.neighbour_code:
+            await _begin_public_offers(examples, markets, stack)  # not earlier, which would slow the start
         last_day = first.first + timedelta(days=state.past_days - 1)
         state.signed_day = last_day if has_identity_service(first.town) else None
         # A day is matched after its bills, so the next morning's bills are the first to show the result.
@@ -138,6 +134,17 @@ async def show(
         await together.run_until(first.end_s)
 
 
+async def _begin_public_offers(
+    examples: Sequence[Replayed], markets: Sequence[Market], stack: AsyncExitStack
+) -> None:
+    """Let the visitors' neighbours publish offers until the stack closes, if the ledger's rules allow it."""
+    if (await markets[0].utility.describe()).rules_version < OFFER_KEYS:
+        return
+    for shown, market in zip(examples, markets, strict=True):
+        visitor, *neighbours = example.cast_of(shown)
+        await stack.enter_async_context(running(keep_offering(market, visitor, neighbours)))
+
+
 def _announce_invoices(markets: Sequence[Market], event: Event) -> None:
     """Print each utility's invoices, once all utilities have written theirs."""
     lines = []
@@ -150,7 +157,7 @@ def _announce_invoices(markets: Sequence[Market], event: Event) -> None:
     tell("\n".join(lines))
 
 
-async def _keep_skipping(state: DemoState, market: Market, desks: Sequence[TradeDesk]) -> NoReturn:
+async def _keep_skipping(state: DemoState, market: Market, desks: Sequence[PrivateTradeStore]) -> NoReturn:
     """Skip to each duty that a visitor asks for, until cancelled."""
     while True:
         if state.skips_to is not None:

@@ -13,14 +13,14 @@ from market.town.readings.split_months import month_qualities
 from market.town.records import Records
 from wattloom.terminal import show_json, show_table, warn
 
-MOST_MONTHS, MOST_GAPS = 18, 20
+MAX_MONTHS, MAX_GAPS = 18, 20
 
 QUALITIES: Final = ("measured", "substituted", "provisional", "missing")
 
 
 def show_months(town: Town, records: Records, today: date, *, as_json: bool) -> None:
     """Print how complete the newest months are, and the metering points that they wait for."""
-    months = month_qualities(town, records, today, most=MOST_MONTHS)[::-1]
+    months = month_qualities(town, records, today, most=MAX_MONTHS)[::-1]
     if as_json:
         show_json({"months": [msgspec.to_builtins(each) | {"is_ready": each.is_ready} for each in months]})
         return
@@ -38,13 +38,13 @@ def show_months(town: Town, records: Records, today: date, *, as_json: bool) -> 
         ],
     )
     gaps = [gap for each in months for gap in each.gaps]
-    if rows := [(e.home, e.point, ", ".join(e.missing), ", ".join(e.provisional)) for e in gaps[:MOST_GAPS]]:
+    if rows := [(e.home, e.point, ", ".join(e.missing), ", ".join(e.provisional)) for e in gaps[:MAX_GAPS]]:
         show_table(("home", "metering point", "missing", "provisional"), rows)
-    if len(gaps) > MOST_GAPS:
-        typer.echo(f"and {len(gaps) - MOST_GAPS} more; --json lists all")
+    if len(gaps) > MAX_GAPS:
+        typer.echo(f"and {len(gaps) - MAX_GAPS} more; --json lists all")
     for month in months:
         if month.unassigned:
-            warn(f"{month.month:%Y-%m}: no member has {', '.join(month.unassigned[:MOST_GAPS])} on some days")
+            warn(f"{month.month:%Y-%m}: no member has {', '.join(month.unassigned[:MAX_GAPS])} on some days")
         if month.uneven_slots and not month.missing:
             warn(
                 f"{month.month:%Y-%m}: received and given energy differ in {month.uneven_slots} quarter hours"

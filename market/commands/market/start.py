@@ -55,7 +55,7 @@ def start(
             if not set_up.is_done:
                 return
         town = Town(folder)
-        stack.enter_context(town.take_duties(tell))
+        stack.enter_context(town.acquire_service_lock(tell))
 
         def open_pages() -> None:
             stack.enter_context(

@@ -41,7 +41,7 @@ SPOT_DAYS = 31
 
 WIDTH = 100
 
-PATIENCE_S = 3.0
+TIMEOUT_S = 3.0
 """Timeout of the network query in `status`, s."""
 
 
@@ -246,7 +246,7 @@ def _network(town: Town, gateways: Check | None) -> str | None:
         return "no gateway answers"
     roots = load_roots(town.path / settings.gateway_ca)
     try:
-        with Client(settings.gateways, ca_certificate=roots, patience_s=PATIENCE_S) as client:
+        with Client(settings.gateways, ca_certificate=roots, patience_s=TIMEOUT_S) as client:
             found = client.describe()
     except ClientError:
         return "no gateway answers"

@@ -28,7 +28,7 @@ from network.client import ClientError
 from wattloom.aliases import note_new_name
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 
 
 def utilities(
@@ -79,7 +79,7 @@ def utilities(
     endpoint = endpoint_of(town)
     officer = "bank" if write else "auditor"
     try:
-        with endpoint.blocking_client(town.member(officer), patience_s=PATIENCE_S) as client:
+        with endpoint.blocking_client(town.member(officer), patience_s=TIMEOUT_S) as client:
             if write and first is not None and paid_by is not None and cents is not None:
                 with closing(town.records()) as records:
                     records.require_writable()

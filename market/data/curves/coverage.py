@@ -4,12 +4,12 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from market.data.curves.series import MOST_BRIDGED_S, bridged
+from market.data.curves.series import MAX_BRIDGED_S, bridged
 from market.data.meter_file import MeteredHome, MeterFile
 from market.homes.checks import FloatArray
 from market.local_time import local_time
 
-MOST_NAMED = 20
+MAX_NAMED = 20
 
 
 def missing_intervals(home: MeteredHome) -> int:
@@ -19,7 +19,7 @@ def missing_intervals(home: MeteredHome) -> int:
 
 def coverage_warnings(found: MeterFile) -> list[str]:
     """Return warnings about gaps, homes that cover less than the file, and partial days."""
-    start_s, end_s, hours = found.start_s, found.end_s, MOST_BRIDGED_S // 3600
+    start_s, end_s, hours = found.start_s, found.end_s, MAX_BRIDGED_S // 3600
     gaps = [home for home in found.homes if missing_intervals(home)]
     long = [home for home in gaps if _has_long_gap(home)]
     shorter = [
@@ -54,10 +54,10 @@ def _spans(home: MeteredHome) -> list[tuple[FloatArray, int]]:
 
 def _has_long_gap(home: MeteredHome) -> bool:
     return any(
-        np.isnan(bridged(values, most=MOST_BRIDGED_S // step_s)).any() for values, step_s in _spans(home)
+        np.isnan(bridged(values, most=MAX_BRIDGED_S // step_s)).any() for values, step_s in _spans(home)
     )
 
 
 def _named(homes: Sequence[MeteredHome]) -> str:
-    more = f" and {len(homes) - MOST_NAMED} more" * (len(homes) > MOST_NAMED)
-    return ", ".join(home.home_id for home in homes[:MOST_NAMED]) + more
+    more = f" and {len(homes) - MAX_NAMED} more" * (len(homes) > MAX_NAMED)
+    return ", ".join(home.home_id for home in homes[:MAX_NAMED]) + more

@@ -9,17 +9,17 @@ from market.data.curves.recording import RawSeries, Recording
 from market.data.tables.table import DataError
 from market.local_time import Ints
 
-MOST_OFF_S: Final = 29
+MAX_OFF_S: Final = 29
 """Largest distance of a timestamp from the whole minute that it stands for."""
 
-TOO_FAR: Final = f"correct the times, since only up to {MOST_OFF_S} seconds are rounded"
+TOO_FAR: Final = f"correct the times, since only up to {MAX_OFF_S} seconds are rounded"
 
 _Seconds = TypeVar("_Seconds", int, Ints)
 
 
 def nearest_minute_s(clock_s: _Seconds) -> _Seconds:
     """Round times to whole minutes."""
-    return (clock_s + MOST_OFF_S) // 60 * 60
+    return (clock_s + MAX_OFF_S) // 60 * 60
 
 
 def require_whole_minute(file: Path, start_s: int, column: str | None) -> None:
@@ -48,7 +48,7 @@ def on_time(recording: Recording, raw: RawSeries, steps_s: tuple[int, ...]) -> R
         return raw
     grid_s = min(step_s, 900)
     off_s = (clock_s + grid_s // 2) % grid_s - grid_s // 2
-    if (too_far := np.abs(off_s) > MOST_OFF_S).any():
+    if (too_far := np.abs(off_s) > MAX_OFF_S).any():
         if not (gaps_s % grid_s).any():  # the times are evenly spaced, but not aligned to the clock
             return raw
         at = int(too_far.argmax())

@@ -34,7 +34,7 @@ HIGHEST_RATING_KW = 100.0
 """A higher PV rating is assumed to be in W, unless the connection or the generation supports it."""
 COUNTED = 12
 """A series that rises in this many intervals of a day, and never falls, is a running total."""
-MOST_IN_WHOLE_KWH = 100.0
+MAX_IN_WHOLE_KWH = 100.0
 """A day of whole numbers above this many kWh is assumed to be in Wh, if the connection is unknown."""
 
 
@@ -134,7 +134,7 @@ def check_meaning(
         raise recording.ask(line, raw.column, problem, f"--counter {raw.column}")
     if connection_kw is not None or recording.states_connections or raw.unit is not Unit.KWH:
         return
-    if not (large := np.add.reduceat(values, firsts) > MOST_IN_WHOLE_KWH).any():
+    if not (large := np.add.reduceat(values, firsts) > MAX_IN_WHOLE_KWH).any():
         return
     if (whole := large & np.logical_and.reduceat(values % 1 == 0, firsts)).any():
         day = int(whole.argmax())

@@ -11,7 +11,7 @@ from market.data.curves.recording import Recording
 from market.data.curves.series import TimeSeries
 from market.data.tables.zones import Bools
 
-MOST_SHARED = 0.25
+MAX_SHARED = 0.25
 """Tariff registers count as alternating if at most this share of intervals has values in several."""
 
 
@@ -39,7 +39,7 @@ def add_registers(recording: Recording, registers: Sequence[TimeSeries]) -> Time
     counted = ~np.isnan([each.values for each in parts])
     shared = (counted.sum(axis=0) > 1).sum() / max(counted.any(axis=0).sum(), 1)
     missing = np.asarray(~counted.any(axis=0))
-    if shared > (MOST_SHARED if all(each.raw.alternates for each in whole) else 0.0):
+    if shared > (MAX_SHARED if all(each.raw.alternates for each in whole) else 0.0):
         starts_s = np.arange(first_s, end_s, step_s)
         for each, has_value in zip(whole, counted, strict=True):
             is_due = (each.start_s <= starts_s) & (starts_s < each.end_s)

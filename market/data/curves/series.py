@@ -19,10 +19,10 @@ from market.local_time import Ints, local_time
 STEPS_S = (60, 300, 600, 900, 1800, 3600)
 """Accepted interval lengths, s."""
 
-MOST_BRIDGED_S = 2 * 3600
+MAX_BRIDGED_S = 2 * 3600
 """Longest gap in a series that is filled by interpolation, s."""
 
-MOST_SPARSE = 20
+MAX_SPARSE = 20
 """Maximum ratio of the intervals that a long series spans to the rows that it has."""
 
 CHANGED_STEPS = 3
@@ -117,7 +117,7 @@ def place_in_time(recording: Recording, raw: RawSeries, zone: tzinfo) -> TimeSer
         problem = f"is not a multiple of {step_s // 60} minutes after the rows before"
         raise recording.fail(line, None, problem, "give times of equal distance")
     size = int(places[-1]) + 1
-    if size > max(MOST_SPARSE * places.size, 100_000):
+    if size > max(MAX_SPARSE * places.size, 100_000):
         line = int(lines[np.diff(places).argmax() + 1])
         problem = "is far away from the rows before"
         raise recording.fail(line, None, problem, "correct the date")
@@ -226,7 +226,7 @@ def _as_energy(recording: Recording, series: TimeSeries) -> TimeSeries:
 
 def _of_counter(recording: Recording, series: TimeSeries) -> TimeSeries:
     """Return the differences between consecutive readings of a running total."""
-    readings = bridged(series.values, most=MOST_BRIDGED_S // series.step_s)
+    readings = bridged(series.values, most=MAX_BRIDGED_S // series.step_s)
     grown = np.diff(readings)
     if (back := np.flatnonzero(grown < 0)).size:
         line = int(series.lines[back[0] + 1])

@@ -21,7 +21,7 @@ from market.local_time import Ints
 
 ZERO = 4
 """A quality code in addition to those of `Quality`, which means that a blank cell is a measured zero."""
-MOST_REMEMBERED = 100_000
+MAX_REMEMBERED = 100_000
 
 KeyT = TypeVar("KeyT", bound=Hashable)
 
@@ -60,7 +60,7 @@ class Cells:
         """Return values and qualities, (R, P); non-numeric cells become gaps, which `fault` reports."""
         count = len(lines)
         roles = self._roles
-        if len(self._number_of) > MOST_REMEMBERED:
+        if len(self._number_of) > MAX_REMEMBERED:
             self._number_of.clear()
         values = np.array([self._number_of.of(columns[at], count, np.float64) for at in self.places]).T
         for row, place in np.argwhere(np.isinf(values)).tolist():

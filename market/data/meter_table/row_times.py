@@ -25,7 +25,7 @@ from market.data.tables.zones import Bools
 from market.local_time import Ints, time_zone
 from wattloom import DAY_S
 
-MOST_REMEMBERED = 200_000
+MAX_REMEMBERED = 200_000
 SHORTEST_DAY_S = DAY_S - 3600
 WHOLE_DAY = -1
 """Marker used in place of an interval length for a row that is the total of a day or more."""
@@ -126,7 +126,7 @@ class RowTimes:
         try:
             found = self._table[np.fromiter(map(self._places.__getitem__, keys), np.int64, count)]
         except KeyError:
-            if len(self._places) > MOST_REMEMBERED:
+            if len(self._places) > MAX_REMEMBERED:
                 self._forget()
             new = set(keys).difference(self._places)
             self._places.update(zip(new, itertools.count(len(self._places))))

@@ -16,15 +16,15 @@ from market.data.tables.table import DataError
 from market.data.tables.zones import Bools
 from market.local_time import Ints, local_time, time_zone
 
-MOST_VALUES: Final = 100_000_000
+MAX_VALUES: Final = 100_000_000
 """Most values in one file, gaps included; a year of 500 metering points has 88 million."""
-MOST_UNBACKED: Final = 100_000
+MAX_UNBACKED: Final = 100_000
 """Number of quarter hours that any file may span, even with few values: nearly three years of one series."""
-MOST_PER_VALUE: Final = 20
-"""For files that exceed `MOST_UNBACKED`: the maximum number of quarter hours spanned per value."""
-MOST_AHEAD_S: Final = 3 * 3_600
+MAX_PER_VALUE: Final = 20
+"""For files that exceed `MAX_UNBACKED`: the maximum number of quarter hours spanned per value."""
+MAX_AHEAD_S: Final = 3 * 3_600
 """How far a time of creation may be ahead of our clock; a local time without an offset is read as UTC."""
-MOST_KWH: Final = 250_000
+MAX_KWH: Final = 250_000
 """Largest accepted energy in a quarter hour, kWh, which corresponds to 1 GW."""
 AGAIN: Final = "ask the grid operator for the file again"
 FEWER_DAYS: Final = "check its dates, or split it into files of fewer days"
@@ -106,7 +106,7 @@ def _created_s(own: Sequence[SeriesDelivery], start_s: int, end_s: int) -> Ints 
 
 def require_past(file: Path, created_s: int, now_s: int) -> None:
     """Raise `DataError` for a time of creation in the future: it would outrank every correction."""
-    if created_s > now_s + MOST_AHEAD_S:
+    if created_s > now_s + MAX_AHEAD_S:
         when = f"{local_time(created_s, UTC):%Y-%m-%d %H:%M}"
         problem = f"was created on {when} UTC, which is in the future"
         remedy = "check this computer's clock, or ask the grid operator for the file again"
@@ -146,9 +146,9 @@ class Deliveries:
         )
 
     def require_room(self, values: int) -> None:
-        """Raise `DataError` if adding this many values would exceed `MOST_VALUES`."""
-        if self._count + values > MOST_VALUES:
-            problem = f"spans more than {MOST_VALUES:,} values"
+        """Raise `DataError` if adding this many values would exceed `MAX_VALUES`."""
+        if self._count + values > MAX_VALUES:
+            problem = f"spans more than {MAX_VALUES:,} values"
             raise self.fail(problem, FEWER_DAYS)
 
     def add(self, delivery: SeriesDelivery, *, listed: int = 0) -> None:
@@ -214,7 +214,7 @@ class Deliveries:
                 slots, sum(len(each.curve.quality) for each in own) // len({each.kind for each in own})
             )
         for slots, values, point in (*spans, (whole, self._values.total(), None)):
-            if slots > max(MOST_UNBACKED, MOST_PER_VALUE * values):
+            if slots > max(MAX_UNBACKED, MAX_PER_VALUE * values):
                 problem = f"has values for only {values:,} of the {slots:,} quarter hours that it spans"
                 raise self.fail(problem, FEWER_DAYS, column=point)
 

@@ -17,7 +17,7 @@ from market.data.curves.late_times import nearest_minute_s
 from market.data.curves.quality import Quality, quality_in
 from market.data.meter_ids import ungrouped
 from market.data.meter_table.words import fold
-from market.data.splits.deliveries import MOST_KWH, Deliveries, SeriesDelivery
+from market.data.splits.deliveries import MAX_KWH, Deliveries, SeriesDelivery
 from market.data.splits.points import MILLI_WH_PER_KWH, STEP_S, EnergyCurve, PointDirection, SeriesKind
 from market.data.tables.moments import DateOrder, Moment, NotAMoment, is_moment, read_moment
 from market.data.tables.numbers import GAPS, NotANumber, Notation
@@ -181,7 +181,7 @@ def _moment(found: Deliveries, line: int, text: str) -> Moment:
 def _values(found: Deliveries, rows: Sequence[Line], columns: Sequence[_ReportColumn]) -> EnergyCurve:
     """Return the energy and quality of some rows, (rows, columns) each."""
     kwh = _numbers(found, rows, columns).reshape(len(rows), -1)
-    for row, place in np.argwhere((kwh < 0) | (kwh > MOST_KWH)).tolist():
+    for row, place in np.argwhere((kwh < 0) | (kwh > MAX_KWH)).tolist():
         column, problem = columns[place], f"{kwh[row, place]:g} kWh is negative, or more than 1 GW"
         found.leave_out(column.point, found.fail(problem, DOWNLOAD, line=rows[row][0], column=column.subject))
         kwh[row, place] = nan

@@ -14,7 +14,7 @@ import numpy as np
 
 from market.data.curves.quality import Quality
 from market.data.meter_ids import ungrouped
-from market.data.splits.deliveries import MOST_KWH, Deliveries, MessageRole, SeriesDelivery
+from market.data.splits.deliveries import MAX_KWH, Deliveries, MessageRole, SeriesDelivery
 from market.data.splits.points import MILLI_WH_PER_KWH, STEP_S, EnergyCurve, PointDirection, SeriesKind
 from market.data.standards.other_formats import root_of
 from market.data.tables.moments import YEARS
@@ -129,7 +129,7 @@ def _curve(
             raise found.fail(f"has value {at + 1} twice, or outside of its period", column=subject)
         seen[at] = True
         if quality is not Quality.MISSING:
-            if not DECIMAL.fullmatch(text) or (kwh := float(text) * KWH_PER_UNIT[unit]) > MOST_KWH:
+            if not DECIMAL.fullmatch(text) or (kwh := float(text) * KWH_PER_UNIT[unit]) > MAX_KWH:
                 raise found.fail(f"value {at + 1}, {text!r}, is no energy from 0 to 1 GW", column=subject)
             curve.milli_wh[at] = round(kwh * MILLI_WH_PER_KWH)
             curve.quality[at] = quality

@@ -9,7 +9,7 @@ import numpy as np
 
 from market.data.curves.quality import GREEN_BUTTON, Quality
 from market.data.curves.recording import Recording
-from market.data.curves.series import MOST_BRIDGED_S, STEPS_S
+from market.data.curves.series import MAX_BRIDGED_S, STEPS_S
 from market.data.standards.flows import Flow
 from market.data.standards.green_button_feed import AGAIN, NUMBER, Resource
 from market.data.tables.zones import Bools
@@ -121,7 +121,7 @@ class TimeGrid:
         longest_s = math.lcm(*lengths_s)
         self.step_s = self.fine_s
         like_s = int(regular.start_s[regular.length_s.argmax()])
-        short = every.chosen(every.length_s <= MOST_BRIDGED_S)
+        short = every.chosen(every.length_s <= MAX_BRIDGED_S)
         first_s = int(short.start_s.min())
         end_s = int((short.start_s + np.maximum(short.length_s, 1)).max())
         self.start_s = first_s - (first_s - like_s) % longest_s
@@ -176,8 +176,8 @@ class TimeGrid:
         first = max((start_s - self.start_s) // self.fine_s, 0)
         places = np.arange(first, min(first + max(-(-length_s // self.fine_s), 1), self.size))
         free = places[np.isnan(flow.kwh[places])]
-        if length_s > MOST_BRIDGED_S:
-            if free.size * self.fine_s > MOST_BRIDGED_S or places.size * self.fine_s < length_s:
+        if length_s > MAX_BRIDGED_S:
+            if free.size * self.fine_s > MAX_BRIDGED_S or places.size * self.fine_s < length_s:
                 self._warn("readings of more than 2 hours are left out; ask for hours or quarter hours")
             return
         if length_s and not free.size:

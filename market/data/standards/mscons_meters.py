@@ -15,7 +15,7 @@ import numpy as np
 from market.data.columns import Channel
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
-from market.data.curves.series import MOST_SPARSE
+from market.data.curves.series import MAX_SPARSE
 from market.data.meter_table.words import NO_ENERGY, NOT_ELECTRICITY, REACTIVE, SHARE
 from market.data.standards.edifact import AGAIN
 from market.data.standards.flows import Flow
@@ -114,7 +114,7 @@ def join_curves(recording: Recording, meter: str, curves: Sequence[RegisterCurve
     step_s = math.lcm(*steps_s)
     first_s = int(starts_s.min()) // step_s * step_s
     end_s = (int(starts_s.max()) // step_s + 1) * step_s
-    if (end_s - first_s) // fine_s > max(MOST_SPARSE * starts_s.size, 100_000):
+    if (end_s - first_s) // fine_s > max(MAX_SPARSE * starts_s.size, 100_000):
         line = int(np.concatenate([each.values.flow.lines for each in curves])[starts_s.argmax()])
         raise recording.fail(line, "QTY", f"is far away from other values of {meter}", AGAIN)
     grid = range(first_s, end_s, fine_s)

@@ -43,7 +43,7 @@ USUAL = bytes((QUANTITY, START, END))
 ROW = np.dtype([("kind", "i1"), ("quality", "i1"), ("unit", "i1"), ("number", "<f8")])
 pack = struct.Struct("<bbbd").pack
 Rows = npt.NDArray[Any]
-MOST_REMEMBERED = 300_000
+MAX_REMEMBERED = 300_000
 
 
 @lru_cache(maxsize=256)
@@ -70,7 +70,7 @@ class SegmentRows(dict[str, bytes]):
 
     def of(self, texts: list[str]) -> Rows:
         """Return the rows of many segments."""
-        if len(self) > MOST_REMEMBERED:
+        if len(self) > MAX_REMEMBERED:
             self.clear()
         return np.frombuffer(b"".join(map(self.__getitem__, texts)), ROW)
 

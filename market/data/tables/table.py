@@ -27,12 +27,12 @@ from typing import IO, Final, NamedTuple, cast
 from market.data.findings import FileFindings
 from wattloom.errors import WattloomError
 
-MOST_SENTENCE_CHARACTERS: Final = 4_000
+MAX_SENTENCE_CHARACTERS: Final = 4_000
 
 
 def shortened(sentence: str) -> str:
     """Cut the middle out of a long message about a file, which may quote a cell of any length."""
-    half = MOST_SENTENCE_CHARACTERS // 2
+    half = MAX_SENTENCE_CHARACTERS // 2
     return sentence if len(sentence) <= 2 * half else f"{sentence[: half - 1]}…{sentence[-half:]}"
 
 

@@ -37,7 +37,7 @@ NUMBERED = re.compile(
 MIDNIGHT = re.compile(r"[ T]00:00(:00)?$")
 """The time that a spreadsheet appends to a plain date."""
 MONTH_FIRST = re.compile(r"\d\d?/(1[3-9]|[23]\d)/")
-MOST_INTERVALS = {25: 3600, 50: 1800, 100: 900}
+MAX_INTERVALS = {25: 3600, 50: 1800, 100: 900}
 """Interval length in seconds, by the number of intervals in a 25-hour day."""
 
 Samples = Sequence[Sequence[str]]
@@ -148,7 +148,7 @@ def _numbered_s(cells: Sequence[str]) -> int:
     numbers = [int(cell) for cell in cells if re.fullmatch(r"[0-9]{1,3}", cell)]
     if not numbers or min(numbers) == 0:
         return 0
-    return next((each_s for most, each_s in MOST_INTERVALS.items() if 0.9 * most <= max(numbers) <= most), 0)
+    return next((each_s for most, each_s in MAX_INTERVALS.items() if 0.9 * most <= max(numbers) <= most), 0)
 
 
 class TimeCells:

@@ -22,9 +22,9 @@ import numpy.typing as npt
 
 from market.data.tables.table import BLOCK_CELLS, HEADER_WITHIN_LINES, READ_BYTES, Block
 
-MOST_SHEET_BYTES, MOST_OTHER_BYTES, MOST_ROW_BYTES = 8 << 30, 32 << 20, 8 << 20
+MAX_SHEET_BYTES, MAX_OTHER_BYTES, MAX_ROW_BYTES = 8 << 30, 32 << 20, 8 << 20
 """Size limits after unpacking: for a sheet, for the shared strings and sheet lists, and for a row."""
-MOST_COLUMNS, MOST_SHEETS = 16_384, 50
+MAX_COLUMNS, MAX_SHEETS = 16_384, 50
 TEXT: Final = re.compile(r"<[vt](?: [^<>]*[^<>/])?>([^<]*)")
 ATTRIBUTE: Final = re.compile(r"""\s(?:\w+:)?(\w+)\s*=\s*["']([^"'<]*)["']""")
 MARK: Final = "\0"
@@ -62,7 +62,7 @@ def streamed_book(archive: zipfile.ZipFile, streaming: Streaming) -> StreamedBoo
         }
         strings = _strings(archive)
         sheets = dict[str, Iterator[Block] | None]()
-        for sheet in islice(_elements(book, "sheet"), MOST_SHEETS):
+        for sheet in islice(_elements(book, "sheet"), MAX_SHEETS):
             blocks = _blocks(_rows(archive, paths[sheet["id"]], strings))
             first = list(islice(blocks, 1))
             sheets[html.unescape(sheet["name"])] = chain(first, blocks) if streaming.wanted(first) else None
@@ -74,7 +74,7 @@ def streamed_book(archive: zipfile.ZipFile, streaming: Streaming) -> StreamedBoo
 
 
 def _small(archive: zipfile.ZipFile, name: str) -> str:
-    if archive.getinfo(name).file_size > MOST_OTHER_BYTES:
+    if archive.getinfo(name).file_size > MAX_OTHER_BYTES:
         raise DamagedSheet(f"{name} is too large")
     return re.sub(r"<(/?)\w+:", r"<\1", _opened(archive, name).read())
 
@@ -114,8 +114,8 @@ def _blocks(rows: Iterator[tuple[int, list[str]]]) -> Iterator[Block]:
 
 def _row_texts(archive: zipfile.ZipFile, name: str) -> Iterator[str]:
     """Yield the XML of each row of a sheet, without the leading `<row`."""
-    if archive.getinfo(name).file_size > MOST_SHEET_BYTES:
-        raise DamagedSheet(f"a sheet has more than {MOST_SHEET_BYTES:,} bytes")
+    if archive.getinfo(name).file_size > MAX_SHEET_BYTES:
+        raise DamagedSheet(f"a sheet has more than {MAX_SHEET_BYTES:,} bytes")
     with _opened(archive, name) as stream:
         text = stream.read(READ_BYTES)
         if (start := re.search(r"<(\w+:)?sheetData\s*(/?)>", text)) is None:
@@ -130,7 +130,7 @@ def _row_texts(archive: zipfile.ZipFile, name: str) -> Iterator[str]:
             rows = text.split("<row")
             text = "" if is_whole else "<row" * (len(rows) > 1) + rows.pop()
             yield from rows[1:]
-            if not is_whole and (len(text) > MOST_ROW_BYTES or not (more := stream.read(READ_BYTES))):
+            if not is_whole and (len(text) > MAX_ROW_BYTES or not (more := stream.read(READ_BYTES))):
                 raise DamagedSheet("a sheet is cut off, or has a row without end")
             text += "" if is_whole else more
 
@@ -170,15 +170,15 @@ class _TextPlaces(NamedTuple):
 
 
 def _places(markup: str) -> _TextPlaces:
-    of_columns = [-1] * MOST_COLUMNS
+    of_columns = [-1] * MAX_COLUMNS
     shared = list[int]()
     runs = list[tuple[int, int]]()
     column, at, width = -1, 0, 1
     for cell in markup.replace("<color", "").replace("<charset", "").split("<c")[1:]:
         stated, is_shared, count = _cell(cell) if len(cell) < 100 else _cell.__wrapped__(cell)
         column = column + 1 if stated is None else stated
-        if column >= MOST_COLUMNS:
-            raise DamagedSheet(f"a sheet has more than {MOST_COLUMNS:,} columns")
+        if column >= MAX_COLUMNS:
+            raise DamagedSheet(f"a sheet has more than {MAX_COLUMNS:,} columns")
         if count:
             of_columns[column] = at
             if is_shared:
@@ -190,7 +190,7 @@ def _places(markup: str) -> _TextPlaces:
     return _TextPlaces(np.array(of_columns[:width], np.intp), np.array(shared, np.intp), runs)
 
 
-@lru_cache(maxsize=4 * MOST_COLUMNS)
+@lru_cache(maxsize=4 * MAX_COLUMNS)
 def _cell(markup: str) -> tuple[int | None, bool, int]:
     """Return a cell's zero-based column, whether it refers to a shared string, and its number of texts."""
     attributes = dict(ATTRIBUTE.findall(markup.partition(">")[0]))

@@ -16,7 +16,7 @@ from market.data.tables.numbers import EITHER
 from market.data.tables.table import Block, DataError
 
 MEGABYTE = 1 << 20
-LEAST_MEMORY_BYTES, MOST_MEMORY_BYTES = 512 * MEGABYTE, 4_096 * MEGABYTE
+LEAST_MEMORY_BYTES, MAX_MEMORY_BYTES = 512 * MEGABYTE, 4_096 * MEGABYTE
 MEMORY_PER_BYTE = 100
 """Memory allowed for each byte of a workbook, in addition to `LEAST_MEMORY_BYTES`."""
 LEAST_CPU_S, CPU_S_PER_MEGABYTE = 60, 20
@@ -48,7 +48,7 @@ def sheets_of(file: Path, part: str, data: bytes, *, most_cells: int, as_shown: 
 
     With `as_shown`, a cell that holds no text is a `TypedCell`.
     """
-    memory_bytes = min(LEAST_MEMORY_BYTES + MEMORY_PER_BYTE * len(data), MOST_MEMORY_BYTES)
+    memory_bytes = min(LEAST_MEMORY_BYTES + MEMORY_PER_BYTE * len(data), MAX_MEMORY_BYTES)
     cpu_s = LEAST_CPU_S + CPU_S_PER_MEGABYTE * len(data) // MEGABYTE
     limits = (memory_bytes, cpu_s, min(table.MAX_BYTES, memory_bytes // 8), most_cells, int(as_shown))
     command = [sys.executable, "-P", workbook_process.__file__, *map(str, limits)]

@@ -26,8 +26,8 @@ from wattloom import DAY_S
 
 T = TypeVar("T")
 
-MOST_KW: Final = 10**6
-MOST_VALUES: Final = 40_000
+MAX_KW: Final = 10**6
+MAX_VALUES: Final = 40_000
 HORIZON_S, REPEATED_S = 366 * DAY_S, 8 * DAY_S
 """How far ahead limits are set and repeating intervals are expanded, s. Both horizons advance daily."""
 
@@ -182,7 +182,7 @@ def _values(
 
 
 def _value(payload: Payload, value: object, field: str, unit: str | None) -> int:
-    most = 3 if payload is Payload.SIMPLE else MOST_KW
+    most = 3 if payload is Payload.SIMPLE else MAX_KW
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= most:
         raise GridError(f"{field}: each value of {payload} must be one number from 0 to {most}")
     if payload is Payload.SIMPLE:
@@ -195,8 +195,8 @@ def _value(payload: Payload, value: object, field: str, unit: str | None) -> int
 
 
 def _joined(asked: list[Asked]) -> list[Asked]:
-    if len(asked) > MOST_VALUES:
-        raise GridError(f"intervals: has more than {MOST_VALUES:,} values; use longer intervals")
+    if len(asked) > MAX_VALUES:
+        raise GridError(f"intervals: has more than {MAX_VALUES:,} values; use longer intervals")
     joined: list[Asked] = []
     for interval in sorted(asked):
         follows = joined and joined[-1].payload is interval.payload
@@ -217,8 +217,8 @@ def _repeated(asked: list[Asked], whole: Span, cycle_s: int, from_s: int) -> lis
     passed_s = max(from_s - whole.start_s, 0)
     until_s = min(passed_s + REPEATED_S, whole.end_s - whole.start_s)
     shifts = range(passed_s - passed_s % cycle_s, until_s, cycle_s)
-    if len(shifts) * len(asked) > MOST_VALUES:
-        raise GridError(f"duration: repeats to more than {MOST_VALUES:,} values; use longer intervals")
+    if len(shifts) * len(asked) > MAX_VALUES:
+        raise GridError(f"duration: repeats to more than {MAX_VALUES:,} values; use longer intervals")
     return _joined(
         [Asked(it.payload, it.start_s + by, it.end_s + by, it.value) for by in shifts for it in asked]
     )

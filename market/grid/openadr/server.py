@@ -22,8 +22,8 @@ from wattloom.timely import TimelyHTTPHandler, TimelyHTTPSHandler
 
 T = TypeVar("T")
 
-PAGE, MOST_OBJECTS = 50, 10_000
-MOST_BYTES: Final = 16 << 20
+PAGE, MAX_OBJECTS = 50, 10_000
+MAX_BYTES: Final = 16 << 20
 TIMEOUT_S: Final = 20
 TARGETED: Final = ("programs", "events")
 WITHHELD: Final = (
@@ -114,13 +114,13 @@ class VtnClient:
 
     def _pages(self, collection: str, filters: dict[str, str]) -> list[object]:
         found: list[object] = []
-        while len(found) <= MOST_OBJECTS:
+        while len(found) <= MAX_OBJECTS:
             query = urlencode({"skip": len(found), "limit": PAGE, **filters})
             page = self._call(f"{self._url}/{collection}?{query}", list[object])
             found += page
             if len(page) < PAGE:
                 return found
-        raise GridError(f"{self._url}: has more than {MOST_OBJECTS:,} {collection}; delete old ones there")
+        raise GridError(f"{self._url}: has more than {MAX_OBJECTS:,} {collection}; delete old ones there")
 
     def _call(self, url: str, kind: type[T], body: bytes | None = None) -> T:
         for is_new in (not self._token, True):
@@ -147,7 +147,7 @@ class VtnClient:
         try:
             request = Request(url, body, headers)  # noqa: S310 - the opener knows only HTTP
             with closing(self._opener.open(request, timeout=TIMEOUT_S)) as answer:
-                return answer.status, answer.read(MOST_BYTES)
+                return answer.status, answer.read(MAX_BYTES)
         except (OSError, HTTPException) as error:
             reason = error.reason if isinstance(error, URLError) else error
             raise GridError(f"{url.partition('?')[0]}: cannot be reached ({reason})") from error

@@ -19,7 +19,7 @@ from market.homes.batch.optimise import Optima, optimise
 from market.homes.batch.pattern import BatchValues, Structure
 from market.homes.batch.standard_form import IntArray, StandardForm
 from market.homes.checks import FloatArray
-from market.homes.program import MOST_FORMS, Alike
+from market.homes.program import MAX_FORMS, Alike
 
 UNKNOWNS_WORTH_THREADS = 10_000
 """Total number of unknowns above which using threads is worth their overhead."""
@@ -173,7 +173,7 @@ class _SameStructure:
         return Optima(u, y, binding, factors, proven, factored, unpriced, Point(*halfway), begun)
 
 
-@lru_cache(MOST_FORMS)
+@lru_cache(MAX_FORMS)
 def _structure_of(homes: Alike[StandardForm]) -> Structure:
     return Structure.of(homes.example)
 

@@ -18,7 +18,7 @@ from market.homes.batch.pattern import BatchValues, Pattern
 from market.homes.checks import FloatArray
 
 ITERATIONS = 60
-MOST_RHO, LEAST_RHO = 1e-6, 1e-10
+MAX_RHO, LEAST_RHO = 1e-6, 1e-10
 SHORT_OF_THE_EDGE = 0.99
 """Share of the distance to the nearest bound that a step covers."""
 
@@ -72,7 +72,7 @@ def start(pattern: Pattern, values: BatchValues, at: Point, work: Work) -> None:
         at.y[i, 0], work.w[i, 0], work.shift[i, 0] = 0.0, 1.0, 0.0
     gradient(work.r, pattern, values, at.u, at.y, ALONE)
     inequality_residual(work.rc, pattern, values, at.u, ALONE)
-    factor(work.factors, pattern, values, work.w, MOST_RHO, MOST_RHO, ALONE)
+    factor(work.factors, pattern, values, work.w, MAX_RHO, MAX_RHO, ALONE)
     _direction(pattern, values, work)
     least, most = 0.0, 0.0
     for i in range(k):
@@ -105,7 +105,7 @@ def approach(pattern: Pattern, values: BatchValues, at: Point, work: Work, goal:
             mean += at.s[i, 0] * at.y[i, 0] / k
         if not mean > goal:
             return not np.isnan(mean)
-        rho = min(MOST_RHO, max(LEAST_RHO, 1e-2 * mean))
+        rho = min(MAX_RHO, max(LEAST_RHO, 1e-2 * mean))
         factor(work.factors, pattern, values, work.w, rho, rho, ALONE)
         _direction(pattern, values, work)
         _correct(at, work, mean)

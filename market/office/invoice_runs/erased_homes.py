@@ -12,12 +12,12 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_section import MeterUse
 from market.data.splits.points import PointDirection
 from market.households.household import Household
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.town.records.points import MeteringPoint
 
 
 def billed_to_erased(
-    office: Office, sent: Mapping[str, Sequence[IssuedInvoice]], month: date
+    office: InvoiceRunContext, sent: Mapping[str, Sequence[IssuedInvoice]], month: date
 ) -> dict[str, list[str]]:
     """Return the homes whose meter was already billed to an erased home on one of their days.
 

@@ -18,7 +18,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import Gap, read_gap
 from market.billing.invoicing.payment import InvoicePayment
-from market.office.invoice_runs.months import Office, read_known_accounts
+from market.office.invoice_runs.months import InvoiceRunContext, read_known_accounts
 from market.office.invoice_runs.report import Pending, RunReport
 from market.office.invoice_runs.uneven_accounts import evening_reference, find_uneven
 from market.tariffs.invoice_lines import to_cents
@@ -37,7 +37,7 @@ class _Leftover(NamedTuple):
 
 
 async def report_former_homes(
-    office: Office,
+    office: InvoiceRunContext,
     customers: Customers,
     sent: Mapping[str, Sequence[IssuedInvoice]],
     accounts: Mapping[str, Account],
@@ -75,7 +75,7 @@ async def report_former_homes(
             run.unpaid.append(Pending(home=home, month=left[home].replace(day=1), cents=-cents))
 
 
-def _still_invoiced(office: Office, run: RunReport, *, since: date) -> set[str]:
+def _still_invoiced(office: InvoiceRunContext, run: RunReport, *, since: date) -> set[str]:
     """Return the homes that get a document in this run or in a later one."""
     homes = {each.home for each in run.invoices}
     homes |= {each.home for each in run.held}
@@ -122,7 +122,7 @@ def _withheld_earnings(
 
 
 async def _warn_of_accounts(
-    office: Office, run: RunReport, differing: Mapping[str, _Leftover], withheld: Mapping[str, int]
+    office: InvoiceRunContext, run: RunReport, differing: Mapping[str, _Leftover], withheld: Mapping[str, int]
 ) -> dict[str, int]:
     """Add warnings to a run's report, and return the credits that the settled accounts can pay, in cents."""
     books = await asyncio.to_thread(Receivables, office.town.invoices)

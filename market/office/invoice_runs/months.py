@@ -43,7 +43,7 @@ NOT_FINAL: Final = "readings are provisional; import final ones, or switch off w
 
 
 @dataclass(frozen=True, slots=True)
-class Office:
+class InvoiceRunContext:
     """The market folder, records and ledger clients that a run of invoices uses.
 
     Attributes
@@ -113,7 +113,7 @@ def first_closed_day(town: Town) -> date:
     return town.settings.day.bill_closed_days_from or min(town.tariffs.first_days(), default=date.max)
 
 
-async def read_known_accounts(office: Office, homes: Iterable[str]) -> dict[str, Account]:
+async def read_known_accounts(office: InvoiceRunContext, homes: Iterable[str]) -> dict[str, Account]:
     """Return homes' accounts by party id; a home that the ledger has never billed may have none."""
     found: dict[str, Account] = {}
     for party_id in map(office.town.party, homes):
@@ -126,7 +126,7 @@ async def read_known_accounts(office: Office, homes: Iterable[str]) -> dict[str,
 
 
 async def read_month(
-    office: Office,
+    office: InvoiceRunContext,
     first: date,
     prices: MorePrices,
     *,
@@ -230,7 +230,7 @@ class _LedgerDays:
         return is_regained or (home, day) in self.outdated
 
 
-async def _read_days(office: Office, first: date, only: Collection[str]) -> _LedgerDays:
+async def _read_days(office: InvoiceRunContext, first: date, only: Collection[str]) -> _LedgerDays:
     town, statements = office.town, []
     for slots in map(town.settings.slots_of, days_of(first)):  # the rows of a whole month take much memory
         statements += await asyncio.to_thread(office.records.statements, slots.start, slots.stop)
@@ -255,7 +255,7 @@ async def _read_days(office: Office, first: date, only: Collection[str]) -> _Led
     )
 
 
-def _other_meters(office: Office, first: date) -> dict[str, tuple[str, Weights]]:
+def _other_meters(office: InvoiceRunContext, first: date) -> dict[str, tuple[str, Weights]]:
     """Return a month's split meters. Invoices call one by its ID if it has its member's own name."""
     if not (split := weights_in(read_weights(office.town.invoices), first)):
         return {}
@@ -269,7 +269,7 @@ def _other_meters(office: Office, first: date) -> dict[str, tuple[str, Weights]]
 
 
 def _outdated_days(
-    office: Office, days: Sequence[date], billed: Sequence[BilledPeriod]
+    office: InvoiceRunContext, days: Sequence[date], billed: Sequence[BilledPeriod]
 ) -> tuple[set[tuple[str, date]], list[str]]:
     """Return the (home, day) pairs to bill by new readings, and warnings for those that need a clerk."""
     outdated = set[tuple[str, date]]()
@@ -309,7 +309,7 @@ def awaiting_final(month: Month, days: Sequence[date]) -> list[str]:
     return [f"{named}: {reason}" for reason, own in by_reason.items() for named in name_days(own)]
 
 
-def _late_prices(office: Office, first: date) -> dict[date, DayPrices]:
+def _late_prices(office: InvoiceRunContext, first: date) -> dict[date, DayPrices]:
     """Return the real spot prices of the month's days that were billed at a substitute, stored or fetched."""
     town = office.town
     days = days_of(first)
@@ -326,7 +326,7 @@ def _tariff_of(town: Town, first: date) -> Tariff:
     return replace(town.tariff(), name=own.name, vat_percent=own.vat_percent)
 
 
-async def _period(office: Office, day: date) -> Period | None:
+async def _period(office: InvoiceRunContext, day: date) -> Period | None:
     try:
         return await office.archive.evaluate("metering:read_period", _ref(office.town, day), whole(Period))
     except Refused as refusal:
@@ -349,7 +349,7 @@ def _require_prices(
 
 
 async def _tariff_days(
-    office: Office, day: date, homes: Sequence[str], period: Period | None
+    office: InvoiceRunContext, day: date, homes: Sequence[str], period: Period | None
 ) -> dict[str, TariffDay]:
     """Return a day to be billed by the tariff, for each home with complete readings.
 

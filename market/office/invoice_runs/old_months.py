@@ -13,7 +13,7 @@ from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import days_of, months_later
 from market.billing.invoicing.numbering import Gap
 from market.billing.invoicing.terms import InvoiceTerms
-from market.office.invoice_runs.months import Office, first_closed_day
+from market.office.invoice_runs.months import InvoiceRunContext, first_closed_day
 from market.town.folder import SETTINGS
 
 
@@ -25,7 +25,7 @@ class OldMonths(NamedTuple):
 
 
 def find_old_months(
-    office: Office, customers: Customers, terms: InvoiceTerms, months: Sequence[date], gap: Gap
+    office: InvoiceRunContext, customers: Customers, terms: InvoiceTerms, months: Sequence[date], gap: Gap
 ) -> OldMonths:
     """Return the months that still need an invoice, except the run's own `months` and lost months.
 
@@ -65,12 +65,12 @@ def find_old_months(
     return found
 
 
-def _billed_homes(office: Office, month: date) -> set[str]:
+def _billed_homes(office: InvoiceRunContext, month: date) -> set[str]:
     starts_s = (office.town.settings.slots_of(day).start for day in days_of(month))
     return set().union(*map(office.records.billed_homes, starts_s))
 
 
-def _absent_homes(office: Office, customers: Customers, month: date) -> set[str]:
+def _absent_homes(office: InvoiceRunContext, customers: Customers, month: date) -> set[str]:
     """Return the homes that left before a month or joined after it."""
     stays = {each.home: customers.homes.get(each.home, each) for each in office.records.households()}
     end = months_later(month, 1)
@@ -80,7 +80,7 @@ def _absent_homes(office: Office, customers: Customers, month: date) -> set[str]
 
 
 def _due_months(
-    office: Office, customers: Customers, terms: InvoiceTerms, through: date
+    office: InvoiceRunContext, customers: Customers, terms: InvoiceTerms, through: date
 ) -> Iterator[tuple[str, date]]:
     """Yield each home with each of its months since its first bill whose invoice period is over."""
     town = office.town

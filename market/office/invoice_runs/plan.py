@@ -32,8 +32,8 @@ from market.office.invoice_runs import after_restore
 from market.office.invoice_runs.erased_homes import billed_to_erased
 from market.office.invoice_runs.former_homes import report_former_homes
 from market.office.invoice_runs.months import (
+    InvoiceRunContext,
     MorePrices,
-    Office,
     TownMonth,
     awaiting_final,
     first_closed_day,
@@ -81,7 +81,12 @@ class RunPlan:
 
 
 async def make_plan(
-    office: Office, customers: Customers, through: date, progress: Progress, *, settles: bool = False
+    office: InvoiceRunContext,
+    customers: Customers,
+    through: date,
+    progress: Progress,
+    *,
+    settles: bool = False,
 ) -> RunPlan:
     """Make the new invoices up to the month of `through`; raise `InvoicesHeld` after a restore.
 
@@ -105,7 +110,7 @@ async def make_plan(
 
 
 async def _make_issuer(
-    office: Office, customers: Customers, scope: RunScope, accounts: dict[str, Account]
+    office: InvoiceRunContext, customers: Customers, scope: RunScope, accounts: dict[str, Account]
 ) -> Issuer:
     folder, homes = office.town.invoices, scope.homes
     return Issuer(
@@ -128,7 +133,7 @@ async def _make_issuer(
     )
 
 
-def _credit_rule(office: Office, accounts: dict[str, Account]) -> CreditRule:
+def _credit_rule(office: InvoiceRunContext, accounts: dict[str, Account]) -> CreditRule:
     """Return the market's rule. It asks the ledger only when it is needed, and only from another thread."""
     town = office.town
     loop = asyncio.get_running_loop()
@@ -151,7 +156,7 @@ class _Planner:
 
     def __init__(
         self,
-        office: Office,
+        office: InvoiceRunContext,
         customers: Customers,
         scope: RunScope,
         issuer: Issuer,
@@ -320,7 +325,7 @@ class _Planner:
 
 
 async def _split_month(
-    office: Office,
+    office: InvoiceRunContext,
     customers: Customers,
     first: date,
     issuer: Issuer,
@@ -353,7 +358,7 @@ async def _split_month(
 
 
 def _months_by_hand(
-    office: Office, months: Sequence[date], issued: Sequence[IssuedInvoice], last: RunReport | None
+    office: InvoiceRunContext, months: Sequence[date], issued: Sequence[IssuedInvoice], last: RunReport | None
 ) -> list[date]:
     """Return the months that an earlier release has invoiced, or has asked the clerk to finish by hand."""
     found = {each.first.replace(day=1) for each in issued if each.format <= 2}
@@ -367,7 +372,7 @@ def _months_by_hand(
 
 
 def _left_out(
-    office: Office, customers: Customers, issuer: Issuer, found: TownMonth, *, is_by_hand: bool
+    office: InvoiceRunContext, customers: Customers, issuer: Issuer, found: TownMonth, *, is_by_hand: bool
 ) -> Iterator[str]:
     """Yield a note for the days that no invoice covers, with the reason."""
     month = found.month

@@ -25,7 +25,7 @@ from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import InvoicesBusy, last_number
 from market.endpoint import Endpoint
 from market.office.invoice_runs.drafts import keep_drafts
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.progress import Job, lock_job, progress_saver, save_job
 from market.office.invoice_runs.report import RunReport
 from market.office.invoice_runs.run import clerks_run, write_run
@@ -188,7 +188,9 @@ async def _run(town: Town, request: _ServiceRequest | _PortalRequest) -> RunRepo
         records = stack.enter_context(closing(town.records()))
         if isinstance(request, _ServiceRequest):
             async with ledger.client(town.member("utility")) as utility:
-                office = Office(town, records, utility, utility.acting_as(town.member("bank")), request.now_s)
+                office = InvoiceRunContext(
+                    town, records, utility, utility.acting_as(town.member("bank")), request.now_s
+                )
                 return await write_run(office, through=request.through)
         if (start_s := request.simulated_s) is not None:  # the parent's clock jumps, and its ledger follows
             client = stack.enter_context(Client(ledger.addresses, ca_certificate=ledger.ca_certificate))

@@ -25,7 +25,7 @@ from market.endpoint import Endpoint
 from market.office.change_log import SERVICE, author_of, follow_files, log_invoice_run
 from market.office.customers import customers_of
 from market.office.invoice_runs.drafts import forget_drafts
-from market.office.invoice_runs.months import Office, read_known_accounts
+from market.office.invoice_runs.months import InvoiceRunContext, read_known_accounts
 from market.office.invoice_runs.plan import Progress, make_plan
 from market.office.invoice_runs.report import (
     CHANGED,
@@ -75,7 +75,9 @@ async def clerks_run(
     if not is_preview:
         await bill_waiting_days(town, records, town.settings.calendar.day(now_s))
     async with ledger.client(town.member("utility")) as utility:
-        office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s, at_year_end)
+        office = InvoiceRunContext(
+            town, records, utility, utility.acting_as(town.member("bank")), now_s, at_year_end
+        )
         if is_preview:
             return await preview_run(office, progress=progress, drafts=drafts)
         run = await write_run(office, progress=progress, by=author_of(account))
@@ -88,7 +90,7 @@ async def clerks_run(
 
 
 async def preview_run(
-    office: Office, *, progress: Progress = lambda *_: None, drafts: Drafts = lambda _: None
+    office: InvoiceRunContext, *, progress: Progress = lambda *_: None, drafts: Drafts = lambda _: None
 ) -> RunReport:
     """Return the run that `write_run` would write now, without changing or locking anything."""
     customers = await asyncio.to_thread(customers_of, office.town, office.records)
@@ -99,7 +101,7 @@ async def preview_run(
 
 
 async def write_run(
-    office: Office,
+    office: InvoiceRunContext,
     *,
     through: date | None = None,
     progress: Progress = lambda *_: None,
@@ -180,7 +182,7 @@ async def write_run(
     return run
 
 
-async def _even_out_meters(office: Office, through: date) -> None:
+async def _even_out_meters(office: InvoiceRunContext, through: date) -> None:
     """Bring the ledger accounts of split meters to zero, because their members pay for them by invoice."""
     split = weights_in(read_weights(office.town.invoices), through)
     for account in (await read_known_accounts(office, split)).values():
@@ -207,7 +209,7 @@ def _files_of_cut_run(town: Town) -> list[str]:
     return sorted(names | {each.file for each in orders if each.number in numbers and each.attempt == 1})
 
 
-def _note_unbanked(office: Office, through: date) -> None:
+def _note_unbanked(office: InvoiceRunContext, through: date) -> None:
     """Record which earlier invoices are about to get bank files.
 
     If this run is interrupted, the next run can then still report those files.
@@ -218,12 +220,12 @@ def _note_unbanked(office: Office, through: date) -> None:
         keep_run(office.town, replace(last, bank_numbers=sorted(numbers.union(last.bank_numbers or ()))))
 
 
-def _last_month(office: Office) -> date:
+def _last_month(office: InvoiceRunContext) -> date:
     return months_later(office.today, -1)
 
 
 async def _with_waiting_payments(
-    run: RunReport, office: Office, customers: Customers, new: Sequence[IssuedInvoice]
+    run: RunReport, office: InvoiceRunContext, customers: Customers, new: Sequence[IssuedInvoice]
 ) -> RunReport:
     """Add the payments that are in no bank file, including payouts that the ledger has just refused."""
     folder, today = office.town.invoices, office.today

@@ -13,7 +13,7 @@ from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import Gap, require_resumed
 from market.billing.invoicing.terms import InvoiceTerms, read_terms
 from market.households.household import Household
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.old_months import OldMonths, find_old_months
 from market.office.invoice_runs.report import RunReport
 from market.town.modes import MONTHS
@@ -52,7 +52,7 @@ class RunScope:
 
 
 async def choose_months(
-    office: Office, customers: Customers, through: date, last: RunReport | None
+    office: InvoiceRunContext, customers: Customers, through: date, last: RunReport | None
 ) -> RunScope:
     """Choose the months of a run, and read their invoices; raise `InvoicesHeld` after a restore."""
     from market.billing.invoicing.documents import read_issued  # loads slowly

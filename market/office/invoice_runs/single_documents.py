@@ -44,9 +44,9 @@ from market.town.records.change_log import ChangeAuthor, ChangeSubject
 from market.typed_numbers import PERCENT, parse_cents, parse_number
 from market.units import money
 
-PATIENCE_S: Final = 5.0
-MOST_TEXT: Final = 140
-MOST_DAYS_BACK: Final = 3 * 366
+TIMEOUT_S: Final = 5.0
+MAX_TEXT: Final = 140
+MAX_DAYS_BACK: Final = 3 * 366
 
 
 class DocumentRefused(BillingError):
@@ -99,7 +99,7 @@ def _texts(terms: HomeTerms) -> dict[str, str]:
 
 
 @dataclass(frozen=True, slots=True)
-class DocumentDesk:
+class DocumentService:
     """Writes a clerk's single documents. If a method raises `BillingError`, it has changed nothing.
 
     Set `has_lock` if the caller already holds the lock of the invoice folder.
@@ -125,11 +125,11 @@ class DocumentDesk:
         """Charge a home, or credit it a negative amount; a credit may belong to an `invoice`."""
         text = " ".join(text.split())
         day = day or self.today
-        if not 0 < len(text) <= MOST_TEXT or not text.isprintable():
-            raise DocumentRefused("Say what it is for, in at most %(most)s letters.", most=MOST_TEXT)
+        if not 0 < len(text) <= MAX_TEXT or not text.isprintable():
+            raise DocumentRefused("Say what it is for, in at most %(most)s letters.", most=MAX_TEXT)
         if not net_cents:
             raise DocumentRefused("The amount is zero. Write one such as 12.50.")
-        if not self.today - timedelta(days=MOST_DAYS_BACK) <= day <= self.today:
+        if not self.today - timedelta(days=MAX_DAYS_BACK) <= day <= self.today:
             raise DocumentRefused("Name a day of the last three years, up to today.")
         with self._turn(write) as customers:
             heading, sent = self._heading(customers, home)
@@ -270,7 +270,7 @@ class DocumentDesk:
 
         folder = self.town.invoices
         customers = customers_of(self.town, self.records)
-        with writing(folder, patience_s=PATIENCE_S) if write and not self.has_lock else nullcontext():
+        with writing(folder, patience_s=TIMEOUT_S) if write and not self.has_lock else nullcontext():
             require_resumed(folder)
             if write:
                 self.records.require_writable()  # the work must be recorded in the change log

@@ -34,7 +34,7 @@ from market.data.curves.plausibility import OVER_CONNECTION, SPIKE_KW
 from market.data.curves.quality import Quality
 from market.data.splits.points import STEP_S, PointDirection
 from market.local_time import Ints
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from market.town.folder import Town
 from market.town.readings.split_months import (
@@ -143,7 +143,7 @@ class SplitPricing:
 
 
 async def make_split_bills(
-    office: Office,
+    office: InvoiceRunContext,
     customers: Customers,
     first: date,
     is_due: Callable[[str], bool],
@@ -169,7 +169,9 @@ async def make_split_bills(
     return await asyncio.to_thread(_make, office, customers, first, is_due, billed, held=held)
 
 
-async def settle_split(office: Office, bills: SplitBills, has_account: Callable[[str], bool]) -> None:
+async def settle_split(
+    office: InvoiceRunContext, bills: SplitBills, has_account: Callable[[str], bool]
+) -> None:
     """Put a month's sums and new bills on the ledger, which moves their money.
 
     A bill that the ledger refuses is taken out of `bills`, and its member is held back.
@@ -193,7 +195,7 @@ async def settle_split(office: Office, bills: SplitBills, has_account: Callable[
             bills.figures[next(home for home in bills.figures if town.party(home) == party_id)] = [reason]
 
 
-async def _bill(office: Office, start_s: int, amounts: list[SplitAmount]) -> dict[str, str]:
+async def _bill(office: InvoiceRunContext, start_s: int, amounts: list[SplitAmount]) -> dict[str, str]:
     """Submit all bills that the ledger accepts, and return the reasons for the refused ones by party."""
     try:
         await _client(office).submit("metering:bill_split", BillSplit(slot_start_s=start_s, bills=amounts))
@@ -206,11 +208,11 @@ async def _bill(office: Office, start_s: int, amounts: list[SplitAmount]) -> dic
     return {}
 
 
-def _client(office: Office) -> AsyncClient:
+def _client(office: InvoiceRunContext) -> AsyncClient:
     return cast("AsyncClient", office.utility)  # a market's office always has a gateway's
 
 
-async def _open_account(office: Office, party_id: str) -> None:
+async def _open_account(office: InvoiceRunContext, party_id: str) -> None:
     """Open an account. Bills need no credit, but a direct debit that comes back does."""
     registrar = _client(office).acting_as(office.town.member("registrar"))
     try:
@@ -224,7 +226,7 @@ async def _open_account(office: Office, party_id: str) -> None:
 
 
 def _make(
-    office: Office,
+    office: InvoiceRunContext,
     customers: Customers,
     first: date,
     is_due: Callable[[str], bool],

@@ -20,7 +20,7 @@ from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issuer import Issuer
 from market.billing.invoicing.numbering import Gap, read_gap, write_gap
 from market.billing.invoicing.terms import read_terms
-from market.office.invoice_runs.months import Office, TownMonth
+from market.office.invoice_runs.months import InvoiceRunContext, TownMonth
 from market.town.folder import Town
 from network.client import Refused
 
@@ -54,7 +54,7 @@ def void_bills(town: Town, issuer: Issuer, found: TownMonth, homes: Iterable[str
             yield _void(town.party(home), month.first), nano
 
 
-async def book_void_bills(office: Office, bills: Iterable[VoidBill]) -> None:
+async def book_void_bills(office: InvoiceRunContext, bills: Iterable[VoidBill]) -> None:
     """Book each void bill's amount on the ledger once, so that the invoices' payments settle the accounts."""
     amounts_nano = dict(bills)
     gap = read_gap(office.town.invoices)
@@ -77,7 +77,9 @@ def evening_reference(gap: Gap) -> str:
     return f"by-hand-{gap.last_number}"
 
 
-async def find_uneven(office: Office, gap: Gap, books: Receivables, homes: Container[str]) -> set[str]:
+async def find_uneven(
+    office: InvoiceRunContext, gap: Gap, books: Receivables, homes: Container[str]
+) -> set[str]:
     """Return the given homes whose account may differ from their invoices, unless a clerk settled it."""
     town, day = office.town, office.town.settings.day
     terms = read_terms(town.invoices, day.invoice_period)

@@ -14,8 +14,8 @@ from market.portal.people.access import public
 View = TypeVar("View", bound=Callable[..., Any])
 
 PREFIX: Final = "/api/v1"
-MOST_ITEMS: Final = 500
-PageSize = Annotated[int, Meta(ge=1, le=MOST_ITEMS, description="The most items to return.")]
+MAX_ITEMS: Final = 500
+PageSize = Annotated[int, Meta(ge=1, le=MAX_ITEMS, description="The most items to return.")]
 
 
 class FieldProblem(msgspec.Struct, frozen=True):

@@ -29,7 +29,7 @@ from wattloom.logs import log
 
 bp = Blueprint("escrow", __name__)
 
-MOST_PURSES: Final = 2_000
+MAX_PURSES: Final = 2_000
 """Maximum number of purses that one request looks up on the ledger."""
 
 LATEST, LATEST_DAYS = 10, 7
@@ -154,7 +154,7 @@ def _holds(client: Client, book: dict[PurseRef, list[BookEntry]], paid: Collecti
     for purse, entries in book.items():
         if not (unpaid := [each for each in entries if each.commitment_id not in paid]):
             continue
-        if (asked := asked + 1) > MOST_PURSES:
+        if (asked := asked + 1) > MAX_PURSES:
             groups["unchecked"] += unpaid
             continue
         # A hold node cannot tell a withdrawal from a purchase, and the ledger lists only purchases.

@@ -30,7 +30,7 @@ from market.read_model.search import (
 bp = Blueprint("explorer", __name__)
 
 PAGE: Final = 50
-MOST_EXPORTED: Final = 100_000
+MAX_EXPORTED: Final = 100_000
 BEHIND_S: Final = 300
 """The index counts as behind if its last block is older than this, s."""
 
@@ -93,10 +93,10 @@ def search() -> PageResponse[Found]:
 @bp.get("/console/explorer.csv")
 def as_csv() -> Response:
     """Download all search results as CSV."""
-    entries = _entries(_understood(_typed()), most=MOST_EXPORTED + 1)
-    if len(entries) > MOST_EXPORTED:
+    entries = _entries(_understood(_typed()), most=MAX_EXPORTED + 1)
+    if len(entries) > MAX_EXPORTED:
         raise ConsoleError(
-            gettext("An export holds at most %(most)s rows. Choose a day or a home.", most=MOST_EXPORTED), 422
+            gettext("An export holds at most %(most)s rows. Choose a day or a home.", most=MAX_EXPORTED), 422
         )
     rows = (
         (

@@ -38,7 +38,7 @@ bp = Blueprint("grid", __name__)
 bp.add_app_template_global(calls_of)
 bp.add_app_template_global(can_be_called)
 
-MOST_MINUTES: Final = 25 * 60
+MAX_MINUTES: Final = 25 * 60
 LOGGED: Final = ("programme", "group", "start", "end", "minutes", "kw", "import_kw", "export_kw")
 """The form fields that are recorded in the change log."""
 
@@ -100,7 +100,7 @@ def _run(member: ClientIdentity, act: Callable[[AsyncClient], Awaitable[T]]) -> 
             endpoint.addresses,
             ca_certificate=endpoint.ca_certificate,
             identity=member,
-            patience_s=signing.PATIENCE_S,
+            patience_s=signing.TIMEOUT_S,
             clock=endpoint.clock,
         ) as client:
             return await act(client)
@@ -163,7 +163,7 @@ def announce() -> ResponseReturnValue:
     async def act(client: AsyncClient) -> bool:
         ref = _event()
         form = request.form
-        duration_s = 60 * parsing.scaled(gettext("Minutes"), form.get("minutes", ""), 1, most=MOST_MINUTES)
+        duration_s = 60 * parsing.scaled(gettext("Minutes"), form.get("minutes", ""), 1, most=MAX_MINUTES)
         wanted_w = parsing.power_w("kW", form.get("kw") or "0")
         parsing.checked(Announce(programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s))
         return (await operator.announce_once(client, ref, duration_s, wanted_w=wanted_w))[1]

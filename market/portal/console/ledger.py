@@ -39,7 +39,7 @@ class _NodeNames(msgspec.Struct, frozen=True):
 def read_ledger(portal: Portal | None = None) -> Reader:
     """Return a ledger reader with the auditor's key, for use in a `with` block."""
     portal = portal or the_portal()
-    return Reader(portal.ledger(), portal.town.member("auditor"), patience_s=signing.PATIENCE_S)
+    return Reader(portal.ledger(), portal.town.member("auditor"), patience_s=signing.TIMEOUT_S)
 
 
 def unanswered(error: ClientError) -> str:

@@ -32,7 +32,7 @@ from market.agents.pairing import (
 )
 from market.agents.private import facts as private
 from market.agents.private.desk import AskedOrder
-from market.agents.private.trade import LONGEST_S, MOST_NANO_PER_WH
+from market.agents.private.trade import LONGEST_S, MAX_NANO_PER_WH
 from market.grid.baselines import own_baseline
 from market.holds.declarations import countersign
 from market.households.consent import Purpose
@@ -235,7 +235,7 @@ def countersignature() -> Response:
     household, asked = signed(private.AskCountersignature)
     deal = asked.deal
     most_wh = household.connection_kw * WH_PER_KWH * min(deal.ends_at_s - deal.starts_at_s, LONGEST_S) / 3_600
-    is_possible = deal.energy_wh <= most_wh and deal.price_nano_per_wh <= MOST_NANO_PER_WH
+    is_possible = deal.energy_wh <= most_wh and deal.price_nano_per_wh <= MAX_NANO_PER_WH
     if not is_possible or purpose_of(deal) != asked.commitment.purpose:
         _refuse(422, "the deal is beyond the limits of a private trade, or is not the commitment's")
     # Otherwise a key could sell energy that the home delivers after the key has been revoked.
@@ -298,7 +298,7 @@ def _has_signed(public_key: str) -> bool:
         key.verify(signature, pairing.signed_bytes(request.path, home, at_s, request.get_data()))
     except IdentityRejected:
         return False
-    if abs(at_s - (now_s := int(time.time()))) > pairing.MOST_SKEW_S:
+    if abs(at_s - (now_s := int(time.time()))) > pairing.MAX_SKEW_S:
         abort(answer(PortalProblem(error="the agent's clock is wrong", now_s=now_s), 401))
     return True
 

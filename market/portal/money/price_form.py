@@ -11,9 +11,9 @@ from market.portal.context import the_portal
 from market.portal.form_fields import CENTS, FormError, read_number
 from market.portal.formats import cents_unit
 from market.portal.language import gettext
-from market.portal.money.stated_prices import MOST_ROWS, StatedPrices
+from market.portal.money.stated_prices import MAX_ROWS, StatedPrices
 
-MOST_CENTS: Final = 200
+MAX_CENTS: Final = 200
 FIRST_YEAR, LAST_YEAR = 2000, 2099
 
 
@@ -27,8 +27,8 @@ def save_prices(home: str, fields: Sequence[str]) -> None:
     prices = {f"{each}_nano_per_wh": _read_cents(each) for each in fields}
     if all(each is None for each in prices.values()):
         raise FormError(gettext("Enter a price."))
-    if len({since, *(each.since for each in book.of(home))}) > MOST_ROWS:
-        raise FormError(gettext("At most %(most)s entries are kept. Remove an old one.", most=MOST_ROWS))
+    if len({since, *(each.since for each in book.of(home))}) > MAX_ROWS:
+        raise FormError(gettext("At most %(most)s entries are kept. Remove an old one.", most=MAX_ROWS))
     book.put(home, since, StatedPrices(since=since, **prices))
 
 
@@ -56,7 +56,7 @@ def _read_cents(name: str) -> int | None:
         return None
     cents = read_number(name, CENTS)
     least = int(name == "supplier")  # 0.24 is surely meant in euros
-    if cents is None or not least <= cents <= MOST_CENTS:
-        values = {"field": price_label(name), "least": least, "most": MOST_CENTS, "unit": cents_unit()}
+    if cents is None or not least <= cents <= MAX_CENTS:
+        values = {"field": price_label(name), "least": least, "most": MAX_CENTS, "unit": cents_unit()}
         raise FormError(gettext("%(field)s: enter %(least)s to %(most)s %(unit)s, such as 9.5.", **values))
     return round(cents * NANO_PER_WH_OF_CENT)

@@ -145,7 +145,7 @@ def _prove(asked: Checked) -> BillProof | None:
     stored = portal.records.statements(starts[0], starts[-1] + 1, home=home)
     statements = [each for each in stored if each.slot_start_s in starts] or abort(404)
     try:
-        proof = prove_bills(portal.town, portal.ledger(), statements, patience_s=signing.PATIENCE_S)
+        proof = prove_bills(portal.town, portal.ledger(), statements, patience_s=signing.TIMEOUT_S)
     except (ClientError, TariffError) as error:
         log.warning("no proof of a bill", period=asked.period, reason=str(error))
         return None

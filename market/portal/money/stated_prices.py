@@ -12,7 +12,7 @@ from wattloom.databases import Database
 COMMUNITY: Final = "*"
 """The placeholder for the home's name in the treasurer's rows; no real home can have this name."""
 
-MOST_ROWS: Final = 100
+MAX_ROWS: Final = 100
 
 
 class StatedPrices(msgspec.Struct, frozen=True, kw_only=True):

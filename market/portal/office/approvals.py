@@ -9,7 +9,7 @@ from flask.typing import ResponseReturnValue
 from market.billing.bills.key import BillingError
 from market.office.approval_actions import BankAction, DocumentAction, JoinAccounts, Payouts, Preview, kind_of
 from market.office.approval_requests import ApprovalRequest, waiting_requests
-from market.office.approvals import ApprovalDesk, ApprovalNeeded, is_involved
+from market.office.approvals import ApprovalNeeded, ApprovalService, is_involved
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
@@ -95,12 +95,12 @@ def show_request(needed: ApprovalNeeded) -> ResponseReturnValue:
     return redirect(url_for("office.approvals.review", number=needed.number), 303)
 
 
-def approval_desk() -> ApprovalDesk:
+def approval_desk() -> ApprovalService:
     """Return the desk at which the signed-in account asks for approvals, and gives them."""
     portal = the_portal()
     town = portal.town
     now_s = int(portal.now_s())
-    return ApprovalDesk(town, portal.records, portal.ledger, portal.today(), now_s, the_author())
+    return ApprovalService(town, portal.records, portal.ledger, portal.today(), now_s, the_author())
 
 
 @bp.app_template_global()

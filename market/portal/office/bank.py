@@ -20,7 +20,7 @@ from market.billing.bank.waiting import waiting_numbers
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.ranges import UnknownNumber, find_number, find_numbers, name_invoices
 from market.office.approvals import GuardedBankDesk
-from market.office.bank import BankDesk, BookingResult
+from market.office.bank import BankService, BookingResult
 from market.office.bank_files import as_bank
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
@@ -149,12 +149,12 @@ def return_reason(code: str) -> str:
 
 
 def _figures() -> Bank:
-    arrears, problem = at_desk(BankDesk.arrears)
+    arrears, problem = at_desk(BankService.arrears)
     waiting = waiting_numbers(the_portal().town.invoices)
     return Bank(arrears=arrears, problem=problem, in_no_file=sorted(waiting))
 
 
-def _book(act: Callable[[BankDesk], Awaitable[BookingResult]], **words: object) -> ResponseReturnValue:
+def _book(act: Callable[[BankService], Awaitable[BookingResult]], **words: object) -> ResponseReturnValue:
     try:
         outcome = at_desk(act)
     except BillingError as error:
@@ -178,7 +178,7 @@ def _refused(error: BillingError) -> ResponseReturnValue:
     return render_template("bank.html", figures=_figures(), ages=AGES, shown=SHOWN, refusal=refusal), 422
 
 
-def at_desk(act: Callable[[BankDesk], Awaitable[T]]) -> T:
+def at_desk(act: Callable[[BankService], Awaitable[T]]) -> T:
     """Do something at the bank desk of today."""
     portal = the_portal()
     town = portal.town

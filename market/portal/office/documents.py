@@ -15,9 +15,9 @@ from market.billing.invoicing.terms import PERIOD_MONTHS
 from market.office.approvals import GuardedDocumentDesk
 from market.office.invoice_list import Listed, listed_of
 from market.office.invoice_runs.single_documents import (
-    MOST_TEXT,
-    DocumentDesk,
+    MAX_TEXT,
     DocumentRefused,
+    DocumentService,
     TermsOfHome,
     cents_of,
     percent_of,
@@ -42,7 +42,7 @@ class HomeDocumentsPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/homes/<name>/invoices.json", endpoint="as_json")
 def documents(name: str) -> PageResponse[HomeDocumentsPage]:
     """Show a home's invoice terms and documents; the home sees this as a visit."""
-    return show("home_documents.html", _figures(name), most_text=MOST_TEXT)
+    return show("home_documents.html", _figures(name), most_text=MAX_TEXT)
 
 
 @bp.post("/office/homes/<name>/invoices/terms")
@@ -67,7 +67,7 @@ def charge(name: str) -> ResponseReturnValue:
     if form.get("kind") not in {"charge", "credit"}:
         abort(400)
 
-    def make(desk: DocumentDesk) -> list[IssuedInvoice]:
+    def make(desk: DocumentService) -> list[IssuedInvoice]:
         cents = cents_of(form.get("amount", ""))
         day = day_of_text(form.get("day", ""))
         if day is None and form.get("day"):
@@ -111,7 +111,7 @@ def document_kind(kind: DocumentKind) -> str:
     }.get(kind, "")
 
 
-def _desk() -> DocumentDesk:
+def _desk() -> DocumentService:
     portal = the_portal()
     return GuardedDocumentDesk(portal.town, portal.records, portal.today(), the_account().name)
 
@@ -136,7 +136,9 @@ def _number(name: str) -> int:
     raise DocumentRefused("There is no invoice %(number)s.", number=typed[:30])
 
 
-def _preview_or_write(name: str, make: Callable[[DocumentDesk], list[IssuedInvoice]]) -> ResponseReturnValue:
+def _preview_or_write(
+    name: str, make: Callable[[DocumentService], list[IssuedInvoice]]
+) -> ResponseReturnValue:
     _figures(name)
     try:
         new = make(_desk())
@@ -156,5 +158,5 @@ def _refused(name: str, error: DocumentRefused | InvoicesBusy) -> ResponseReturn
         status = 409
     figures = _figures(name)
     return render_template(
-        "home_documents.html", figures=figures, most_text=MOST_TEXT, problem=problem
+        "home_documents.html", figures=figures, most_text=MAX_TEXT, problem=problem
     ), status

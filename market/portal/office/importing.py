@@ -10,7 +10,7 @@ from flask.typing import ResponseReturnValue
 from market.data.reader_process import ReaderAway
 from market.data.tables.table import DataError
 from market.office.cells import CellProblem
-from market.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_table
+from market.office.home_table import HEADINGS, MAX_ROWS, HomeTable, read_home_table
 from market.office.importing import ImportResult, export_homes, import_homes, template
 from market.office.roster import METERS
 from market.office.today import market_now_s
@@ -33,7 +33,7 @@ class ImportPage(msgspec.Struct, frozen=True, kw_only=True):
     """The columns that a file of homes may have, and its limits."""
 
     columns: list[str] = msgspec.field(default_factory=lambda: list(HEADINGS))
-    most_rows: int = MOST_ROWS
+    most_rows: int = MAX_ROWS
     largest_mb: int = LARGEST_MB
 
 

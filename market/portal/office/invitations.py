@@ -16,7 +16,7 @@ from market.portal.people.inviting import InvitationMethod, Inviting
 
 bp = Blueprint("invitations", __name__)
 
-MOST_MAILS: Final = 100
+MAX_MAILS: Final = 100
 """Most e-mails sent in one request: a proxy waits about a minute for the response."""
 
 
@@ -32,7 +32,7 @@ class InvitationsPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/invitations.json", endpoint="as_json")
 def invitations() -> PageResponse[InvitationsPage]:
     """Show who would be invited: all homes or one `home`; `again` adds those invited before that time."""
-    return show("invitations.html", _figures(), now_s=int(time.time()), most=MOST_MAILS)
+    return show("invitations.html", _figures(), now_s=int(time.time()), most=MAX_MAILS)
 
 
 @bp.post("/office/invitations")
@@ -45,9 +45,9 @@ def invite() -> ResponseReturnValue:
                 gettext("These homes have been invited already. To repeat it, invite them again."), 409
             )
         return download(letters, "letters.csv", "text/csv")
-    mailed = _inviting().send_mails(most=MOST_MAILS, by=the_account().name)
+    mailed = _inviting().send_mails(most=MAX_MAILS, by=the_account().name)
     page = render_template(
-        "invitations.html", figures=_figures(), mailed=mailed, now_s=int(time.time()), most=MOST_MAILS
+        "invitations.html", figures=_figures(), mailed=mailed, now_s=int(time.time()), most=MAX_MAILS
     )
     return page, 503 if mailed.problem else 200
 

@@ -48,7 +48,7 @@ bp = Blueprint("invoices", __name__)
 
 PAGE: Final = 50
 
-MOST_PACKED: Final = 5_000
+MAX_PACKED: Final = 5_000
 """PDFs in one ZIP file."""
 
 WAIT_S: Final = 5.0
@@ -104,7 +104,7 @@ def invoices() -> PageResponse[InvoicesPage]:
         payments=_payments(listed),
     )
     answer = answers.show(
-        "invoices.html", figures, reason_of=_reason, left_of=_left_of, most_packed=MOST_PACKED
+        "invoices.html", figures, reason_of=_reason, left_of=_left_of, most_packed=MAX_PACKED
     )
     if figures.is_billing or (figures.job is not None and figures.job.is_running):
         answer.headers["Refresh"] = "2"
@@ -180,9 +180,9 @@ def packed() -> Response:
     With `names=customer`, each file is named by its printed number and its customer.
     """
     found = find_invoices(the_portal().town, the_portal().records, _query())
-    if not 0 < len(found) <= MOST_PACKED:
+    if not 0 < len(found) <= MAX_PACKED:
         raise ConsoleError(
-            gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MOST_PACKED)
+            gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MAX_PACKED)
         )
     note_visits({each.home for each in found}, CUSTOMER)
     with ExitStack() as stack:

@@ -21,7 +21,7 @@ from market.portal.office.bank import SHOWN, at_desk
 
 bp = Blueprint("letters", __name__)
 
-MOST_SENT: Final = 50
+MAX_SENT: Final = 50
 """E-mails that one click sends, so that the page answers in time."""
 
 
@@ -94,7 +94,7 @@ def send() -> ResponseReturnValue:
     )
     if "again" in form and any(e.last_s > seen_s for e in mailings_of(portal.town) if e.document in named):
         raise ConsoleError(gettext("This document has been sent meanwhile. Open the page again."), 409)
-    sent = list(islice(room.send(named, again="again" in form), MOST_SENT))
+    sent = list(islice(room.send(named, again="again" in form), MAX_SENT))
     return render_template("mail.html", figures=_mail(), sent=sent)
 
 

@@ -38,7 +38,7 @@ LONGEST_SPLIT_UPLOAD: Final = (LARGEST_SPLIT_MB + 1) << 20
 """The size limit of the upload request, bytes; deploy/nginx.conf has the same limit."""
 
 STATE: Final = "run/upload.json"
-MOST_SENTENCES: Final = 20
+MAX_SENTENCES: Final = 20
 
 
 class SplitUpload(msgspec.Struct, frozen=True, kw_only=True):
@@ -119,7 +119,7 @@ def _read(
                 state="imported" if taken.is_taken else "refused",
                 homes=len(taken.homes),
                 days=len(taken.days),
-                sentences=[*taken.left_out, *taken.warnings][:MOST_SENTENCES],
+                sentences=[*taken.left_out, *taken.warnings][:MAX_SENTENCES],
             )
         except Exception as error:  # such as a full disk; the page gets the reason
             log.warning("an upload fails", reason=reason_of(error), exc_info=not is_foreseen(error))

@@ -23,8 +23,8 @@ bp = Blueprint("tokens", __name__)
 FOR_TOKENS: Final = (Permission.CUSTOMERS, Permission.READINGS, Permission.BILLING, Permission.PAYMENTS)
 """The permissions that open some part of the API."""
 LONGEST_LABEL: Final = 60
-MOST_DAYS: Final = 366
-MOST_TOKENS: Final = 100
+MAX_DAYS: Final = 366
+MAX_TOKENS: Final = 100
 
 
 class TokensPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -79,12 +79,12 @@ def _problem(label: str, days: int, permissions: tuple[Permission, ...]) -> str:
         return gettext(
             "Choose a name that no other token has, of at most %(most)s letters.", most=LONGEST_LABEL
         )
-    if not 1 <= days <= MOST_DAYS:
-        return gettext("A token is valid for 1 to %(most)s days.", most=MOST_DAYS)
+    if not 1 <= days <= MAX_DAYS:
+        return gettext("A token is valid for 1 to %(most)s days.", most=MAX_DAYS)
     if not permissions or not set(permissions) <= set(_offered()):
         return gettext("Tick at least one permission that your own account has.")
-    if len(labels) >= MOST_TOKENS:
-        return gettext("There are %(most)s tokens already. Revoke one first.", most=MOST_TOKENS)
+    if len(labels) >= MAX_TOKENS:
+        return gettext("There are %(most)s tokens already. Revoke one first.", most=MAX_TOKENS)
     return ""
 
 

@@ -46,7 +46,7 @@ from wattloom.errors import WattloomError
 INVITED_S: Final = 14 * DAY_S
 SHORTEST_PASSWORD, LONGEST_PASSWORD = 10, 200
 LINK_ID_DIGITS: Final = 12
-MOST_GUEST_LINKS: Final = 100
+MAX_GUEST_LINKS: Final = 100
 """Maximum number of unused guest invitations per home. A further invitation deletes the oldest, so that a
 home cannot fill the database.
 """
@@ -187,7 +187,7 @@ class Accounts:
                 own = select(invitations.c.digest).where(
                     _guests(invitations, home), invitations.c.account == ""
                 )
-                oldest = own.order_by(invitations.c.until_s.desc()).offset(MOST_GUEST_LINKS - 1)
+                oldest = own.order_by(invitations.c.until_s.desc()).offset(MAX_GUEST_LINKS - 1)
                 connection.execute(delete(invitations).where(invitations.c.digest.in_(oldest)))
             invitation = AccountInvitation(role=role, home=home, account=account)
             return _invite(connection, invitation, now_s, by, as_stored(permissions))

@@ -24,7 +24,7 @@ from market.office.homes import HomeState, state_of
 from market.portal.language import PORTAL
 from market.portal.people.accounts import INVITED_S, Accounts
 from market.town.folder import Town
-from market.town.mail import MOST_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
+from market.town.mail import MAX_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject, LoggedChange
 from market.town.settings import MAIL_ADDRESS, MailSettings
@@ -146,7 +146,7 @@ class Inviting:
         unanswered = 0
         for home in homes:
             check_stop()
-            if unanswered == MOST_UNANSWERED:
+            if unanswered == MAX_UNANSWERED:
                 return replace(mailed, problem="the mail server has ended the connection")
             try:
                 if self._send(settings, home, utility, by):

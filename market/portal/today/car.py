@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 from flask import request
 
-from market.households.devices import MOST_WISH_WH, SATURDAY, CarWish
+from market.households.devices import MAX_WISH_WH, SATURDAY, CarWish
 from market.households.household import Household
 from market.households.readings import Reading
 from market.local_time import SlotCalendar
@@ -16,7 +16,7 @@ from market.portal.language import gettext
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
 
-LEAST_KWH, MOST_KWH = 0.1, 200
+LEAST_KWH, MAX_KWH = 0.1, 200
 
 SPARE_S: Final = 2 * 3600
 """Time after its expected end at which a "charge now" request lapses: a nearly full car charges slowly."""
@@ -69,7 +69,7 @@ def read_wish(car: Car, calendar: SlotCalendar, at_s: int) -> CarWish | None:
     if asked not in {"now", "ready-by"}:
         raise FormError(gettext("Choose whether the car charges now, or is ready by a time."))
     more_kwh = read_number("energy_kwh", KWH)
-    if more_kwh is None or not LEAST_KWH <= more_kwh <= MOST_KWH:
+    if more_kwh is None or not LEAST_KWH <= more_kwh <= MAX_KWH:
         raise FormError(gettext("Give the energy to charge in kWh, from 0.1 to 200."))
     more_wh = round(more_kwh * WH_PER_KWH)
     if asked == "now":
@@ -77,7 +77,7 @@ def read_wish(car: Car, calendar: SlotCalendar, at_s: int) -> CarWish | None:
     else:
         ready = read_time("time")
         until_s = next_time_s(calendar, at_s, ready, at_weekends=ready)
-    need_wh = min(max(car.taken_wh, 0) + more_wh, MOST_WISH_WH)
+    need_wh = min(max(car.taken_wh, 0) + more_wh, MAX_WISH_WH)
     return CarWish(until_s=until_s, need_wh=need_wh, at_once=asked == "now")
 
 

@@ -9,10 +9,10 @@ from flask import current_app
 
 from chaincode.escrow.offers import PublicOffer
 from market.agents.forecast.sharing_prices import SharingEstimate
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.letters import is_unconfirmed
 from market.agents.private.purses import purse_for
-from market.agents.private.trade import DeskTrade, Obstacle, TradeStage
+from market.agents.private.trade import Obstacle, StoredTrade, TradeStage
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
@@ -47,7 +47,7 @@ class DeskSite:
         if the ledger does not answer
     """
 
-    desk: TradeDesk
+    desk: PrivateTradeStore
     household: Household
     store: Store
     calendar: SlotCalendar
@@ -287,7 +287,7 @@ def money_figures(site: DeskSite, *, asks_ledger: bool = True) -> MoneyFigures:
     )
 
 
-def trade_figures(trade: DeskTrade, now_s: int) -> TradeFigures:
+def trade_figures(trade: StoredTrade, now_s: int) -> TradeFigures:
     """Return what a page shows of a trade: neither keys nor purses."""
     stage = trade.stage(now_s)
     is_unheard = not trade.is_agreed and trade.left is None and is_unconfirmed(trade)
@@ -313,7 +313,7 @@ def trade_figures(trade: DeskTrade, now_s: int) -> TradeFigures:
     )
 
 
-def trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
+def trade_page(site: DeskSite, trade: StoredTrade) -> TradePage:
     """Return one trade beside the tariff."""
     may_lack_money = trade.side is Side.BUYER and trade.may_leave(site.now_s)
     money = money_figures(site, asks_ledger=may_lack_money)
@@ -337,7 +337,7 @@ def trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
     )
 
 
-def _in_context(site: DeskSite, trade: DeskTrade, offer_keys: Container[str]) -> TradeFigures:
+def _in_context(site: DeskSite, trade: StoredTrade, offer_keys: Container[str]) -> TradeFigures:
     """Return a trade's figures with what the home's public offers and bills say about it."""
     delivered_wh = None
     if trade.paid is not None and trade.paid.energy_wh:

@@ -6,7 +6,7 @@ import secrets
 from flask import request
 
 from market.agents.private.facts import CENT_NANO_PER_WH
-from market.agents.private.trade import MOST_NANO_PER_WH, MOST_WH, most_sold_w
+from market.agents.private.trade import MAX_NANO_PER_WH, MAX_WH, most_sold_w
 from market.negotiation.terms import Side
 from market.portal.form_fields import CENTS, KWH, FormError, read_number
 from market.portal.formats import cent_name, money
@@ -40,8 +40,8 @@ def read_terms() -> tuple[int, int]:
     """Return the form's energy, Wh, and its price, nano per Wh."""
     energy_kwh = read_number("energy_kwh", KWH)
     cents = read_number("price_ct", CENTS)
-    most = MOST_NANO_PER_WH // CENT_NANO_PER_WH
-    if energy_kwh is None or not 1 / WH_PER_KWH <= energy_kwh <= MOST_WH / WH_PER_KWH:
+    most = MAX_NANO_PER_WH // CENT_NANO_PER_WH
+    if energy_kwh is None or not 1 / WH_PER_KWH <= energy_kwh <= MAX_WH / WH_PER_KWH:
         raise FormError(gettext("Give the energy in kWh, such as 0.5."))
     if cents is None or not 1 <= cents <= most:
         problem = gettext("Give the price of a kWh in %(cents)s, from 1 to %(most)s, such as 20.")

@@ -13,8 +13,8 @@ from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from market.agents.private.codes import key_of
-from market.agents.private.desk import MOST_PUBLIC_OFFERS, OfferExceeded
-from market.agents.private.trade import NAME_LETTERS, DeskTrade, TradeStage, terms_of
+from market.agents.private.desk import MAX_PUBLIC_OFFERS, OfferExceeded
+from market.agents.private.trade import NAME_LETTERS, StoredTrade, TradeStage, terms_of
 from market.negotiation.errors import BadAddress, MessageRefused, TooManyMessages, TooManyNegotiations
 from market.negotiation.terms import Side
 from market.portal.answers import PageResponse, show
@@ -141,7 +141,7 @@ def answer(trade_id: str) -> ResponseReturnValue:
     return redirect(url_for("desk.trade", trade_id=trade_id), code=303)
 
 
-def _trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
+def _trade_page(site: DeskSite, trade: StoredTrade) -> TradePage:
     page = trade_page(site, trade)
     if page.trade.stage not in {TradeStage.YOUR_TURN, TradeStage.THEIR_TURN}:
         return page
@@ -208,7 +208,7 @@ def _shown_name(typed: str) -> str:
     return "".join(filter(str.isprintable, typed)).strip()[:NAME_LETTERS]
 
 
-def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
+def _offer(site: DeskSite, trade_id: str) -> StoredTrade:
     form = request.form
     listed = _listed_offer(site)
     if listed is not None:
@@ -261,12 +261,12 @@ def _publish(site: DeskSite, offer_id: str) -> None:
         problem = gettext(
             "You have made %(count)s public offers. Each counts until its delivery begins, "
             "even if you withdraw it.",
-            count=MOST_PUBLIC_OFFERS,
+            count=MAX_PUBLIC_OFFERS,
         )
         raise FormError(problem) from None
 
 
-def _answer(site: DeskSite, trade: DeskTrade) -> None:
+def _answer(site: DeskSite, trade: StoredTrade) -> None:
     desk = site.desk
     action = request.form.get("action")
     answers = request.form.get("answers", "")

@@ -9,8 +9,8 @@ import msgspec
 
 from chaincode.escrow.offers import Offered, PublicOffer
 from market.agents.private.codes import code_of
-from market.agents.private.desk import TradeDesk
-from market.agents.private.trade import DeskOffer, DeskTrade, Obstacle
+from market.agents.private.desk import PrivateTradeStore
+from market.agents.private.trade import Obstacle, StoredOffer, StoredTrade
 
 SHOWN: Final = 50
 
@@ -74,7 +74,10 @@ def fair_choice(offers: Sequence[Offered]) -> list[Offered]:
 
 
 def listed_offers(
-    offers: Sequence[PublicOffer], desk: TradeDesk, starts_s: Container[int], minutes: Container[float]
+    offers: Sequence[PublicOffer],
+    desk: PrivateTradeStore,
+    starts_s: Container[int],
+    minutes: Container[float],
 ) -> list[ListedOffer]:
     """Return the offers to show to a home whose deliveries may have the given starts and durations."""
     keys = {each.offered.offer_id: each.negotiation_key for each in offers}
@@ -100,7 +103,7 @@ def listed_offers(
     return listed
 
 
-def own_offers(offers: Sequence[DeskOffer], trades: Sequence[DeskTrade], now_s: int) -> list[OwnOffer]:
+def own_offers(offers: Sequence[StoredOffer], trades: Sequence[StoredTrade], now_s: int) -> list[OwnOffer]:
     """Return what a page shows of the home's public offers: neither keys nor purses."""
     return [
         OwnOffer(
@@ -118,7 +121,7 @@ def own_offers(offers: Sequence[DeskOffer], trades: Sequence[DeskTrade], now_s: 
     ]
 
 
-def _stage(offer: DeskOffer, sold_wh: int, now_s: int) -> OfferStage:
+def _stage(offer: StoredOffer, sold_wh: int, now_s: int) -> OfferStage:
     if sold_wh == offer.terms.energy_wh:
         return OfferStage.SOLD
     if offer.is_open(now_s):

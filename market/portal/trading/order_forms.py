@@ -24,8 +24,8 @@ from market.portal.trading.gains import exposure_in, slot_outlook
 from market.portal.trading.sharing import sharing_estimates
 from market.units import NANO, WH_PER_KWH
 
-MOST_KWH: Final = 1_000
-MOST_PRICE: Final = 100_000
+MAX_KWH: Final = 1_000
+MAX_PRICE: Final = 100_000
 CENT_NANO: Final = NANO // 100
 
 RecordT = TypeVar("RecordT", bound=Record)
@@ -57,7 +57,7 @@ def takes_suggestion() -> bool:
 def read_energy_wh(portal: Portal, household: Household, fields: Mapping[str, str]) -> int:
     """Read the energy of a trade in one slot; raise `FormRefused` if it is wrong."""
     energy = read_number("energy_kwh", KWH, fields)
-    if energy is None or not 1 / WH_PER_KWH <= energy <= MOST_KWH:
+    if energy is None or not 1 / WH_PER_KWH <= energy <= MAX_KWH:
         raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
     if energy > household.connection_kw * portal.town.settings.slot_s / 3600:
         raise FormRefused(reason("BEYOND_CAPACITY"))
@@ -66,7 +66,7 @@ def read_energy_wh(portal: Portal, household: Household, fields: Mapping[str, st
 
 def checked_price(portal: Portal, start_s: int, price: float | None) -> int:
     """Return the price of a kWh in nano per Wh; raise `FormRefused` unless the slot's book would take it."""
-    if price is None or abs(price) > MOST_PRICE:
+    if price is None or abs(price) > MAX_PRICE:
         raise FormRefused(gettext("Give the price of a kWh in %(cents)s, such as 20.", cents=cent_name()))
     if portal.local(start_s).date() in portal.town.spot_prices.waiting_days():
         raise FormRefused(

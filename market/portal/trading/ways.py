@@ -148,11 +148,12 @@ def by_public_offers(wish: Wish, site: DeskSite, offers: Sequence[ListedOffer]) 
         excess = beyond_demand(site, "", energy_wh, delivery)
         used_wh = energy_wh - (excess.unused_wh if excess else 0)
         sharing = sharing_during(site, delivery)
+        gain = None if sharing is None else gain_against(sharing, used_wh, offer.price_nano_per_wh, buys=True)
         yield TradeWay(
             kind=WayKind.PUBLIC_OFFER,
             energy_wh=energy_wh,
             price_nano_per_wh=offer.price_nano_per_wh + wish.outlook.fee_nano_per_wh,
-            gain=sharing and gain_against(sharing, used_wh, offer.price_nano_per_wh, buys=True),
+            gain=gain,
             offer=offer,
         )
 

@@ -43,7 +43,7 @@ MARGIN_S: Final = 3_600
 
 TOO_LATE: Final = "readings came too late to correct the bills; homes without one pay the tariff"
 
-MOST_NAMED: Final = 20
+MAX_NAMED: Final = 20
 """Largest number of meters or homes that a note in the journal lists."""
 
 
@@ -299,9 +299,9 @@ async def _absent_but_billed(
 
 
 def name_some(names: Sequence[str]) -> str:
-    """Join the first `MOST_NAMED` names with commas, and add the count of the rest."""
-    more = len(names) - MOST_NAMED
-    return ", ".join(names[:MOST_NAMED]) + (f" and {more:,} more" if more > 0 else "")
+    """Join the first `MAX_NAMED` names with commas, and add the count of the rest."""
+    more = len(names) - MAX_NAMED
+    return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
 
 
 async def _withdraw(market: Market, unmeasured: Sequence[Statement], bills: Mapping[str, HomeBill]) -> None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from chaincode.api import Mandate
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
-from chaincode.transactive.conduct import KEPT_OUT_S, MOST_FAULTS, REMEMBERED_S
+from chaincode.transactive.conduct import KEPT_OUT_S, MAX_FAULTS, REMEMBERED_S
 from chaincode.transactive.records import Bill
 from chaincode.transactive.terms import Terms
 from market.agents.plan.day_ahead import STALLED, Opening, limited_at_clearing, open_by_admm, plan_together
@@ -33,7 +33,7 @@ LONGEST_STEP_S: Final = 3 * 3_600
 noon and midnight.
 """
 
-MOST_ATTEMPTS: Final = 3
+MAX_ATTEMPTS: Final = 3
 """Maximum number of sessions for one day."""
 
 TOO_FEW: Final = "no session: fewer than two homes trade"
@@ -73,7 +73,7 @@ async def trade_firmly(
     market.records.forget_session_faults(before_s=start_s - REMEMBERED_S - KEPT_OUT_S)
     barred = kept_out(market.records.session_faults(), start_s) & {each.home_id for each in homes}
     note = None
-    for attempt in range(max(_faults(market, start_s).values(), default=0) + 1, MOST_ATTEMPTS + 1):
+    for attempt in range(max(_faults(market, start_s).values(), default=0) + 1, MAX_ATTEMPTS + 1):
         out = {*barred, *_faults(market, start_s), *left_out, *await _bound(day, homes)}
         note = await _meet(day, [each for each in homes if each.home_id not in out], attempt)
         if note is not None:
@@ -120,8 +120,8 @@ def kept_out(faults: Sequence[SessionFault], day_start_s: int) -> set[str]:
     return {
         home
         for home, days in days_s.items()
-        if len(days) >= MOST_FAULTS
-        and days[-1] - days[-MOST_FAULTS] < REMEMBERED_S
+        if len(days) >= MAX_FAULTS
+        and days[-1] - days[-MAX_FAULTS] < REMEMBERED_S
         and day_start_s - days[-1] < KEPT_OUT_S + 12 * 3_600  # a day may have 25 hours
     }
 
@@ -160,7 +160,7 @@ async def _meet(day: _TradingDay, homes: list[Home], attempt: int) -> str | None
     ]
     terms = _at_pace(opening.terms, market.clock.pace)
     is_new = await coordinator.open(session_id, homes=[each.party_id for each in hosted], terms=terms)
-    needs_all = not is_new and attempt < MOST_ATTEMPTS  # an outage may have kept some homes from joining
+    needs_all = not is_new and attempt < MAX_ATTEMPTS  # an outage may have kept some homes from joining
     session = HostedSession(
         session_id, hosted, market.member("coordinator"), market.clock, is_new=is_new, needs_all=needs_all
     )

@@ -6,9 +6,9 @@ from typing import Final
 from market.grid.figures import figures_of
 from market.grid.limits import read_limits
 from market.service.market import Market
-from wattloom.health import Concern, Part
+from wattloom.health import CheckDefinition, Part
 
-LIMITS: Final = Concern(
+LIMITS: Final = CheckDefinition(
     Part.MARKET,
     "limits",
     "The grid operator: a feeder or transformer may carry more than its limit.",

@@ -60,7 +60,7 @@ event would be void.
 """
 
 
-async def keep_baselines(market: Market) -> None:
+async def refresh_baselines(market: Market) -> None:
     """Compute new baselines if a grid programme lacks recent ones; a ledger failure is only logged."""
     try:
         board = await read_board(market.reader, market.settings.organisation)

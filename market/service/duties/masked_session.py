@@ -42,7 +42,7 @@ from market.units import NANO, WH_PER_KWH
 WITHIN_S: Final = 600
 """Time limit for a session's iterations, s; the service's other duties wait for the session."""
 
-PATIENCE_S: Final = 20.0
+TIMEOUT_S: Final = 20.0
 """Real time that agents in other processes get for a step before a replay's clock jumps past it, s."""
 
 _FATES: Final = {
@@ -151,7 +151,7 @@ def passing_deadlines(market: Market) -> Deadline:
     """Return the callback that lets a replay's clock pass a deadline while others are awaited."""
 
     async def pass_deadline(deadline_s: int) -> None:
-        await asyncio.sleep(PATIENCE_S)
+        await asyncio.sleep(TIMEOUT_S)
         await market.clock.wait_until(deadline_s + 1)
 
     return pass_deadline

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from market.billing.invoicing.numbering import InvoicesBusy
 from market.office.customers import CUSTOMERS
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.report import invoiced_through, last_change, last_run
 from market.office.invoice_runs.run import note_run, write_run
 from market.service.duties.text_results import as_text
@@ -93,7 +93,7 @@ async def _write(market: Market, through: date, *, due_on: date = date.max) -> D
     now_s = int(market.clock.seconds())  # not the duty's time: payment terms run from the real date
     earlier = last_run(market.town)
     if market.invoicing is None:
-        office = Office(market.town, market.records, market.utility, market.member("bank"), now_s)
+        office = InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
         run = await write_run(office, through=through)
     else:
         run = await market.invoicing.write_run(through, now_s)

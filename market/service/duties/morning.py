@@ -27,7 +27,7 @@ from market.service.market import Market
 from market.town.agenda import INCOMPLETE, Duty, DutyResult, Event
 from market.town.periods import LATE_DAYS
 from market.town.readings.estimates import estimate_day, estimated_on
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from market.town.readings.signed import apply_signed
 from network.client import Refused, whole
 from wattloom import DAY_S
@@ -69,7 +69,7 @@ Step = Callable[[Morning], Awaitable[list[DutyResult] | None]]
 
 
 async def _import_meter_files(morning: Morning) -> list[DutyResult]:
-    notes = await asyncio.to_thread(take_inbox, morning.market.town, morning.market.records)
+    notes = await asyncio.to_thread(import_inbox, morning.market.town, morning.market.records)
     return list(map(DutyResult, notes))
 
 

@@ -119,7 +119,7 @@ async def open_days(market: Market) -> list[str]:
     rules_version = (await market.utility.describe()).rules_version
     note_opened(market.town, await _last_opened(market), rules_version)
     # Once a day, to add new files to the inventory.
-    await asyncio.to_thread(inventory.take_stock, market.town.path)
+    await asyncio.to_thread(inventory.update_inventory, market.town.path)
     notes = await _follow_file(market)
     try:
         stated: Tariff | None = await _stated_tariff(market)

@@ -11,9 +11,9 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.posting import COUNTED
 from market.billing.invoicing.numbering import BANK, ISSUED
 from market.service.health.moment import CheckMoment, some_of
-from wattloom.health import Check, Concern, Part
+from wattloom.health import Check, CheckDefinition, Part
 
-STATEMENTS: Final = Concern(
+STATEMENTS: Final = CheckDefinition(
     Part.MARKET,
     "bank_statements",
     "The homes concerned: their debt on the ledger grows until they reach the credit limit.",
@@ -27,7 +27,7 @@ def check_bank(moment: CheckMoment) -> Iterator[Check]:
     if (folder / BANK).is_dir() and (moment.last or not moment.town.is_simulated):  # else no day is known
         parts = (folder / name for name in (BANK, ISSUED, COUNTED))
         changed_ns = tuple(each.stat().st_mtime_ns for each in parts if each.exists())
-        yield STATEMENTS.judge(partial(_statements, folder, moment.today, changed_ns))
+        yield STATEMENTS.run(partial(_statements, folder, moment.today, changed_ns))
 
 
 @lru_cache(maxsize=1)

@@ -22,7 +22,7 @@ from market.town.read_model_lag import lag_of
 from market.town.records import Records
 from market.town.records.journal import Entry
 from wattloom.databases import DatabaseUnusable, require_primary
-from wattloom.health import Check, Concern, Part, dated, is_foreseen, reason_of
+from wattloom.health import Check, CheckDefinition, Part, dated, is_foreseen, reason_of
 from wattloom.logs import log
 
 FRESH_S: Final = 1.0
@@ -35,26 +35,28 @@ which keeps its connections open.
 
 START_DATABASE: Final = "Start the database server, or mend its connection or disk. No restart is needed."
 
-RECORDS: Final = Concern(
+RECORDS: Final = CheckDefinition(
     Part.MARKET,
     "records",
     "All homes: duties wait, devices fall back to their normal mode, and pages fail.",
     START_DATABASE,
 )
-VIEWS: Final = Concern(
+VIEWS: Final = CheckDefinition(
     Part.MARKET, "views", "All homes: pages with bills and trades fail. The market goes on.", START_DATABASE
 )
-VIEWS_BEHIND: Final = Concern(
+VIEWS_BEHIND: Final = CheckDefinition(
     Part.MARKET, "views", "All homes: pages and commands lack bills and trades. None is lost.", CATCH_UP
 )
-ACCOUNTS: Final = Concern(Part.PORTAL, "accounts", "Everybody: nobody can use the portal.", START_DATABASE)
-DECLARED: Final = Concern(
+ACCOUNTS: Final = CheckDefinition(
+    Part.PORTAL, "accounts", "Everybody: nobody can use the portal.", START_DATABASE
+)
+DECLARED: Final = CheckDefinition(
     Part.HOLDS,
     "declared_trades",
     "All homes: bills wait for the hold node's database.",
     f"{START_DATABASE} If the database is lost, name a new node as `hold_node` in market.toml.",
 )
-HANGING: Final = Concern(
+HANGING: Final = CheckDefinition(
     Part.MARKET,
     "checks",
     "All homes: duties and pages may hang too. The other checks show their state before this began.",
@@ -122,7 +124,7 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
     last: Entry | None = None
     try:
         last = (records := open_records()).last_entry()
-        found = [RECORDS.judge(partial(_records, town))]
+        found = [RECORDS.run(partial(_records, town))]
     except (SQLAlchemyError, DatabaseUnusable) as error:
         records = None
         found = [RECORDS.failing(reason_of(error))]
@@ -136,9 +138,9 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
     except (SQLAlchemyError, DatabaseUnusable) as error:
         views = None
         found.append(VIEWS.failing(reason_of(error)))
-    found.append(ACCOUNTS.judge(partial(_accounts, town)))
+    found.append(ACCOUNTS.run(partial(_accounts, town)))
     if town.settings.trading.hold_node:
-        found.append(DECLARED.judge(partial(_declared, town)))
+        found.append(DECLARED.run(partial(_declared, town)))
     moment = CheckMoment(town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last)
     for name, probe in PROBES.items():
         found += _guarded(name, partial(probe, moment))
@@ -186,7 +188,7 @@ def _guarded(name: str, probe: Callable[[], Iterable[Check]]) -> Iterator[Check]
     except Exception as error:
         if not is_foreseen(error):
             log.exception("checks break off", of=name)
-        blind = Concern(
+        blind = CheckDefinition(
             Part.MARKET,
             f"{name}_checks",
             "Operators: some checks are missing, so a fault may go unseen.",

@@ -26,7 +26,15 @@ from market.town.key_faults import key_fault, noted_homes, refused_homes, unfini
 from market.town.last_backup import check_backup
 from market.town.readings.inbox import file_notes
 from market.town.records import Records
-from wattloom.health import Check, Concern, Part, State, check_certificates, check_disks, state_by_days_left
+from wattloom.health import (
+    Check,
+    CheckDefinition,
+    Part,
+    State,
+    check_certificates,
+    check_disks,
+    state_by_days_left,
+)
 
 REFUSED_FILES: Final = 20
 
@@ -35,64 +43,64 @@ WARN_FROM, WARN_AHEAD_S = "14:00", 2 * 3_600
 is earlier.
 """
 
-KEYS: Final = Concern(
+KEYS: Final = CheckDefinition(
     Part.MARKET,
     "certificates",
     "All homes: the ledger refuses the market once its keys have expired.",
     "Stop the service and run `wattloom market renew-keys`.",
 )
-INVOICE_FILES: Final = Concern(
+INVOICE_FILES: Final = CheckDefinition(
     Part.MARKET,
     "invoice_files",
     "All homes: no invoice or bank file is written, so that none is issued twice.",
     "Mount the disk of the folder invoices, put its files back, or restore a backup.",
 )
-DAMAGED_FILES: Final = Concern(
+DAMAGED_FILES: Final = CheckDefinition(
     Part.MARKET,
     "damaged_files",
     "The homes concerned: bills or invoices wait, or documents are missing. New backups lack the files too.",
     "Put the files back from the last backup that ended without an error. A new backup names all faults.",
 )
-HOME_KEYS: Final = Concern(
+HOME_KEYS: Final = CheckDefinition(
     Part.MARKET,
     "home_keys",
     "The homes named: they are left out of sessions and orders. A new one gets its bills later.",
     "Put the file back from a backup, readable by the service's user alone. No restart is needed. "
     "Without a backup, use `wattloom market replace-key`.",
 )
-UNFINISHED_KEYS: Final = Concern(
+UNFINISHED_KEYS: Final = CheckDefinition(
     Part.MARKET,
     "unfinished_keys",
     "The officers or homes named: the ledger may refuse them, or still take the old key.",
     "Stop the service, and run the same `wattloom market replace-key` again.",
 )
-REFUSED_HOMES: Final = Concern(
+REFUSED_HOMES: Final = CheckDefinition(
     Part.MARKET,
     "refused_homes",
     "The homes named: they get no plans, and no bills on the ledger.",
     "Each has an invalid name or a grid operator's, or has moved out for good; the log says which. "
     "Give it a last day, and add it under a new name.",
 )
-TARIFF: Final = Concern(
+TARIFF: Final = CheckDefinition(
     Part.MARKET,
     "tariff",
     "All homes: the market is closed on days without prices, and cannot bill them later.",
     "Put a tariff with the coming prices in place; try it first with `wattloom tariff check --town`.",
 )
-SPOT: Final = Concern(
+SPOT: Final = CheckDefinition(
     Part.MARKET,
     "spot_prices",
     "All homes: they plan without the day's prices, and the ledger bills it by a substitute.",
     "See that a source of spot prices has these days, or name another in the tariff's `second_prices`. "
     "The journal says what they answered.",
 )
-CUSTOMER_FILE: Final = Concern(
+CUSTOMER_FILE: Final = CheckDefinition(
     Part.MARKET,
     "customers",
     "The homes concerned: they get no invoice.",
     f"Import the missing customers, or correct {CUSTOMERS}, before invoices are due.",
 )
-METER_FILES: Final = Concern(
+METER_FILES: Final = CheckDefinition(
     Part.MARKET,
     "meter_files",
     "The homes in these files: they are not billed until their readings come.",
@@ -105,7 +113,7 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
     town = moment.town
     folders = (town.path, town.path / "ledger", town.invoices, town.inbox)
     yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own
-    yield KEYS.judge(partial(_keys, moment))
+    yield KEYS.run(partial(_keys, moment))
     if faults := list(dict.fromkeys(polled_faults(town).values())):
         yield DAMAGED_FILES.failing(faults[0] + (f"; and {len(faults) - 1} more" if faults[1:] else ""))
     if unfinished := check_unfinished_keys(town):
@@ -119,9 +127,9 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
     if not town.is_simulated:
         yield from check_backup(town, now_s=moment.now_s)
     if moment.last is not None or not town.is_simulated:  # else its day is unknown
-        yield TARIFF.judge(partial(_tariff, moment))
+        yield TARIFF.run(partial(_tariff, moment))
     if town.spot_prices.waiting_days():
-        yield SPOT.judge(partial(_spot_prices, moment))
+        yield SPOT.run(partial(_spot_prices, moment))
     refused = [each.path.stem for each in file_notes(town, REFUSED_FILES)[0] if each.is_refused]
     yield (
         METER_FILES.warning(f"refused: {some_of(refused)}") if refused else METER_FILES.ok("none is refused")

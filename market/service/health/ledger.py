@@ -24,9 +24,9 @@ from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
 from network.signing import ValidatorHealth, describe_signing
 from wattloom import DAY_S
-from wattloom.health import GB, Check, Concern, Part, State, check_certificates, state_of_disk
+from wattloom.health import GB, Check, CheckDefinition, Part, State, check_certificates, state_of_disk
 
-PATIENCE_S: Final = 3.0
+TIMEOUT_S: Final = 3.0
 NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
 """How long a ledger that seems stalled is watched for progress, and the polling interval, s."""
 
@@ -36,51 +36,51 @@ AHEAD_S: Final = 15
 BLOCKS: Final = 8
 """Number of blocks in a row that a validator must miss to count as down; one miss is only a late vote."""
 
-GATEWAYS: Final = Concern(
+GATEWAYS: Final = CheckDefinition(
     Part.LEDGER,
     "gateways",
     "All homes, once no gateway answers: sessions, orders and bills wait. None is lost for a day.",
     "Run `wattloom network status` on the nodes' machines, and start the nodes or mend the connection.",
 )
-PROGRESS: Final = Concern(
+PROGRESS: Final = CheckDefinition(
     Part.LEDGER,
     "blocks",
     "All homes: sessions, orders and bills wait for the next block.",
     "On a network, more than two thirds of the validators must run and reach each other: see `wattloom "
     "network status`. For a market's own ledger, see the service's log.",
 )
-CLOCK: Final = Concern(
+CLOCK: Final = CheckDefinition(
     Part.MARKET,
     "clock",
     "All homes: the ledger refuses transactions that are signed for another time, and gates close unnoticed.",
     "Synchronise this machine's clock (`timedatectl set-ntp true`). If it is right, the validators' are not.",
 )
-LOCKED_OUT: Final = Concern(
+LOCKED_OUT: Final = CheckDefinition(
     Part.MARKET,
     "locked_out",
     "All homes that this folder serves: it can write no bill and no invoice.",
     "If a backup of this market was restored elsewhere, stop this copy and run that one. To keep this one "
     "instead, stop both, and run `wattloom market renew-keys` here.",
 )
-VALIDATORS: Final = Concern(
+VALIDATORS: Final = CheckDefinition(
     Part.LEDGER,
     "validators",
     "Nobody yet. The ledger stops when a third of its validators or more are down.",
     "Ask the validator's organisation to run `wattloom network status`, and to start its node.",
 )
-ORDER_BOOKS: Final = Concern(
+ORDER_BOOKS: Final = CheckDefinition(
     Part.MARKET,
     "order_books",
     "All homes: they cannot order. Sharing and bills go on.",
     "Correct market.toml and restart, or agree on the settings with the utility that runs the order books.",
 )
-DISKS: Final = Concern(
+DISKS: Final = CheckDefinition(
     Part.LEDGER,
     "disk",
     "Nobody yet. A node stops once its disk is full.",
     "Ask the node's organisation to free space or enlarge the disk.",
 )
-TLS: Final = Concern(
+TLS: Final = CheckDefinition(
     Part.LEDGER,
     "certificates",
     "Everybody who uses this gateway: no client connects once its certificate has expired.",
@@ -127,7 +127,7 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
     newest = max(gateways, key=lambda each: -1 if each.found is None else each.found.height)
     if newest.found is None or (is_own and town.is_simulated):
         return
-    connect = partial(Client, [newest.address], ca_certificate=endpoint.ca_certificate, patience_s=PATIENCE_S)
+    connect = partial(Client, [newest.address], ca_certificate=endpoint.ca_certificate, patience_s=TIMEOUT_S)
     with connect(identity=auditor) as client:
         timely = list(_time(client, newest.found, newest.lag_s, town.settings.monitoring.block_age_s))
         yield from timely
@@ -153,7 +153,7 @@ def ask_gateway(roots: bytes, gateway: str, *, member: ClientIdentity | None = N
     except (OSError, ValueError):  # gRPC knows more kinds of addresses
         ends_s = None
     try:
-        with Client([gateway], ca_certificate=roots, identity=member, patience_s=PATIENCE_S) as client:
+        with Client([gateway], ca_certificate=roots, identity=member, patience_s=TIMEOUT_S) as client:
             found = client.describe()
             node = None
             lag_s = _lag_s(found)
@@ -171,7 +171,7 @@ def _certificate_ends_s(gateway: str) -> int | None:
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.set_alpn_protocols(["h2"])
     with (
-        socket.create_connection((place.hostname, place.port or 443), PATIENCE_S / 2) as plain,
+        socket.create_connection((place.hostname, place.port or 443), TIMEOUT_S / 2) as plain,
         context.wrap_socket(plain) as connection,
     ):
         shown = connection.getpeercert(binary_form=True)

@@ -9,7 +9,7 @@ from market.town.meter_enrolment import homes_of_meters
 from market.town.records import Records
 from market.town.records.certified_meters import FindingKind
 from wattloom import DAY_S
-from wattloom.health import Check, Concern, Part
+from wattloom.health import Check, CheckDefinition, Part
 
 SHOWN_S: Final = 7 * DAY_S
 """How long a finding or a revocation stays in the checks, s."""
@@ -21,31 +21,31 @@ into stock must not be revoked.
 
 SILENT_DAYS: Final = 2
 
-SIGNED: Final = Concern(
+SIGNED: Final = CheckDefinition(
     Part.MARKET,
     "signed_readings",
     "The meters named: their days without a signed reading are billed by files, or else by estimates.",
     "See that `wattloom meter run` runs for each, and read its log. A refusal shows for a week.",
 )
-REVOKED: Final = Concern(
+REVOKED: Final = CheckDefinition(
     Part.MARKET,
     "revoked_meters",
     "The meters named: earlier signed days stay. Later ones are billed by files, or else by estimates.",
     "Fit and enrol another meter, or deliver files. This warning ends after a week.",
 )
-REMOVED: Final = Concern(
+REMOVED: Final = CheckDefinition(
     Part.MARKET,
     "removed_meters",
     "All homes: whoever has one of the meters named can read the ledger. No bill changes.",
     "Run `wattloom market revoke-meter`, unless you will fit it again. It shows for 30 days.",
 )
-REPLAYED: Final = Concern(
+REPLAYED: Final = CheckDefinition(
     Part.MARKET,
     "replayed_readings",
     "No bill: a day counts once, by the first reading that its meter has signed for it.",
     "Once is harmless, as after a lost answer. If it goes on, find the sender. It shows for a week.",
 )
-CONTRADICTED: Final = Concern(
+CONTRADICTED: Final = CheckDefinition(
     Part.MARKET,
     "contradicted_meters",
     "The meters named: the day is billed by the signed reading, and not by the file.",

@@ -10,11 +10,11 @@ from market.service.health.moment import CheckMoment, some_of
 from market.town.records import Records
 from market.town.records.change_log import NoticeState
 from wattloom import DAY_S
-from wattloom.health import Check, Concern, Part
+from wattloom.health import Check, CheckDefinition, Part
 
 LATE_DAYS: Final = 7
 
-NOTICES: Final = Concern(
+NOTICES: Final = CheckDefinition(
     Part.MARKET,
     "notices",
     "The homes named: their customers do not know of a new IBAN, a first sign-in or an erasure.",

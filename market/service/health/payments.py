@@ -17,15 +17,15 @@ from market.office.customers import customers_of
 from market.office.old_records import old_records_warning
 from market.service.health.moment import NAMED, CheckMoment, some_of
 from market.town.records import Records
-from wattloom.health import Check, Concern, Part
+from wattloom.health import Check, CheckDefinition, Part
 
-PAYMENTS: Final = Concern(
+PAYMENTS: Final = CheckDefinition(
     Part.MARKET,
     "bank_files",
     "The homes concerned: their invoices are neither collected nor paid out.",
     "Mend what is named, then write the files on the page Bank files, or with `wattloom market bank-files`.",
 )
-OLD_RECORDS: Final = Concern(
+OLD_RECORDS: Final = CheckDefinition(
     Part.MARKET,
     "old_records",
     "All homes: bank files may collect under withdrawn mandates, and pay to old accounts.",
@@ -50,7 +50,7 @@ def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
         return _waiting(folder, moment.today, customers, asked, (folder / BANK).stat().st_mtime_ns)
 
     if (folder / BANK).is_dir():
-        yield PAYMENTS.judge(probe)
+        yield PAYMENTS.run(probe)
 
 
 @lru_cache(maxsize=1)

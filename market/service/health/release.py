@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from chaincode.api import Page
 from chaincode.metering.records import HomeBill, PageOfPeriod, Period, PeriodRef, Sums, SumsRef
 from market.endpoint import Endpoint
-from market.service.health.ledger import PATIENCE_S
+from market.service.health.ledger import TIMEOUT_S
 from market.town.folder import Town
 from market.town.heartbeat import Process
 from network.client import Client, ClientError, Refused, ReleaseTooOld, whole
 from network.client.release import find_too_old, newer_rules, this_release
-from wattloom.health import Check, Concern, Part, State
+from wattloom.health import Check, CheckDefinition, Part, State
 from wattloom.supervision import Supervisor, Task
 
 DECLARE_EVERY_S: Final = 60
@@ -25,7 +25,7 @@ RUNS_TOO_OLD: Final = "runs, but is too old for its ledger: install the newest r
 PARTS: Final[dict[Process, Part]] = {"service": Part.MARKET, "portal": Part.PORTAL}
 
 RELEASE: Final = {
-    part: Concern(
+    part: CheckDefinition(
         part,
         "release",
         f"Nobody while it is a warning. Once it fails, all homes: {suffers}.",
@@ -54,7 +54,7 @@ def declare_release(town: Town, endpoint: Endpoint, process: Process, tasks: Sup
     """Declare this process's release to a gateway, and report whether it knows the ledger's rules."""
     concern = RELEASE[PARTS[process]]
     with (
-        endpoint.blocking_client(town.member("utility"), patience_s=PATIENCE_S) as client,
+        endpoint.blocking_client(town.member("utility"), patience_s=TIMEOUT_S) as client,
         suppress(ClientError),  # a lost gateway or a wrong clock, which other checks report
     ):
         found = client.declare(process)

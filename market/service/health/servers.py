@@ -9,34 +9,34 @@ import msgspec
 
 from market.service.health.moment import CheckMoment
 from market.town.heartbeat import read_heartbeat
-from wattloom.health import Check, Concern, Part, State
+from wattloom.health import Check, CheckDefinition, Part, State
 from wattloom.monitoring import HEALTHZ, Report
 
 RESTART_S: Final = 300
 """Downtime up to which a stopped server is only a warning, s; it may be restarting."""
 
-PATIENCE_S: Final = 3.0
+TIMEOUT_S: Final = 3.0
 LONGEST_REPORT: Final = 1 << 20
 
-SERVICE: Final = Concern(
+SERVICE: Final = CheckDefinition(
     Part.MARKET,
     "service",
     "All homes: nothing is planned or billed. After a week, days can no longer be billed by the market.",
     "Start `wattloom market serve`. It makes up for what it has missed.",
 )
-PORTAL: Final = Concern(
+PORTAL: Final = CheckDefinition(
     Part.PORTAL,
     "service",
     "All homes: no pages and no notices, and agents at home cannot report.",
     "Start `wattloom market portal`. If you no longer run a portal, delete run/portal.json.",
 )
-IDENTITY: Final = Concern(
+IDENTITY: Final = CheckDefinition(
     Part.IDENTITY,
     "service",
     "Meters: they cannot enrol or renew their certificates.",
     "Start `wattloom identity serve` with the --metrics-port that [monitoring] in market.toml names.",
 )
-HOLDS: Final = Concern(
+HOLDS: Final = CheckDefinition(
     Part.HOLDS,
     "service",
     "Homes that trade privately: they cannot declare trades or get new purses.",
@@ -76,7 +76,7 @@ def check_portal(moment: CheckMoment) -> Iterator[Check]:
         yield _stopped(PORTAL, moment, beat.at_s, has_ended=beat.has_ended)
 
 
-def _stopped(concern: Concern, moment: CheckMoment, at_s: int, *, has_ended: bool) -> Check:
+def _stopped(concern: CheckDefinition, moment: CheckMoment, at_s: int, *, has_ended: bool) -> Check:
     state = State.WARNING if moment.now_s - at_s < RESTART_S else State.FAILING
     sentence = "is stopped" if has_ended else "has crashed, or was killed"
     return concern.found(state, sentence, since_s=at_s)
@@ -90,9 +90,9 @@ def check_others(moment: CheckMoment) -> Iterator[Check]:
             yield from _ask(concern, port)
 
 
-def _ask(concern: Concern, port: int) -> list[Check]:
+def _ask(concern: CheckDefinition, port: int) -> list[Check]:
     try:
-        with closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)) as connection:
+        with closing(HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)) as connection:
             connection.request("GET", HEALTHZ)
             report = msgspec.json.decode(connection.getresponse().read(LONGEST_REPORT), type=Report)
     except OSError as error:

@@ -29,7 +29,7 @@ from market.town.readings.silent_meters import estimated_days
 from market.town.records import Records
 from market.town.records.journal import Entry
 from wattloom import DAY_S
-from wattloom.health import Check, Concern, Part, State
+from wattloom.health import Check, CheckDefinition, Part, State
 
 OPEN_DAYS: Final = 60
 """Number of days for which the ledger accepts a day's bills."""
@@ -43,50 +43,50 @@ LATE_DAYS: Final = 3
 LATE_SLOTS, STUCK_S = 2, 3 * 3_600
 """Delay of a duty at which the check warns, in slots, and at which it fails, s."""
 
-DUTIES: Final = Concern(
+DUTIES: Final = CheckDefinition(
     Part.MARKET,
     "duties",
     "All homes: plans, orders, bills or invoices are not made.",
     "Remove the cause that the check names; the service tries again. A skipped duty shows for two days.",
 )
-DAYS: Final = Concern(
+DAYS: Final = CheckDefinition(
     Part.MARKET,
     "days",
     "All homes: the market cannot bill a day that was not opened before it began.",
     "See that the service runs, and that tariff and sharing key cover the coming week.",
 )
-READINGS: Final = Concern(
+READINGS: Final = CheckDefinition(
     Part.MARKET,
     "readings",
     "The homes without readings: their bills wait some days, and then rest on estimates.",
     "Put the missing meter files into readings/. `wattloom market readings` lists the meters.",
 )
-BILLS: Final = Concern(
+BILLS: Final = CheckDefinition(
     Part.MARKET,
     "bills",
     "The homes without a bill: their invoice is held back. After 60 days the day has no sharing.",
     "Deliver missing readings, and see the journal for refusals. Open days are billed again each morning.",
 )
-INVOICES: Final = Concern(
+INVOICES: Final = CheckDefinition(
     Part.MARKET,
     "invoices",
     "The homes concerned: they have no invoice, and their debt on the ledger grows.",
     "Deliver what the check names. Held-back invoices are written after the next morning's bills.",
 )
-INVOICE_RUN: Final = Concern(
+INVOICE_RUN: Final = CheckDefinition(
     Part.MARKET,
     "invoice_run",
     "The homes concerned: they lack an invoice, or its bank file.",
     "Unless it still writes, finish it on the page Invoices, or with `wattloom market invoices --write`.",
 )
-SESSION: Final = Concern(
+SESSION: Final = CheckDefinition(
     Part.MARKET,
     "session",
     "The homes named: they have no joint plan and no firm trades. They still get their rebate.",
     "Ask the families of silent or kept-out agents to check them. The console's overview lists all, by day.",
 )
 
-JOINT_SESSION: Final = Concern(
+JOINT_SESSION: Final = CheckDefinition(
     Part.MARKET,
     "session",
     "Your homes have planned without the other utilities' homes.",

@@ -26,7 +26,7 @@ IF_NOT_YOURS: Final = (
 )
 
 XML_SUFFIXES: Final = (".xml", ".gz", ".zip")
-MOST_SEARCHED: Final = 200
+MAX_SEARCHED: Final = 200
 
 
 class DeliveredMonth(NamedTuple):
@@ -117,7 +117,7 @@ def _stored_text(earlier: Sequence[str], community: str, *, is_doubted: bool) ->
 def _was_taken(town: Town, community: str) -> bool:
     """Tell whether a recent file in the inbox's `done/` names a community; earlier releases stored no IDs."""
     kept = [each for each in (town.inbox / "done").glob("*") if each.suffix.lower() in XML_SUFFIXES]
-    newest = sorted(kept, key=lambda each: each.lstat().st_mtime_ns, reverse=True)[:MOST_SEARCHED]
+    newest = sorted(kept, key=lambda each: each.lstat().st_mtime_ns, reverse=True)[:MAX_SEARCHED]
     for path in newest:
         with suppress(DataError):
             if read_apart(path, partial(names_community, path, community)):

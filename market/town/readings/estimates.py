@@ -24,7 +24,7 @@ from market.town.settings import MarketSettings
 from wattloom.processes import check_stop
 
 LOOKS_BACK: Final = timedelta(weeks=8)
-MOST_DAYS: Final = 4
+MAX_DAYS: Final = 4
 SATURDAY: Final = 5
 
 FLAT_W: Final = 300
@@ -89,7 +89,7 @@ def mean_of_like_days(calendar: SlotCalendar, day: date, history: Mapping[date, 
     alike = [each for each in measured if (each.weekday() < SATURDAY) == (day.weekday() < SATURDAY)]
     chosen = [
         dict(zip(_times(calendar, each), history[each].net_wh, strict=True))
-        for each in (alike or measured)[:MOST_DAYS]
+        for each in (alike or measured)[:MAX_DAYS]
     ]
     return [round(sum(each[at] for each in chosen) / len(chosen)) for at in times] if chosen else None
 

@@ -16,7 +16,7 @@ from market.billing.invoicing.months import name_days
 from market.data.curves.coverage import missing_intervals
 from market.data.curves.plausibility import BeyondConnection
 from market.data.curves.quality import Quality
-from market.data.curves.series import MOST_BRIDGED_S
+from market.data.curves.series import MAX_BRIDGED_S
 from market.data.meter_days import MeterDay, read_days
 from market.data.meter_file import MeteredHome, MeterFile
 from market.data.meter_ids import ByMeter
@@ -39,19 +39,19 @@ from wattloom.processes import check_stop
 LAYOUTS: Final = "layouts"
 """The folder of layout files; each describes the meter files whose header it matches."""
 
-MOST_NAMED: Final = 50
+MAX_NAMED: Final = 50
 """Largest number of meters that a note lists; a whole city's file may have many that are not ours."""
 
 LONGEST_NAMED: Final = 200
 """Characters of a meter's ID that a note quotes; a cell may hold megabytes."""
 
-MOST_DAYS: Final = 1_100
+MAX_DAYS: Final = 1_100
 """Maximum number of days that are imported from one file; the newest days are taken.
 
 Nobody else can write to the records while the days are stored.
 """
 
-MOST_DAYS_AHEAD: Final = 366
+MAX_DAYS_AHEAD: Final = 366
 """Maximum number of days that a reading may lie in the future.
 
 Exports may be padded to the end of the year, and a practice market gets files while its service is behind.
@@ -194,7 +194,7 @@ def _warnings(town: Town, read: _ReadFile) -> list[str]:
     undated = (each for each in read.ours if not read.is_dated(each.home_id))
     if gaps := [each.home_id for each in undated if _has_gaps(town, each, read.by_meter)]:
         filled = (
-            f"gaps of up to {MOST_BRIDGED_S // 3600} hours are estimated, longer ones wait for a later file"
+            f"gaps of up to {MAX_BRIDGED_S // 3600} hours are estimated, longer ones wait for a later file"
         )
         warnings.append(f"{read.path}: values are missing of {_named(gaps)}; {filled}")
     return warnings + ([] if town.mode.estimates_readings else _provisional_warnings(town, read))
@@ -327,15 +327,15 @@ def _wanted_days(
     last = records.last_entry()
     day_of = town.settings.calendar.day
     now_s = max(int(time.time()), 0 if last is None else last.at_s)  # a simulation may be ahead
-    first_s, end_s, sentences = 0, now_s + MOST_DAYS_AHEAD * DAY_S, []
+    first_s, end_s, sentences = 0, now_s + MAX_DAYS_AHEAD * DAY_S, []
     starts_s = sorted({day.day_start_s for own in days.values() if isinstance(own, list) for day in own})
     if ahead_s := [each for each in starts_s if each >= end_s]:
         problem = f"its days from {day_of(ahead_s[0])} on are left out, for they are more than a year ahead"
         remedy = "check the file's dates and this computer's clock"
         sentences.append(f"{file}: {problem}; {remedy}")
-    if (too_many := len(starts_s) - len(ahead_s) - MOST_DAYS) > 0:
+    if (too_many := len(starts_s) - len(ahead_s) - MAX_DAYS) > 0:
         first_s = starts_s[too_many]
-        problem = f"its days before {day_of(first_s)} are left out, for a file may bring {MOST_DAYS} days"
+        problem = f"its days before {day_of(first_s)} are left out, for a file may bring {MAX_DAYS} days"
         remedy = "if you need them, hand them in as a file of their own"
         sentences.append(f"{file}: {problem}; {remedy}")
     return range(first_s, end_s), sentences
@@ -428,8 +428,8 @@ def _keep(
 
 
 def _named(meters: Sequence[str]) -> str:
-    return ", ".join(each[:LONGEST_NAMED] for each in meters[:MOST_NAMED]) + (
-        ", ..." if len(meters) > MOST_NAMED else ""
+    return ", ".join(each[:LONGEST_NAMED] for each in meters[:MAX_NAMED]) + (
+        ", ..." if len(meters) > MAX_NAMED else ""
     )
 
 

@@ -86,7 +86,7 @@ class _Age(NamedTuple):
     stated_s: int
 
 
-def take_inbox(town: Town, records: Records) -> list[str]:
+def import_inbox(town: Town, records: Records) -> list[str]:
     """Import all files in the inbox, the oldest first; return a note for each that needs attention."""
     inbox = town.inbox
     notes = [f"{name} is taken again" for name in take_again(town, records)]

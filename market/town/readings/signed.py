@@ -25,7 +25,7 @@ from market.units import WH_PER_KWH
 TOLERANCE_WH: Final = 10
 """Largest difference in a slot between a file and the meter that counts as rounding."""
 
-MOST_WH: Final = 10**9
+MAX_WH: Final = 10**9
 OVERLOAD: Final = 2
 """A slot's energy above this multiple of the home's connection limit is taken for a fault of the meter."""
 
@@ -111,7 +111,7 @@ def _is_signed(reading: SignedReading, key: VerifyingKey, chain_id: str) -> bool
             digest=reading.digest,
         )
         key.verify(bytes.fromhex(reading.signature), statement)
-        is_formed = max(map(abs, reading.net_wh)) <= MOST_WH and 32 <= len(reading.salt) <= 64
+        is_formed = max(map(abs, reading.net_wh)) <= MAX_WH and 32 <= len(reading.salt) <= 64
         salt = bytes.fromhex(reading.salt).hex()  # statements accept only this form
         return is_formed and salt == reading.salt and reading_digest(reading.net_wh, salt) == reading.digest
     except (IdentityError, ValueError, OverflowError):

@@ -31,12 +31,12 @@ from market.town.records import Records
 from market.town.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
 from wattloom.processes import check_stop
 
-MOST_MILLI_WH: Final = 10**10
+MAX_MILLI_WH: Final = 10**10
 """Shared energy of a metering point in a quarter hour: 40 MW."""
 
 LONGEST_ID: Final = 64
 
-MOST_POINTS: Final = 10_000
+MAX_POINTS: Final = 10_000
 """Most metering points in one file. Each stores a whole month, and other writers are blocked meanwhile."""
 
 NOT_STORED: Final = (SeriesKind.OFFERED, SeriesKind.RENEWABLE)
@@ -94,8 +94,8 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
 
 
 def _require_shares(file: Path, found: SplitFile) -> None:
-    if len(found.points) > MOST_POINTS:
-        problem = f"has more than {MOST_POINTS:,} metering points"
+    if len(found.points) > MAX_POINTS:
+        problem = f"has more than {MAX_POINTS:,} metering points"
         raise DataError(file=file, problem=problem, remedy="give the files of one community")
     has_shares = found.layout == SDAT  # its shares may come in other files
     for point in found.points:
@@ -104,7 +104,7 @@ def _require_shares(file: Path, found: SplitFile) -> None:
             raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
         shared = point.shared()
         has_shares |= bool(shared.quality.any() or point.cancelled)
-        if len(point.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MOST_MILLI_WH)).any():
+        if len(point.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MAX_MILLI_WH)).any():
             problem = (
                 f"{point.point[:LONGEST_ID]} has shared energy below 0 or above 40 MW, or too long an ID"
             )

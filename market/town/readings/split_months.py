@@ -21,7 +21,7 @@ from market.town.modes import split_months
 from market.town.records import Records
 from market.town.records.points import ROUNDING_MILLI_WH, MeteringPoint, PointKey, PointValues
 
-MOST_NAMED: Final = 5
+MAX_NAMED: Final = 5
 
 
 class OwnValues(NamedTuple):
@@ -213,6 +213,6 @@ def month_qualities(town: Town, records: Records, today: date, *, most: int) -> 
 
 def some_points(keys: Collection[PointKey]) -> str:
     """Name the first few of some metering points, and count the rest."""
-    named = [f"{point} ({way})" for point, way in sorted(keys)[:MOST_NAMED]]
-    more = len(keys) - MOST_NAMED
+    named = [f"{point} ({way})" for point, way in sorted(keys)[:MAX_NAMED]]
+    more = len(keys) - MAX_NAMED
     return ", ".join(named) + (f" and {more} more" if more > 0 else "")

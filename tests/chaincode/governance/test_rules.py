@@ -22,7 +22,7 @@ from chaincode.governance.records import (
     Software,
 )
 from chaincode.governance.rules import LATER_NAMES, OWN_NAMES
-from chaincode.governance.seats import MOST_SEATS
+from chaincode.governance.seats import MAX_SEATS
 from chaincode.installed import RULES
 from chaincode.testing import caller
 from network.transactions import MAX_TRANSACTION_BYTES
@@ -283,7 +283,7 @@ def test_the_smallest_block_has_room_for_most_evidence_all_votes_and_a_transacti
     limits = ConsensusLimits(block_max_bytes=block_bytes, evidence_max_bytes=evidence_bytes)
     four.agree(SetParameters(consensus=limits))
     header_bytes, vote_bytes = 1_000, 140
-    left_bytes = block_bytes - evidence_bytes - header_bytes - vote_bytes * MOST_SEATS
+    left_bytes = block_bytes - evidence_bytes - header_bytes - vote_bytes * MAX_SEATS
     assert left_bytes > MAX_TRANSACTION_BYTES
 
 

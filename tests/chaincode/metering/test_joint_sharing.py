@@ -65,7 +65,7 @@ def test_the_rest_of_one_utility_goes_to_the_homes_of_the_other_at_the_middle_pr
 def test_only_a_session_that_has_planned_both_utilities_sets_the_price(sessions, planned):
     periods = delivered().periods.values()
     rests = {
-        period.organisation: joint_sharing.Rest(
+        period.organisation: joint_sharing.NetPosition(
             replace(period, session_id=session, plan_nano_per_wh=Int64Array([10**6])), [rest_wh]
         )
         for period, session, rest_wh in zip(periods, sessions, (-1, 1), strict=True)
@@ -180,7 +180,9 @@ def test_with_trades_fixed_parts_and_capped_gains_no_home_pays_more_or_shares_mo
     sums = sums_of(north, homes)
     rest_wh = joint_sharing.rest_wh(sums)
     rests = {"north": (north, rest_wh), "east": (east, [-2 * wh for wh in rest_wh])}
-    flows = joint_sharing.match({k: joint_sharing.Rest(*v) for k, v in rests.items()}, energy_nano_per_wh=0)
+    flows = joint_sharing.match(
+        {k: joint_sharing.NetPosition(*v) for k, v in rests.items()}, energy_nano_per_wh=0
+    )
     joint = joint_sharing.joint_sums(flows, "north", sums)
     assert list(joint.energy_wh) == rest_wh
     alone, jointly = (Billing(north, replace(sums, joint=each)) for each in (UNSET, joint))

@@ -22,7 +22,7 @@ from tests.chaincode import settling
 from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S
 from tests.chaincode.transactive.community import START_S
 
-EXCHANGE, MONEY_NANO, MOST_HOMES = 60_000, 10**14, 5
+EXCHANGE, MONEY_NANO, MAX_HOMES = 60_000, 10**14, 5
 
 
 def utility(name):
@@ -57,7 +57,7 @@ class Valley(MemoryLedger):
             member = encode(Organisation(organisation=name, ca_certificate=b"not checked here"))
             self.committed.apply({"registry": {registry_keys.organisation(name): member}})
             self.let_issue(name)
-            homes = [caller(f"{name}.h{number}", "home") for number in range(MOST_HOMES)]
+            homes = [caller(f"{name}.h{number}", "home") for number in range(MAX_HOMES)]
             for home in homes:
                 registered = Home(party_id=home.party_id, limit_wh=10**5)
                 self.submit(caller(f"{name}.office", "registrar"), "registry:register_home", registered)

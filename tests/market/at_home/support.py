@@ -2,7 +2,7 @@
 
 from market.town.agenda import Duty
 
-MOST_DAYS = 5
+MAX_DAYS = 5
 """The ledger's clock waits for nobody, so on a slow machine the first sessions pass while agents start."""
 
 
@@ -11,7 +11,7 @@ def entry_of(town, records, duty, day):
     start_s = town.town.settings.slots_of(day).start
 
     def find():
-        entries = records.journal(4 * MOST_DAYS, without=Duty.SLOT)
+        entries = records.journal(4 * MAX_DAYS, without=Duty.SLOT)
         return next((each for each in entries if (each.duty, each.subject_s) == (duty, start_s)), None)
 
     return town.service.until(find, f"the duty {duty.name} of {day}")

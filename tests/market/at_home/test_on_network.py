@@ -11,7 +11,7 @@ from market.read_model.views import Views
 from market.service.views import open_views
 from market.town.agenda import Duty
 from tests.market.at_home.harness import fast_town
-from tests.market.at_home.support import MOST_DAYS, entry_of
+from tests.market.at_home.support import MAX_DAYS, entry_of
 
 BATTERY = HomeBattery(capacity_kwh=8, power_kw=3)
 AT_HOME = [f"home{number:04d}" for number in range(1, 6)]
@@ -23,7 +23,7 @@ SPEED = 450
 
 def first_day_of_all(town, records, agents):
     """Return the first day in whose session all agents have come to a plan, and the journal's note."""
-    for day in (town.replayed.first + timedelta(days=number) for number in range(MOST_DAYS)):
+    for day in (town.replayed.first + timedelta(days=number) for number in range(MAX_DAYS)):
         note = entry_of(town, records, Duty.SESSION, day).note
         if f"{len(agents)} of them by masked decisions" in note:
             return day, note
@@ -54,7 +54,7 @@ def plan_a_day(town, records, at_home, hosted):
 @pytest.mark.timeout(1_800)
 def test_three_agents_in_processes_of_their_own_plan_a_day_beside_hosted_homes(tmp_path):
     with (
-        fast_town(tmp_path, homes=6, days=MOST_DAYS + 1, speed=SPEED) as town,
+        fast_town(tmp_path, homes=6, days=MAX_DAYS + 1, speed=SPEED) as town,
         closing(town.town.records()) as records,
     ):
         agents, _ = plan_a_day(town, records, AT_HOME[:3], [*AT_HOME[3:], HOSTED[0]])  # fewer cannot hide
@@ -68,7 +68,7 @@ def test_three_agents_in_processes_of_their_own_plan_a_day_beside_hosted_homes(t
 @pytest.mark.usefixtures("engine_program")
 def test_five_agents_in_processes_of_their_own_trade_beside_hosted_homes_on_four_validators(tmp_path):
     with (
-        fast_town(tmp_path, homes=8, days=MOST_DAYS + 1, speed=SPEED, has_validators=True) as town,
+        fast_town(tmp_path, homes=8, days=MAX_DAYS + 1, speed=SPEED, has_validators=True) as town,
         closing(town.town.records()) as records,
     ):
         agents, day = plan_a_day(town, records, AT_HOME, HOSTED)

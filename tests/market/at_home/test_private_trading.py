@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from market.agents.private.desk import PRIVATE, PurseSums, TradeDesk
+from market.agents.private.desk import PRIVATE, PrivateTradeStore, PurseSums
 from market.agents.private.facts import TradingFacts
 from market.at_home.private_trading import OwnTrading
 from market.households.household import Household
@@ -23,7 +23,7 @@ async def test_an_agent_empties_its_purses_from_its_homes_last_day_on(tmp_path, 
     link.store.known = Household(home="ann", meter="AT1", until=last and date(2026, 6, last))
     link.clock.problem.return_value, link.clock.now_s.return_value = "", 10**9
     link.facts.party_id, link.facts.calendar.day.return_value = "town.ann", date(2026, 6, 10)
-    desk, trading = TradeDesk(tmp_path / PRIVATE), OwnTrading(link)
+    desk, trading = PrivateTradeStore(tmp_path / PRIVATE), OwnTrading(link)
     desk.note_purses(PurseSums(total_nano=1))
     (desk.path / "keys").mkdir(exist_ok=True)
     await trading.step()

@@ -18,7 +18,7 @@ from market.households.devices import HomeCar
 from market.households.household import HomeBattery
 from market.households.readings import Reading, Source
 from tests.market.at_home.harness import fast_town, wattloom_home
-from tests.market.devices.rig import PATIENCE_S, eventually, running_rig
+from tests.market.devices.rig import TIMEOUT_S, eventually, running_rig
 
 pytestmark = pytest.mark.long
 
@@ -68,7 +68,7 @@ def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_devic
 
     assert wattloom_home("leave", agent.folder.path).exit_code == 0
     agent.start()
-    assert agent.process.wait(PATIENCE_S) == 2
+    assert agent.process.wait(TIMEOUT_S) == 2
     assert not forced.exists()
     assert "has moved back" in agent.said
     assert "Traceback" not in agent.said

@@ -35,7 +35,7 @@ from market.households.household import HomeBattery
 from market.households.readings import Source
 from tests.market.at_home.page.family import DAY, Family
 from tests.market.devices.mqtt_bridge import Bridge
-from tests.market.devices.rig import PATIENCE_S, eventually, running_rig
+from tests.market.devices.rig import TIMEOUT_S, eventually, running_rig
 from wattloom import DAY_S
 from wattloom.ports import free_address
 
@@ -217,7 +217,7 @@ def test_an_appliance_starts_once_although_the_agent_is_killed_and_none_is_switc
 
     def page(path, **form):
         url, data = f"http://{address}/{path}", urlencode(form).encode() or None
-        with build_opener(ProxyHandler({})).open(url, data, PATIENCE_S) as answer:
+        with build_opener(ProxyHandler({})).open(url, data, TIMEOUT_S) as answer:
             return answer.read().decode()
 
     def press(kind, entity_id):
@@ -249,7 +249,7 @@ def test_an_appliance_starts_once_although_the_agent_is_killed_and_none_is_switc
 
         agent = run_agent(KILLED_AFTER_A_START)
         press("washing_machine", "button.washer")
-        assert agent.wait(PATIENCE_S) == -signal.SIGKILL
+        assert agent.wait(TIMEOUT_S) == -signal.SIGKILL
         agent = run_agent()
         eventually(lambda: "unknown whether the washing machine has started" in page("today"))
         press("dryer", "switch.dryer")
@@ -258,7 +258,7 @@ def test_an_appliance_starts_once_although_the_agent_is_killed_and_none_is_switc
         press("dishwasher", "switch.dryer")
         eventually(lambda: stages() == ["already-on", "started", "unknown"])
         agent.terminate()
-        assert agent.wait(PATIENCE_S) == 0
+        assert agent.wait(TIMEOUT_S) == 0
         api.call("mqtt.publish", {"topic": "wattloom/end/set", "payload": "1"})  # it follows every command
         eventually(lambda: ("wattloom/end/set", 1) in machines.heard)
     assert machines.heard == [(f"wattloom/{name}/set", 1) for name in ("washer", "dryer", "end")]

@@ -22,7 +22,7 @@ from market.billing.bank.planning import IN_DOUBT, preview
 from market.billing.bank.waiting import release
 from market.holds.wallet import Wallet
 from market.office.customers import customers_of
-from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.invoice_runs.single_documents import DocumentService
 from market.service.duties.erasure import erase_due
 from market.service.private_trading import desk_of
 from tests.market.backup.towns import june_town, restored
@@ -220,7 +220,7 @@ def test_an_entry_of_the_inbox_that_cannot_be_read_prevents_no_backup(tmp_path):
 
 
 def test_no_name_size_or_number_of_a_homes_files_prevents_a_whole_backup(tmp_path, monkeypatch):
-    monkeypatch.setattr(taking, "MOST_HOME_ENTRIES", 20, raising=False)
+    monkeypatch.setattr(taking, "MAX_HOME_ENTRIES", 20, raising=False)
     town = june_town(tmp_path / "town")
     for name in ("homes/ann/a\n.db", "homes/ann/" + f"{'x' * 250}/" * 4 + "a", "done/a", "refused/a"):
         (town.inbox / name).parent.mkdir(parents=True, exist_ok=True)
@@ -303,7 +303,7 @@ def test_a_credit_whose_bank_file_the_lost_machine_may_have_written_waits(tmp_pa
     town = june_town(tmp_path / "town")
     with closing(town.records()) as records:
         before, customers = back_up(town, tmp_path).file, customers_of(town, records)
-        DocumentDesk(town, records, OPENS).charge("bob", "Goodwill", -10_000, write=True)
+        DocumentService(town, records, OPENS).charge("bob", "Goodwill", -10_000, write=True)
     again, _ = restored(back_up(town, tmp_path).file if is_in_backup else before, tmp_path / "new", on=OPENS)
     resumed = resume(again, 1, copy=None if is_in_backup else town.invoices)
     plan = preview(again.invoices, today=OPENS, customers=customers)

@@ -27,7 +27,7 @@ def test_a_centred_home_has_room_on_all_sides(model):
 
 
 def test_a_home_that_finds_no_place_begins_where_it_can(monkeypatch):
-    monkeypatch.setattr(interior_point, "MOST_CENTRING", 1)
+    monkeypatch.setattr(interior_point, "MAX_CENTRING", 1)
     home = point(MODELS[0])
     interior_point.move_to_central_path(home, PRICE, 0.3, 1e-3)
     np.testing.assert_allclose(home.s * home.y, 0.3)

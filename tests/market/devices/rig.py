@@ -28,7 +28,7 @@ from tests.needs import missing
 from wattloom.ports import LOOPBACK, free_ports
 from wattloom.processes import cache_folder, tied_to_this_thread
 
-PATIENCE_S = 300
+TIMEOUT_S = 300
 SERVICES = cache_folder() / "services"
 LOCK = Path(__file__).parents[3] / "tools" / "home_assistant.lock"
 
@@ -89,7 +89,7 @@ ENTITIES = {
 
 def eventually(find, what="the condition"):
     """Return the first true result of `find`; until then it may raise `DeviceError` or `OSError`."""
-    until, pause_s, last = time.monotonic() + PATIENCE_S, 0.01, None
+    until, pause_s, last = time.monotonic() + TIMEOUT_S, 0.01, None
     while time.monotonic() < until:
         try:
             if last := find():

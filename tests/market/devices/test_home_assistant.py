@@ -30,7 +30,7 @@ from market.local_time import SlotCalendar
 from market.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 from tests.market.devices.house import CHARGE, DISCHARGE, NORMAL
-from tests.market.devices.rig import ENTITIES, PATIENCE_S, eventually, running_rig
+from tests.market.devices.rig import ENTITIES, TIMEOUT_S, eventually, running_rig
 
 pytestmark = pytest.mark.long
 
@@ -61,7 +61,7 @@ def running(tmp_path_factory):
 
 @pytest.fixture
 def rig(running, monkeypatch):
-    monkeypatch.setattr("market.devices.home_assistant.read_back.WAIT_S", PATIENCE_S)  # for a busy machine
+    monkeypatch.setattr("market.devices.home_assistant.read_back.WAIT_S", TIMEOUT_S)  # for a busy machine
     running.home_assistant.stop_releases()
     running.house.reset()
     running.house.set(is_plugged_in=True)

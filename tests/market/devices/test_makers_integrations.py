@@ -20,7 +20,7 @@ from market.devices.opening import open_devices
 from market.devices.settings import DevicesSettings
 from market.households.household import HomeBattery, Household
 from tests.market.devices.rig import (
-    PATIENCE_S,
+    TIMEOUT_S,
     Mosquitto,
     RealHomeAssistant,
     Server,
@@ -41,7 +41,7 @@ SET_POINTS_W = (2_050, -800, 3_000, 300, 0, -2_500, -1_000, 0, 1_700)
 
 
 def exchange(port, method, path, data=None, headers=()):
-    with closing(HTTPConnection(LOOPBACK, port, timeout=PATIENCE_S)) as connection:
+    with closing(HTTPConnection(LOOPBACK, port, timeout=TIMEOUT_S)) as connection:
         connection.request(method, path, data and json.dumps(data), dict(headers))
         with connection.getresponse() as answer:
             body = answer.read()
@@ -147,7 +147,7 @@ def server(tmp_path_factory):
     with ExitStack() as stack:
         # On a busy machine an action may outlast the timeout, and the link would finish a mode later.
         patch = stack.enter_context(pytest.MonkeyPatch.context())
-        patch.setattr("market.devices.home_assistant.api.TIMEOUT_S", PATIENCE_S)
+        patch.setattr("market.devices.home_assistant.api.TIMEOUT_S", TIMEOUT_S)
         for each in (broker, server):
             stack.callback(each.kill)
             each.start()

@@ -10,7 +10,7 @@ import pytest
 
 from chaincode.accounts.records import Party
 from market.households.household import Household
-from market.service.duties.grid_services import keep_baselines
+from market.service.duties.grid_services import refresh_baselines
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
@@ -78,7 +78,7 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
         assert (await grid("close dear", *own))[0] == 0
         assert (await grid("opt-in evening --kw 2.5 --as ann", *utility))[0] == 0
         assert "no recent baselines" in (await grid(announcing, "--minutes", 120, *own))[1]
-        await keep_baselines(market)
+        await refresh_baselines(market)
         assert "needs 2.50, and 1.00 is free" in (await grid(announcing, "--minutes", 120, *own))[1]
         assert (await grid("announce evening 2020-01-15T18:00 --minutes 60", *own))[1].endswith(
             "too late: the programme gives homes 240 minutes of notice; choose a later start"

@@ -21,7 +21,7 @@ from tests.market.holds.town import NodeProcess
 from tests.market.meter import town as meters
 from tests.market.meter.town import running_town, wait_until
 from tests.network.community import WEALTH_NANO
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.ports import free_address
 from wattloom.processes import end_children_with_this_process
 
@@ -52,7 +52,7 @@ class LedgerProcess:
     def wait(self):
         """Return once the gateway answers."""
         ca_pem = TlsAuthority.load(self.folder.tls_path).ca_pem
-        connect([self.address], ca_certificate=ca_pem, patience_s=PATIENCE_S).close()
+        connect([self.address], ca_certificate=ca_pem, patience_s=TIMEOUT_S).close()
 
     def kill(self):
         self.process.kill()

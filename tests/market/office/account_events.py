@@ -29,11 +29,11 @@ from market.billing.wording import Wording
 from market.households.household import Household
 from market.office import bank_files
 from market.office.accounts import join
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.office.invoice_runs.months import Office
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import write_run
-from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.invoice_runs.single_documents import DocumentService
 from market.office.moves import Move, move
 from market.office.reminders import write_reminders
 from market.office.tariff_entry import follow_tariff_file
@@ -160,11 +160,11 @@ class Months:
 
     @property
     def desk(self):
-        return BankDesk(self.town, self.market.records, self.market.member("bank"), self.model.today)
+        return BankService(self.town, self.market.records, self.market.member("bank"), self.model.today)
 
     @property
     def writer(self):
-        return DocumentDesk(self.town, self.market.records, self.model.today)
+        return DocumentService(self.town, self.market.records, self.model.today)
 
     def edit(self, old, new):
         (self.path / SETTINGS).write_text((self.path / SETTINGS).read_text().replace(old, new))

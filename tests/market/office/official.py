@@ -5,7 +5,7 @@ from datetime import date, datetime
 
 from market.office.home_table import read_home_table
 from market.office.importing import import_homes
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.town.clock import ReplayClock
 from market.town.folder import Town
 from market.town.ledger import running_ledger
@@ -90,4 +90,4 @@ async def started(town, now_s):
         ledger.client(town.member("utility")) as own,
     ):
         with closing(town.records()) as records:
-            yield Office(town, records, own, own.acting_as(town.member("bank")), now_s), ledger
+            yield InvoiceRunContext(town, records, own, own.acting_as(town.member("bank")), now_s), ledger

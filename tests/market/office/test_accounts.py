@@ -114,7 +114,7 @@ async def invoiced(folder, monkeypatch, *, is_new=True):
         await prepare(market)
         for module in ("market.town.ledger", "market.commands.market.bank"):
             monkeypatch.setattr(f"{module}.endpoint_of", lambda _: ledger)
-        monkeypatch.setattr("market.office.bank_files.PATIENCE_S", 60.0)
+        monkeypatch.setattr("market.office.bank_files.TIMEOUT_S", 60.0)
         for day in DAYS:
             write_readings(town.inbox / f"{day}.csv", day, meters=["AT1"], kwh="1")
             await morning_after(market, day)

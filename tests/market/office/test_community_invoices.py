@@ -27,7 +27,7 @@ from market.office.customers import customers_of
 from market.office.importing import export_homes
 from market.office.invoice_list import find_invoices
 from market.office.invoice_runs.run import preview_run
-from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.invoice_runs.single_documents import DocumentService
 from market.tariffs.tariff import TariffError
 from tests.market.billing.papers import lacking, pages_of, read_pdf
 from tests.market.data.splits.samples import community, point_id
@@ -195,7 +195,7 @@ def test_every_document_takes_its_range_and_payments_and_reminders_know_the_numb
             shown = CliRunner().invoke(commands, [command[0], str(town.path), *command[1:]])
             assert "RE-2025-0001 / GS-2025-0001 (1)" in shown.output
 
-        desk = DocumentDesk(town, records, TODAY)
+        desk = DocumentService(town, records, TODAY)
         new = desk.charge("home0001", "Plakette", 500, write=True)
         new += desk.charge("home0001", "Kulanz", -300, write=True) + desk.cancel(5, write=True)
         change(town, "home0001", name="Anna Neu")
@@ -207,7 +207,7 @@ def test_every_document_takes_its_range_and_payments_and_reminders_know_the_numb
         assert not lacking(text_of(town, 8), "RE-2025-0001 / GS-2025-0001", "RE-2025-0007 / GS-2025-0006")
         write_gap(town.invoices, Gap(last_number=11))  # a restore has lost two, of either range
         assert desk.charge("home0001", "Mehr", 100, write=True)[0].printed_number == "RE-2025-0010"
-        next_year = DocumentDesk(town, records, date(2026, 1, 2))
+        next_year = DocumentService(town, records, date(2026, 1, 2))
         assert next_year.charge("home0001", "Mehr", -100)[0].printed_number == "RE-2026-0001"
 
 
@@ -215,7 +215,7 @@ def test_every_document_takes_its_range_and_payments_and_reminders_know_the_numb
 def test_an_instalment_has_the_communitys_vat_and_a_number_of_an_invoice(tmp_path):
     town = make(tmp_path, MEMBERS, utility=SMALL.replace("at-small-business", "at-vat-20"))
     with closing(town.records()) as records:
-        DocumentDesk(town, records, date(2025, 3, 5)).set_terms("home0002", "year", 1_200, write=True)
+        DocumentService(town, records, date(2025, 3, 5)).set_terms("home0002", "year", 1_200, write=True)
     run(town)
     [asked] = [each for each in read_issued(town.invoices) if not each.months]
     assert (asked.party_id, asked.printed_number) == ("eeg.home0002", "RE-2025-0001")

@@ -16,7 +16,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.posting import count
 from market.billing.bills.statement import audit
 from market.households.household import Household
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.office.moves import MeterChange, Move, change_meter, move
 from market.service.duties.opening import gather
@@ -217,7 +217,9 @@ async def test_a_first_run_half_a_year_late_evens_out_the_account_of_a_tenant_wh
         await live(market, DAYS[:2])
         report(market, "ann", last_day=date(2024, 5, 31))
         await market.clock.wait_until(now_s := start_s(date(2024, 12, 2)))
-        run = await write_run(Office(town, market.records, market.utility, market.member("bank"), now_s))
+        run = await write_run(
+            InvoiceRunContext(town, market.records, market.utility, market.member("bank"), now_s)
+        )
         assert [each.home for each in run.held] == ["ann"]
         assert run.uneven_accounts == []
         await morning_after(market, date(2024, 12, 2))

@@ -22,7 +22,7 @@ from market.town.folder import Town
 from market.town.periods import METERS, keep_readings
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
-from market.town.readings.inbox import file_notes, take_inbox
+from market.town.readings.inbox import file_notes, import_inbox
 from market.town.refusals import ChangeRefused, RefusalReason
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, ZONE, make_town, start_s, write_readings
@@ -42,7 +42,7 @@ class Clerk:
     def hand_in(self, day, meters, kwh, name="file.csv"):
         (self.town.inbox / name).parent.mkdir(parents=True, exist_ok=True)
         write_readings(self.town.inbox / name, day, meters=meters, kwh=kwh)
-        return take_inbox(self.town, self.records)
+        return import_inbox(self.town, self.records)
 
     def move(self, home="ann", today=TODAY, save=True, **fields):
         return move(self.town, self.records, Move(home=home, **fields), today=today, save=save)
@@ -136,7 +136,7 @@ def test_a_home_that_is_added_late_gets_what_its_meter_counted_while_the_flat_wa
         Household(home=home, meter=meter, since=DAYS[1]) for home, meter in (("cleo", "AT1"), ("dan", "AT9"))
     ]
     clerk.town.add_homes(homes, now_s=start_s(TODAY))
-    assert take_inbox(clerk.town, clerk.records) == ["new.csv is taken again"]
+    assert import_inbox(clerk.town, clerk.records) == ["new.csv is taken again"]
     assert (clerk.kept("cleo")[2], clerk.kept("dan")[2]) == (300, 900)
     assert file_notes(clerk.town, 9) == ([], 0)
 
@@ -194,7 +194,7 @@ def test_each_meter_counts_for_its_own_hours(clerk, is_late, files):
     for number, meters in enumerate(files):
         file = write_readings(clerk.town.inbox / f"{number}.csv", meters=meters, kwh="0.1")
         file.write_text(file.read_text().replace("NEW,0.1", "NEW,0.7"))
-    take_inbox(clerk.town, clerk.records)
+    import_inbox(clerk.town, clerk.records)
     if is_late:
         assert clerk.change("NEW", FIRST, 11).files == [f"{len(files) - 1}.csv"]
     assert clerk.hours("ann", FIRST) == [100] * 11 + [700] * 13
@@ -210,7 +210,7 @@ def test_a_file_with_half_a_day_of_each_meter_needs_no_note(clerk):
     clerk.change("NEW", FIRST, 11)
     rows = [f"{FIRST}T{hour:02d}:00+01:00,{'AT1,0.1' if hour < 11 else 'NEW,0.7'}" for hour in range(24)]
     (clerk.town.inbox / "both.csv").write_text("\n".join(["slot_start,home_id,load_kwh", *rows]))
-    assert take_inbox(clerk.town, clerk.records) == []
+    assert import_inbox(clerk.town, clerk.records) == []
     assert clerk.hours("ann", FIRST) == [100] * 11 + [700] * 13
 
 
@@ -233,8 +233,8 @@ def test_a_file_that_is_taken_again_undoes_no_later_correction(clerk):
 def test_what_a_home_has_handed_in_is_never_taken_again_as_the_grid_operators(clerk):
     (folder := clerk.town.inbox / "homes" / "ann").mkdir(parents=True)
     write_readings(folder / "own.csv", meters=["AT1", "AT2", "AT3", "no home has the meter AT2"], kwh="0")
-    take_inbox(clerk.town, clerk.records)
-    assert take_inbox(clerk.town, clerk.records) == []
+    import_inbox(clerk.town, clerk.records)
+    assert import_inbox(clerk.town, clerk.records) == []
     assert clerk.hours("bob", FIRST) is None
 
 

@@ -3,7 +3,7 @@
 from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.documents import read_issued
 from market.office.change_log import command_user
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.office.price_corrections import billed_prices, plan_correction, save_correction
 from tests.market.service.duties.priced_days import at, fixed
@@ -27,7 +27,9 @@ def correct(market, part, cents, day):
 
 async def write_invoices(market, now_s):
     await market.clock.wait_until(now_s)
-    await write_run(Office(market.town, market.records, market.utility, market.member("bank"), now_s))
+    await write_run(
+        InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
+    )
 
 
 async def test_the_sharing_price_gives_way_only_for_the_home_that_it_would_leave_worse_off(tmp_path):

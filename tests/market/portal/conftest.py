@@ -32,7 +32,7 @@ QUICK_HASH = partial(generate_password_hash, method="scrypt:256:8:1")
 
 def patient_portal():
     """Let the portal wait for a ledger on a slow machine."""
-    return patch("market.portal.signing.PATIENCE_S", 30.0)
+    return patch("market.portal.signing.TIMEOUT_S", 30.0)
 
 
 def hidden_fields(answer):
@@ -78,7 +78,7 @@ def town(tmp_path_factory):
 @pytest.fixture
 def portal(town, tmp_path, monkeypatch):
     """The town's portal, with accounts of its own; its ledger is away."""
-    monkeypatch.setattr("market.portal.signing.PATIENCE_S", 0.2)
+    monkeypatch.setattr("market.portal.signing.TIMEOUT_S", 0.2)
     records, views = town.records(), open_views(town)
     accounts = Accounts(f"sqlite:///{tmp_path / 'accounts.db'}")
     away = socket.socket()  # bound, and not listening: no other program can answer there

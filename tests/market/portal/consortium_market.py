@@ -14,7 +14,7 @@ from market.replay.simulated_meters import admit_manufacturers
 from market.replay.utilities import NETWORK, Together, open_utilities, replaying_together, serving_hold_nodes
 from market.town.folder import SETTINGS, Town
 from tests.market.portal.conftest import PASSWORD, patient_portal
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.ports import free_address
 
 HOME = "home0001"
@@ -59,11 +59,11 @@ def running_consortium(path, data, tariffs):
     thread = threading.Thread(target=loop.run_forever)  # Playwright has an event loop of its own in this one
 
     def wait(work):
-        return asyncio.run_coroutine_threadsafe(work, loop).result(4 * PATIENCE_S)
+        return asyncio.run_coroutine_threadsafe(work, loop).result(4 * TIMEOUT_S)
 
     with ExitStack() as stack:
         stack.enter_context(patient_portal())
-        stack.enter_context(running_network(network, print, ready_s=PATIENCE_S))
+        stack.enter_context(running_network(network, print, ready_s=TIMEOUT_S))
         admit_manufacturers(network, towns[0].town)
         thread.start()
         stack.callback(loop.close)

@@ -7,7 +7,7 @@ from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
 from market.portal.people import account, codes
-from market.portal.people.accounts import MOST_GUEST_LINKS, Role
+from market.portal.people.accounts import MAX_GUEST_LINKS, Role
 from tests.market.portal.conftest import PASSWORD
 
 
@@ -105,7 +105,7 @@ def test_a_home_cannot_fill_the_database_with_links_for_guests(portal):
         accounts.invite(Role.GUEST, "home0001", now_s=now_s, account="grandma"),
     ]
     oldest = accounts.invite(Role.GUEST, "home0001", now_s=now_s)
-    newer = [accounts.invite(Role.GUEST, "home0001", now_s=now_s + 1) for _ in range(MOST_GUEST_LINKS)]
+    newer = [accounts.invite(Role.GUEST, "home0001", now_s=now_s + 1) for _ in range(MAX_GUEST_LINKS)]
     assert accounts.invitation(oldest, now_s=now_s) is None
     assert all(accounts.invitation(code, now_s=now_s) for code in [*others, *newer])
 

@@ -7,7 +7,7 @@ import pytest
 
 from market.billing.invoicing.documents import read_issued
 from market.office.approval_requests import waiting_requests
-from market.office.approvals import ApprovalDesk, ApprovalRefused
+from market.office.approvals import ApprovalRefused, ApprovalService
 from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
 from market.town.records.change_log import ChangeAuthor, ChangeWay
@@ -66,7 +66,7 @@ def test_a_refund_is_written_only_by_a_colleagues_approval_of_what_was_previewed
     [request] = waiting_requests(records)
     by_token = ChangeAuthor(ChangeWay.TOKEN, "dora", "script")
     with pytest.raises(ApprovalRefused):
-        ApprovalDesk(office.town, records, office.portal.ledger, FIRST, NOW_S, by_token).approve(request)
+        ApprovalService(office.town, records, office.portal.ledger, FIRST, NOW_S, by_token).approve(request)
 
     ann = CUSTOMERS["ann"]
     records.put_households((), customers={"ann": msgspec.structs.replace(ann, iban=CUSTOMERS["bob"].iban)})

@@ -30,15 +30,15 @@ from market.office.change_log import command_user
 from market.office.correction_effect import correction_effect
 from market.office.home_table import read_home_table
 from market.office.importing import import_homes
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
-from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.invoice_runs.single_documents import DocumentService
 from market.office.price_corrections import plan_correction, save_correction
 from market.portal.people.accounts import Role
 from market.service.on_demand import answer_request
 from market.tariffs.price_lines import INSIDE
 from market.town.folder import Town
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from market.town.records.change_log import ChangeSubject
 from tests.market.billing.papers import lacking, read_pdf
 from tests.market.office.official import UTILITY
@@ -95,9 +95,9 @@ def write(town, days=(), *, kwh=KWH, today=TODAY, at_year_end=False):
                 (town.inbox / f"{len(rows)}.csv").write_text(
                     "slot_start,home_id,import_kwh,export_kwh\n" + "".join(rows)
                 )
-                take_inbox(town, market.records)
+                import_inbox(town, market.records)
             await answer_request(market)
-            office = Office(
+            office = InvoiceRunContext(
                 town,
                 market.records,
                 market.utility,
@@ -353,14 +353,14 @@ def test_a_restore_continues_after_the_last_printed_number_of_each_range(town, s
     assert restore("re-2025-0007", "GS-2025-0002").exit_code == 0
     restored = Town(folder / "new")
     with closing(restored.records()) as records:
-        desk = DocumentDesk(restored, records, TODAY)
+        desk = DocumentService(restored, records, TODAY)
         written = [desk.charge(ANN, text, 100, write=True)[0] for text in ("Key", "Copy")]
     assert [invoice.printed_number for invoice in written] == ["RE-2025-0008", "RE-2025-0009"]
     assert written[0].number == 3 + 7 + 2 + 1
 
 
 def test_a_restore_asks_for_ranges_and_years_that_only_lost_documents_may_have_used(town, portal, staff):
-    DocumentDesk(town, portal.records, TODAY).charge(ANN, "Key", 100, write=True)
+    DocumentService(town, portal.records, TODAY).charge(ANN, "Key", 100, write=True)
     with pytest.raises(BackupError, match="GS-2025-0000"):
         count_lost(town, ["RE-2025-0002"])
     new_year = ["RE-2026-0001", "GS-2026-0000"]

@@ -287,7 +287,7 @@ def test_pages_of_a_search_follow_each_other_and_the_export_has_all(console, mon
     assert [each["tx_id"] for each in listed] == [row["tx_id"] for row in exported]
     assert len(listed) > 4
     assert {row["time"][:10] for row in exported} == {str(query["day"])}
-    monkeypatch.setattr(explorer, "MOST_EXPORTED", 3)
+    monkeypatch.setattr(explorer, "MAX_EXPORTED", 3)
     assert console.auditor.get("/console/explorer.csv").status_code == 422
 
 

@@ -28,7 +28,7 @@ from tests.market.portal.browsers import DESKTOP, running_chromium
 from tests.market.portal.demos import BUG, check_clean_stop, read_until, running_demo, started_demo
 from tests.market.portal.visitor import buy_from_public_offer, sell_in_private, signed_in
 from tests.market.replay.days import write_days
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from tests.releases.shell import attempt
 from wattloom.ports import free_address
 
@@ -49,7 +49,7 @@ def follow_tour(url):
     """Press every button of the tour in a browser, and then "Preview"; return the names of the steps."""
     with running_chromium() as browser:
         page = browser.new_context(**DESKTOP).new_page()
-        page.set_default_timeout(1_000 * PATIENCE_S)
+        page.set_default_timeout(1_000 * TIMEOUT_S)
         page.goto(url)
         assert PASSWORD in page.inner_text("#sign-ins")
         assert "2026" in page.inner_text("#clock")

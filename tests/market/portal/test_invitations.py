@@ -63,7 +63,7 @@ def test_a_refused_invitation_leaves_no_link_and_no_entry_but_one_that_may_have_
 
 
 def test_a_server_that_keeps_hanging_up_leaves_the_other_homes_on_the_list(carl, inbox, monkeypatch):
-    monkeypatch.setattr(inviting, "MOST_UNANSWERED", 1)
+    monkeypatch.setattr(inviting, "MAX_UNANSWERED", 1)
     change(carl, "bob", email="bob@example.org")
     inbox.answer = None
     assert carl.post(PAGE, data=MAIL).status_code == 503
@@ -106,7 +106,7 @@ def test_a_portal_that_stops_ends_after_the_message_in_hand_or_by_force(
 
 
 def test_refused_addresses_do_not_keep_the_others_from_their_turn(carl, inbox, monkeypatch):
-    monkeypatch.setattr(invitations, "MOST_MAILS", 1)
+    monkeypatch.setattr(invitations, "MAX_MAILS", 1)
     change(carl, "bob", email="bob@example.org")
     inbox.recipient_answer = "550 5.1.1 no such mailbox"
     assert any("bob</a>: " in carl.post(PAGE, data=MAIL).text for _ in range(40))

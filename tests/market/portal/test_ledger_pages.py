@@ -155,7 +155,7 @@ def test_pages_of_blocks_follow_each_other_down_to_the_oldest_that_is_kept(site,
         counts = [(each.height, len(each.results)) for each in client.blocks(oldest, to_height=20)]
     prune_before(monkeypatch, oldest)
     monkeypatch.setattr(block_list, "PAGE", 6)
-    monkeypatch.setattr(blocks, "MOST_BYTES", 1_000)  # so that a page takes several reads
+    monkeypatch.setattr(blocks, "MAX_BYTES", 1_000)  # so that a page takes several reads
     listed, found = [], {"older": 21}
     while found["older"]:
         found = site.get(f"/console/blocks.json?before={found['older']}").json
@@ -206,7 +206,7 @@ def test_a_hold_counts_until_its_last_second_and_purses_beyond_the_limit_are_nam
     entries = [
         BookEntry(number, 10**number, at_s, f"id{number}", True) for number, at_s in expiries_s.items()
     ]
-    monkeypatch.setattr(escrow, "MOST_PURSES", 1)
+    monkeypatch.setattr(escrow, "MAX_PURSES", 1)
     book = {first: entries, second: [BookEntry(1, 7, 200, "other", False)]}
     holds = escrow._holds(SimpleNamespace(evaluate=lambda *_: view), book, {"id1"}, 100)
     totals = (holds.withdrawn, holds.expired, holds.held, holds.unchecked)

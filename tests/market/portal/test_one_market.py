@@ -16,7 +16,7 @@ from tests.market.billing.papers import read_pdf
 from tests.market.portal.browsers import DESKTOP, PHONE, running_chromium
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.consortium_market import HOME, running_consortium
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from tests.one_market import DAY, EAST, NORTH, ORDER_ASK, ORDER_HOUR, PRIVATE_HOUR, PRIVATE_PRICE, Day
 from tests.two_utilities import cents
 
@@ -38,7 +38,7 @@ def at(hour, days=0):
 
 def signed_in(chromium, url, name, device):
     page = chromium.new_page(**device, base_url=url)
-    page.set_default_timeout(1_000 * PATIENCE_S)
+    page.set_default_timeout(1_000 * TIMEOUT_S)
     page.goto("/sign-in")
     page.get_by_label("Name").fill(name)
     page.get_by_label("Password").fill(PASSWORD)

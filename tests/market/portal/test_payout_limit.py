@@ -32,7 +32,7 @@ from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.on_demand import answer_request
 from market.town.clock import ReplayClock
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from market.town.records.change_log import ChangeSubject
 from tests.market.billing.bank.office import ACCOUNTS, UTILITY
 from tests.market.billing.bank.statements import detail, document, entry, transfer
@@ -106,7 +106,7 @@ class Building:
     def deliver(self, content):
         self.town.inbox.mkdir(exist_ok=True)
         (self.town.inbox / f"{next(self.ids)}.csv").write_bytes(content)
-        take_inbox(self.town, self.records)
+        import_inbox(self.town, self.records)
 
     def invoice(self):
         async def work():
@@ -174,7 +174,7 @@ def approve(browser, request):
 @pytest.fixture
 def building(town, monkeypatch):
     monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
-    monkeypatch.setattr("market.office.bank_files.PATIENCE_S", 30.0)
+    monkeypatch.setattr("market.office.bank_files.TIMEOUT_S", 30.0)
     with ExitStack() as stack:
         yield Building(town, stack)
 

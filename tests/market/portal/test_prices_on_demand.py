@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.invoicing.documents import read_issued
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.portal.app import create_app
 from market.portal.people.accounts import Role
@@ -42,7 +42,9 @@ def invoices(town, today, days=()):
                 hand_in(market, day)
             await answer_request(market)
             now_s = int(market.clock.seconds())
-            run = await write_run(Office(town, market.records, market.utility, market.member("bank"), now_s))
+            run = await write_run(
+                InvoiceRunContext(town, market.records, market.utility, market.member("bank"), now_s)
+            )
             on_ledger = (await bill_of(market, "ann", DAYS[0])).amount_nano / 10**7
             return {each.home: each.asked_cents for each in run.invoices}, on_ledger
 

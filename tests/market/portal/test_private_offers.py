@@ -7,7 +7,7 @@ from msgspec import structs
 
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.codes import code_of
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.trade import Obstacle, TradeStage, terms_of
 from market.agents.store import MemoryStore, Plan
 from market.households.household import HomeBattery, Household
@@ -33,7 +33,7 @@ def site(portal, app, tmp_path):
         store.put_readings(midnight - days * 24 * HOUR_S, {home.home: sunny}, source=Source.LIVE)
     store.put_plans({home.home: Plan(from_s=midnight, net_wh=[50] * 12 + [-1_000, -200], stored_wh=[])})
     site = DeskSite(
-        desk=TradeDesk(tmp_path / "desk"),
+        desk=PrivateTradeStore(tmp_path / "desk"),
         household=home,
         store=store,
         calendar=portal.town.settings.calendar,

@@ -106,10 +106,12 @@ def test_every_raised_clause_has_its_german():
 def test_every_health_check_has_its_german():
     texts = {*community_words.CHECKS.values()}
     for file in [*ROOT.glob("market/**/*.py"), *ROOT.glob("identity/service/*.py")]:
-        if "at_home" in file.parts or not re.search(r"\b(Concern|Task)\(", source := file.read_text()):
+        if "at_home" in file.parts or not re.search(
+            r"\b(CheckDefinition|Task)\(", source := file.read_text()
+        ):
             continue
         for node in ast.walk(ast.parse(source)):
-            if isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("Concern", "Task"):
+            if isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("CheckDefinition", "Task"):
                 part, *fixed = node.args
                 name, *sentences = (getattr(each, "value", "") for each in fixed)
                 texts |= {*sentences, *(each.value.value for each in node.keywords if each.arg == "does")}

@@ -99,7 +99,7 @@ async def test_an_open_page_hears_no_news_once_its_session_has_ended(app, portal
 
 
 async def test_one_home_cannot_take_all_places_for_open_pages(app, sign_in, monkeypatch):
-    monkeypatch.setattr("market.portal.server.MOST_LISTENERS", 3)
+    monkeypatch.setattr("market.portal.server.MAX_LISTENERS", 3)
     monkeypatch.setattr("market.portal.server.LISTENERS_OF_HOME", 2)
     server, pages = PortalServer(app, lambda: 0), []
     greedy, neighbour = (sign_in(home).get_cookie("session").value for home in ("home0001", "home0002"))

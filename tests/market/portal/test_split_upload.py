@@ -17,7 +17,7 @@ from market.portal.server import PortalServer
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.town.readings import inbox, split_import
-from market.town.readings.inbox import _sorting, take_inbox
+from market.town.readings.inbox import _sorting, import_inbox
 from tests.deploy.nginx import running_nginx
 from tests.market.data.splits.samples import community, report_csv
 from tests.market.devices.rig import eventually
@@ -85,7 +85,7 @@ def test_a_file_that_the_service_takes_after_a_stop_has_its_author_in_the_log(po
             upload(staff, "/office/readings", "march.csv", report_csv(POINTS))
     assert state(staff) == "interrupted"
     assert stored_milli_wh(portal) == []
-    take_inbox(portal.town, portal.records)
+    import_inbox(portal.town, portal.records)
     assert stored_milli_wh(portal) == [sum(each.shared) for each in POINTS]
     [entry] = [it for it in staff.get("/office/changes.json").json["changes"] if it["subject"] == "readings"]
     [done] = (portal.town.inbox / "done").glob("*.csv")
@@ -155,7 +155,7 @@ def test_the_benchmark_bills_a_quarter_from_its_upload(tmp_path):
 
 
 def test_a_file_with_too_many_metering_points_is_refused(portal, sign_in, monkeypatch):
-    monkeypatch.setattr(split_import, "MOST_POINTS", len(POINTS) - 1)
+    monkeypatch.setattr(split_import, "MAX_POINTS", len(POINTS) - 1)
     answer = upload(sign_in("", Role.STAFF), "/office/readings", "wide.csv", report_csv(POINTS))
     assert answer.status_code == 422
     assert portal.records.value_months() == []

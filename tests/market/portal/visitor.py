@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 from urllib.request import HTTPCookieProcessor, build_opener
 
 from market.replay.families import SALE_ID
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 
 
 def signed_in(url, name, password):
@@ -16,7 +16,7 @@ def signed_in(url, name, password):
     browser = build_opener(HTTPCookieProcessor(CookieJar()))
 
     def visit(page, **form):
-        with browser.open(f"{url}{page}", urlencode(form).encode() or None, PATIENCE_S) as answer:
+        with browser.open(f"{url}{page}", urlencode(form).encode() or None, TIMEOUT_S) as answer:
             return json.load(answer) if ".json" in page else answer.read().decode()
 
     visit("/sign-in", name=name, password=password)

@@ -45,7 +45,7 @@ def places(entries):
 def test_every_transaction_is_found_by_id_party_and_day(
     request, kind, town, reader, make_database, monkeypatch
 ):
-    monkeypatch.setattr(indexer, "MOST_BLOCKS", 40)
+    monkeypatch.setattr(indexer, "MAX_BLOCKS", 40)
     database = (
         make_database()
         if kind == "sqlite"
@@ -76,7 +76,7 @@ def test_every_transaction_is_found_by_id_party_and_day(
 
 @pytest.mark.long
 def test_a_slower_indexer_writes_nothing_twice(reader, make_database, monkeypatch):
-    monkeypatch.setattr(blocks, "MOST_BYTES", 20_000)
+    monkeypatch.setattr(blocks, "MAX_BYTES", 20_000)
     database, ledger = make_database(), reader.client.describe()
     first = reader.blocks(ledger, 1, ledger.height)
     assert len(first) < ledger.height

@@ -97,7 +97,7 @@ async def test_a_keeper_that_is_killed_goes_on_where_it_was(town, kept, make_dat
 async def test_two_keepers_of_one_database_apply_each_block_once(
     town, kept, make_database, monkeypatch, tmp_path
 ):
-    monkeypatch.setattr(keepers, "MOST_EVENTS", 1)
+    monkeypatch.setattr(keepers, "MAX_EVENTS", 1)
     database = make_database(f"sqlite:///{tmp_path / 'shared.db'}")
     async with keeping(town, database) as one, keeping(town, database) as other:
         await one.reached(town.height)

@@ -27,7 +27,7 @@ class Victim(Writer):
 
 
 async def main(url, address, folder):
-    keepers.MOST_EVENTS, keepers.Writer = 1, Victim
+    keepers.MAX_EVENTS, keepers.Writer = 1, Victim
     ca_certificate, identity = (folder / "ca.pem").read_bytes(), ClientIdentity.load(folder / "grid")
     async with AsyncClient([address], ca_certificate=ca_certificate, identity=identity) as client:
         await Keeper(client, ViewDatabase(url), organisation="community").run()

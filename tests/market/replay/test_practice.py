@@ -68,7 +68,7 @@ def test_a_new_market_does_not_take_over_an_old_desk(tmp_path):
 @asynccontextmanager
 async def serving(practice):
     rests = asyncio.Event()
-    with practice.town.take_duties(print):
+    with practice.town.acquire_service_lock(print):
         async with asyncio.TaskGroup() as group:
             task = group.create_task(serve(practice, rests.set))
             await rests.wait()

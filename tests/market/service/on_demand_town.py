@@ -12,7 +12,7 @@ from market.town.clock import ReplayClock
 from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TARIFF, ON_DEMAND_TEMPLATE
 from market.town.folder import Town
 from market.town.ledger import running_ledger
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from tests.market.office.official import UTILITY
 from tests.market.service.town import start_s, write_readings
 
@@ -37,7 +37,7 @@ def hand_in(market, day, kwh="0.5"):
     write_readings(market.town.inbox / "ann.csv", day, meters=["AT1"], kwh=kwh)
     sunny = write_readings(market.town.inbox / "bob.csv", day, meters=["AT2"], kwh="0,0.25")
     sunny.write_text(sunny.read_text().replace("load_kwh", "load_kwh,pv_kwh"))
-    take_inbox(market.town, market.records)
+    import_inbox(market.town, market.records)
 
 
 @pytest.fixture

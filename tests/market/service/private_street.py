@@ -16,7 +16,7 @@ from werkzeug.serving import make_server
 
 from chaincode.accounts.records import Account, Party
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose
-from market.agents.private.desk import PRIVATE, TradeDesk
+from market.agents.private.desk import PRIVATE, PrivateTradeStore
 from market.communities.measurements import read_homes
 from market.holds.nodes import HoldNodes
 from market.holds.wallet import Wallet
@@ -250,8 +250,10 @@ def kill_at_each_step(monkeypatch):
         )
         return trade.side, *(bool(getattr(trade, each)) for each in fields)
 
-    watch(TradeDesk, "put", progress)
-    watch(TradeDesk, "note_offer", lambda _, offer: (bool(offer.purse), offer.listed_wh, offer.obstacle))
+    watch(PrivateTradeStore, "put", progress)
+    watch(
+        PrivateTradeStore, "note_offer", lambda _, offer: (bool(offer.purse), offer.listed_wh, offer.obstacle)
+    )
     for name in ("order", "fill", "commit", "keep", "open_for_payments"):
         watch(Wallet, name)
     watch(HostedHome, "order")

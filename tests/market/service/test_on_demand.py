@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.office.change_log import command_user
-from market.office.invoice_runs.months import NOT_FINAL, NOT_SHARED, Office
+from market.office.invoice_runs.months import NOT_FINAL, NOT_SHARED, InvoiceRunContext
 from market.office.invoice_runs.run import preview_run, write_run
 from market.office.prices import save_prices
 from market.office.tariff_entry import note_opened
@@ -22,7 +22,7 @@ from market.service.views import open_views
 from market.town.agenda import Duty, Event
 from market.town.on_demand import read_rounds
 from market.town.readings import inbox
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from market.town.readings.provisional import ProvisionalDays, provisional_days
 from market.town.refusals import ChangeTooLate
 from tests.market.data.splits.samples import metering_data, sdat
@@ -39,7 +39,7 @@ async def cents_of(market, day):
 
 def office_of(market):
     now_s = int(market.clock.seconds())
-    return Office(market.town, market.records, market.utility, market.member("bank"), now_s)
+    return InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
 
 
 @pytest.mark.long
@@ -89,7 +89,7 @@ async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fau
 
         market.records.erase("bob")
         write_readings(town.inbox / "ann.csv", APRIL, meters=["AT1"], kwh="2")
-        take_inbox(town, market.records)
+        import_inbox(town, market.records)
         await answer_request(market)
         assert await cents_of(market, APRIL) == 150 + 18 * 40
         assert read_rounds(town.path).notes == [f"2024-04-01: {ERASED}"]
@@ -147,7 +147,7 @@ async def test_a_members_own_file_is_refused_and_changes_no_invoice(town):
         (folder := town.inbox / "homes" / "bob").mkdir(parents=True)
         own = write_readings(folder / "own.csv", APRIL, meters=["AT2"], kwh="0,10")
         own.write_text(own.read_text().replace("load_kwh", "load_kwh,pv_kwh"))
-        take_inbox(town, market.records)
+        import_inbox(town, market.records)
         await answer_request(market)
         run = await write_run(office_of(market))
     assert [(each.home, each.asked_cents) for each in run.invoices] == [("ann", 24 * 30)]

@@ -100,13 +100,13 @@ def test_a_stop_leaves_the_other_meter_files_to_the_next_start(tmp_path, monkeyp
 
         with monkeypatch.context() as patched:
             patched.setattr(inbox, "take_file", take_and_stop)
-            inbox.take_inbox(town, records)
+            inbox.import_inbox(town, records)
 
     with closing(town.records()) as records:
         stopped_in_thread(morning)
         assert len(list(town.inbox.glob("*.csv"))) == 2
         assert len(records.due_days()) == 1
-        assert inbox.take_inbox(town, records) == []
+        assert inbox.import_inbox(town, records) == []
         assert len(list(town.inbox.glob("*.csv"))) == 0
         assert len(records.due_days()) == 3
 

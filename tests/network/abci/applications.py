@@ -4,7 +4,7 @@ import threading
 
 from network.abci import AbciApplication
 from network.abci import abci_pb2 as wire
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 
 class Mirror(AbciApplication):
@@ -23,7 +23,7 @@ class Gate(Mirror):
     def check_tx(self, request):
         if request.tx == b"held":
             self.came.set()
-            assert self.let_go.wait(PATIENCE_S)
+            assert self.let_go.wait(TIMEOUT_S)
         return super().check_tx(request)
 
 

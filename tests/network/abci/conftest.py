@@ -3,7 +3,7 @@ import threading
 import pytest
 
 from network.abci import AbciServer
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 from .applications import Mirror
 
@@ -24,5 +24,5 @@ def no_thread_is_left():
     yield
     for thread in threading.enumerate():
         if thread.name.startswith("abci-"):
-            thread.join(PATIENCE_S)
+            thread.join(TIMEOUT_S)
             assert not thread.is_alive(), f"{thread.name} still runs"

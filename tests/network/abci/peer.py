@@ -4,7 +4,7 @@ import socket
 
 from network.abci import abci_pb2 as wire
 from network.abci.connection import Frames, delimited
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 VERSIONS = {"version": "0.39.4", "abci_version": "2.0.0", "block_version": 11}
 
@@ -26,7 +26,7 @@ class Peer:
 
     def __init__(self, address):
         self.socket = _connect(address)
-        self.socket.settimeout(PATIENCE_S)
+        self.socket.settimeout(TIMEOUT_S)
         self._frames, self._answers = Frames(message_bytes_limit=1 << 30), []
 
     def __enter__(self):

@@ -16,7 +16,7 @@ from network.abci import AbciServer
 from network.abci.connection import CALLS
 from network.cometbft.rpc import RpcClient
 from tests.network.cometbft import stock
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 
 from .applications import Mirror
 from .peer import Peer
@@ -72,12 +72,12 @@ def test_a_chain_runs_over_four_connections_and_hangs_up_when_its_node_stops(eng
             client.call("broadcast_tx_sync", tx=b"some")
             client.call("abci_query", data="")
             with application.said:
-                assert application.said.wait_for(lambda: application.height >= 5, PATIENCE_S)
+                assert application.said.wait_for(lambda: application.height >= 5, TIMEOUT_S)
             names = [thread.name for thread in threading.enumerate()]
             assert names.count("abci-connection") == 4
             process.send_signal(signal.SIGTERM)
-            assert process.wait(PATIENCE_S) == 0
-        assert hung_up.wait(PATIENCE_S)
+            assert process.wait(TIMEOUT_S) == 0
+        assert hung_up.wait(TIMEOUT_S)
     called = application.threads
     assert {"info", "init_chain", "check_tx", "prepare_proposal", "process_proposal"} <= set(called)
     assert called["finalize_block"] is called["commit"] is called["process_proposal"]
@@ -90,8 +90,8 @@ def test_the_node_stops_when_the_application_raises(engine_program, home, addres
         node_of(engine_program, home, address) as (process, client),
     ):
         client.call("broadcast_tx_sync", tx=b"bad")
-        assert isinstance(server.wait(PATIENCE_S), OSError)
-        process.wait(PATIENCE_S)
+        assert isinstance(server.wait(TIMEOUT_S), OSError)
+        process.wait(TIMEOUT_S)
         assert "the disk is full" in (home / "log").read_text()
 
 
@@ -142,7 +142,7 @@ def test_the_readmes_application_keeps_what_was_committed_when_it_is_killed(
         seen = read(client, b"apple")
         wait_for_idle(client, height + 1)  # one block more, for the proof
         application.kill()
-        process.wait(PATIENCE_S)  # by itself
+        process.wait(TIMEOUT_S)  # by itself
     with key_value(), node_of(*once) as (_, client):
         assert read(client, b"apple")["value"] == seen["value"] == "cmVk"  # "red"
         assert read(client, b"pear")["value"] == "Z3JlZW4="

@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 from network.abci import AbciServer, Limits
 from network.abci import abci_pb2 as wire
 from network.abci.connection import delimited
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 from .applications import Failing, Gate, Mirror
 from .peer import FLUSH, INFO, Peer, check, echo
@@ -26,7 +26,7 @@ class Told:
         self.event.set()
 
     def wait(self):
-        assert self.event.wait(PATIENCE_S)
+        assert self.event.wait(TIMEOUT_S)
 
 
 def numbered(count):
@@ -79,7 +79,7 @@ def test_a_call_on_one_connection_does_not_hold_up_another(address):
     gate = Gate()
     with AbciServer(gate, address), Peer(address) as slow, Peer(address) as quick:
         slow.send(check(b"held"))
-        assert gate.came.wait(PATIENCE_S)
+        assert gate.came.wait(TIMEOUT_S)
         assert quick.ask(check(b"quick")).check_tx.data == b"quick"
         gate.let_go.set()
         assert slow.receive().check_tx.data == b"held"
@@ -137,7 +137,7 @@ def test_an_exception_ends_the_server_and_is_kept(address):
         assert good.check_tx.data == b"good"
         assert exception.exception.error == "check_tx: OSError: the disk is full"
         assert other.receive() is None
-        error = server.wait(PATIENCE_S)
+        error = server.wait(TIMEOUT_S)
         assert isinstance(error, OSError)
         told.wait()
         assert told.said == [(error,)]
@@ -148,7 +148,7 @@ def test_an_exception_ends_the_server_and_is_kept(address):
 def test_an_exception_is_logged_without_local_variables(address):
     with capture_logs() as logs, AbciServer(Failing(), address) as server, Peer(address) as peer:
         peer.send(check(b"bad"), FLUSH)
-        server.wait(PATIENCE_S)
+        server.wait(TIMEOUT_S)
     (line,) = [line for line in logs if line["log_level"] == "critical"]
     assert "the disk is full" in line["exception"]
     assert "a private value" not in str(line)
@@ -194,12 +194,12 @@ def test_stopping_answers_the_call_in_hand_and_begins_no_other(address):
     with Peer(address) as peer, Peer(address) as idle:
         idle.ask(echo())
         peer.send(check(b"first"), check(b"held"), check(b"later"))
-        assert gate.came.wait(PATIENCE_S)
+        assert gate.came.wait(TIMEOUT_S)
         stopping = threading.Thread(target=server.stop)
         stopping.start()
         assert idle.receive() is None  # nothing more is taken, and the held call still runs
         gate.let_go.set()
-        stopping.join(PATIENCE_S)
+        stopping.join(TIMEOUT_S)
         assert [answer.check_tx.data for answer in peer.receive_all()] == [b"first", b"held"]
     assert server.wait() is None
 
@@ -211,10 +211,10 @@ def test_stopping_does_not_wait_for_ever_for_a_peer_that_reads_nothing(address):
     with Peer(address) as peer:
         sender = threading.Thread(target=lambda: _send_until_cut(peer))
         sender.start()
-        assert gate.came.wait(PATIENCE_S)
+        assert gate.came.wait(TIMEOUT_S)
         gate.let_go.set()
         server.stop()
-        sender.join(PATIENCE_S)
+        sender.join(TIMEOUT_S)
         assert not sender.is_alive()
 
 
@@ -236,7 +236,7 @@ def test_a_server_may_be_stopped_from_what_it_tells(address):
     server.start()
     with Peer(address) as peer:
         peer.send(check(b"bad"), FLUSH)
-        assert ended.wait(PATIENCE_S)
+        assert ended.wait(TIMEOUT_S)
 
 
 def test_an_exception_waits_for_the_flush_of_its_call(address):

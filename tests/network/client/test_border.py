@@ -8,7 +8,7 @@ import pytest
 
 from network.client import ClientError, CommitUnknown, NotAnswered, NotSubmitted
 from network.client._failover import _CODES, CLOSED, Effect, failure_of
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 from ..community import CHAIN_ID
 from ..notes import Name, Note
@@ -77,6 +77,6 @@ def test_a_call_on_a_closed_channel_never_left():
 def test_a_call_that_found_no_connection_never_left():
     """Pins gRPC's words; without them the client would only be more careful."""
     with grpc.insecure_channel("127.0.0.1:1") as channel, pytest.raises(grpc.RpcError) as raised:
-        channel.unary_unary("/a/b")(b"", timeout=PATIENCE_S)
+        channel.unary_unary("/a/b")(b"", timeout=TIMEOUT_S)
     failure = failure_of(raised.value)
     assert (failure.effect, failure.retryable) == (Effect.NOT_TAKEN, True)

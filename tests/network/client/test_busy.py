@@ -16,7 +16,7 @@ from network.client import Client, CommitUnknown, NotSubmitted, Refused, _submit
 from network.client._failover import RetryBudget
 from network.gateway import GatewayThread, Limits
 from network.gateway.service import GatewayService
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.rpc.calls import CallRefusal
 
 from ..community import CHAIN_ID
@@ -35,16 +35,16 @@ def threads():
 @pytest.fixture
 def connect(threads, ca_pem, community, monkeypatch):
     """Make clients that count as busy from their second transaction on, however slow the machine is."""
-    monkeypatch.setattr("network.client._failover.ATTEMPT_S", PATIENCE_S)
-    monkeypatch.setattr(_submitter, "AFTER_FAILURE_S", 10 * PATIENCE_S)
+    monkeypatch.setattr("network.client._failover.ATTEMPT_S", TIMEOUT_S)
+    monkeypatch.setattr(_submitter, "AFTER_FAILURE_S", 10 * TIMEOUT_S)
     with ExitStack() as clients:
 
         def connect(*addresses, own_calls=False, **policy):
-            policy = {"opens_within_s": PATIENCE_S, "closes_after_s": PATIENCE_S, **policy}
+            policy = {"opens_within_s": TIMEOUT_S, "closes_after_s": TIMEOUT_S, **policy}
             monkeypatch.setattr(Client, "_stream_policy", replace(_submitter.WHILE_BUSY, **policy))
             options = {"ca_certificate": ca_pem, "identity": community.member("anna"), "chain_id": CHAIN_ID}
             return clients.enter_context(
-                Client(addresses, patience_s=PATIENCE_S, own_calls=own_calls, **options)
+                Client(addresses, patience_s=TIMEOUT_S, own_calls=own_calls, **options)
             )
 
         yield connect
@@ -218,5 +218,5 @@ assert client._submitters[0]._stream.is_open
 def test_a_program_exits_while_its_stream_is_open(gateway, ca_pem, community):
     signed = [community.sign("anna", "notes:write", Note(name=name)).raw.hex() for name in "ab"]
     command = [sys.executable, "-c", PROGRAM, gateway.address, ca_pem.decode(), *signed]
-    ended = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)
     assert ended.returncode == 0, ended.stderr

@@ -21,7 +21,7 @@ from network.client import (
     sign_offline,
 )
 from network.transactions import MAX_TRANSACTION_BYTES
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 from ..community import CHAIN_ID
 from ..notes import Length, Name, Note, key
@@ -215,7 +215,7 @@ def test_a_full_ledger_is_tried_again_after_the_hint(client, engine):
 
     engine.enqueue = order_and_tell
     result = in_thread(lambda: client.submit("notes:write", Note(name="n"), Note))
-    assert client_refused.wait(PATIENCE_S)
+    assert client_refused.wait(TIMEOUT_S)
     engine.holds = False
     assert result().result == Note(name="n")
 

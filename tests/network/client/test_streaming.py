@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 
 from network.client import CommitUnknown, NotSubmitted, Refused, StreamingClient
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 
 from ..community import CHAIN_ID
 from ..notes import Note
@@ -24,7 +24,7 @@ def connect(threads, ca_pem, community):
     """Make clients that are closed before the threads are awaited."""
     with ExitStack() as clients:
 
-        def connect(*addresses, patience_s=PATIENCE_S):
+        def connect(*addresses, patience_s=TIMEOUT_S):
             client = StreamingClient(
                 addresses,
                 ca_certificate=ca_pem,

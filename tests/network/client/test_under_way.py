@@ -18,7 +18,7 @@ from network.client._failover import OPTIONS
 from network.gateway.load import MAX_REQUEST_BYTES
 from network.transactions import sign
 from tests.network.faults.links import Wire
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom import DAY_S
 
 from ..community import CHAIN_ID, running, submit
@@ -59,12 +59,12 @@ def test_a_transaction_whose_certificate_is_revoked_meanwhile_is_refused_and_nev
     engine, background, connect, gateway, community, register
 ):
     engine.holds = True  # as a mempool that drops it without a word
-    client = connect(gateway.address, patience_s=PATIENCE_S)
+    client = connect(gateway.address, patience_s=TIMEOUT_S)
     sent = background(client.submit, "notes:write", Note(name="n"), valid_for_s=500)
     engine.wait_held(1)
     (tx,) = engine.held
     register("revoke_client", ClientId(client_id=community.member("anna").client_id))
-    refused = sent.exception(PATIENCE_S)
+    refused = sent.exception(TIMEOUT_S)
     assert isinstance(refused, Refused)
     assert (refused.code, refused.tx_id) == ("CLIENT_REVOKED", tx.tx_id.hex())
     engine.release()
@@ -84,14 +84,14 @@ def test_after_a_lost_answer_another_gateway_tells_a_refusal_from_a_result(
         [f"127.0.0.1:{wire.port}", second.address],
         ca_certificate=ca_pem,
         identity=anna,
-        patience_s=PATIENCE_S,
+        patience_s=TIMEOUT_S,
     ) as client:
         sent = background(client.submit, "notes:write", Note(name="n"), valid_for_s=500)
         engine.wait_held(1)
         whole.clear()
         register("revoke_client", ClientId(client_id=anna.client_id))
         wire.close()
-        assert sent.exception(PATIENCE_S).code == "CLIENT_REVOKED"
+        assert sent.exception(TIMEOUT_S).code == "CLIENT_REVOKED"
         assert client.send(executed.raw).tx_id == executed.tx_id.hex()
 
 
@@ -99,7 +99,7 @@ def test_a_transaction_that_may_become_admissible_again_is_not_refused(
     engine, background, ca_pem, gateway, community, register
 ):
     anna = community.member("anna")
-    with Client([gateway.address], ca_certificate=ca_pem, identity=anna, patience_s=PATIENCE_S) as client:
+    with Client([gateway.address], ca_certificate=ca_pem, identity=anna, patience_s=TIMEOUT_S) as client:
         client.submit("notes:write", Note(name="first"))
         engine.holds = True
         sent = background(client.submit, "notes:write", Note(name="n"), valid_for_s=500)
@@ -109,7 +109,7 @@ def test_a_transaction_that_may_become_admissible_again_is_not_refused(
         wait_for(lambda: engine.latest()[1] > replaced_s + 2, "the gateway has judged it again")
         register("replace_client", Binding(party_id="hills.anna", client_id=anna.client_id))
         engine.release()
-        assert sent.result(PATIENCE_S).height > 0
+        assert sent.result(TIMEOUT_S).height > 0
 
 
 def test_a_revoked_agent_is_not_refused_for_good_because_its_home_can_authorise_it_again(engine, community):

@@ -4,7 +4,7 @@ import subprocess
 from contextlib import contextmanager, suppress
 
 from network.cometbft.rpc import RpcClient, RpcUnavailable
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.processes import tied_to_this_thread
 
 
@@ -19,7 +19,7 @@ def running(program, home, *arguments):
         yield process
     finally:
         process.terminate()
-        process.wait(PATIENCE_S)
+        process.wait(TIMEOUT_S)
 
 
 def make_home(program, home):

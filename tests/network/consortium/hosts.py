@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.needs import missing
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 MISTAKE = 2
 NAMESPACE_FILES = Path("/etc/netns")
@@ -49,7 +49,7 @@ class Host:
             capture_output=True,
             text=True,
             check=False,
-            timeout=PATIENCE_S,
+            timeout=TIMEOUT_S,
         )
         assert done.returncode in exit_codes, done.stdout + done.stderr
         return done.stdout + done.stderr if done.returncode == MISTAKE else done.stdout

@@ -18,7 +18,7 @@ from network.state.history import StateReader
 from network.state.store import Store
 from tests.network.consortium.hosts import hosts
 from tests.network.consortium.shell import run
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 
 pytestmark = pytest.mark.long
 
@@ -32,7 +32,7 @@ def node_of(host):
 
 def ask(host, method, **arguments):
     """Ask a node by its socket, which is a file and so is reached from outside its host."""
-    with RpcClient(f"unix://{node_of(host).rpc_socket}", timeout_s=PATIENCE_S) as rpc:
+    with RpcClient(f"unix://{node_of(host).rpc_socket}", timeout_s=TIMEOUT_S) as rpc:
         return rpc.call(method, **arguments)
 
 
@@ -83,7 +83,7 @@ def four(engine_program, tmp_path_factory):
             with ThreadPoolExecutor() as pool:
                 list(
                     pool.map(
-                        lambda host: host.run("network", "up", "valley", "--ready-within", PATIENCE_S), made
+                        lambda host: host.run("network", "up", "valley", "--ready-within", TIMEOUT_S), made
                     )
                 )
             wait_for_blocks(*made)
@@ -139,7 +139,7 @@ def test_a_town_runs_on_the_others_gateways_while_its_own_node_is_restored(four)
     lost_at = height(east)
     north.run("network", "restore", "valley", "north-1.backup")
     assert read_signing_state(node_of(north)).place[0] > lost_at
-    north.run("network", "up", "valley", "--ready-within", PATIENCE_S)
+    north.run("network", "up", "valley", "--ready-within", TIMEOUT_S)
     abstains_until = read_signing_state(node_of(north)).place[0]
     address = bytes.fromhex(ask(north, "status")["validator_info"]["address"])
     wait_for(lambda: last_vote_at(east, address) > abstains_until, "it signs again")

@@ -55,7 +55,7 @@ def propose(five):
 @pytest.fixture
 def impatient(monkeypatch):
     for module in (governance, readiness):
-        monkeypatch.setattr(module, "PATIENCE_S", 0.5)
+        monkeypatch.setattr(module, "TIMEOUT_S", 0.5)
 
 
 def vote(network, number, organisations):

@@ -22,7 +22,7 @@ from network.consortium.governance import administrator, administrator_client
 from network.consortium.layout import NetworkFolder
 from tests.network.consortium.conftest import until
 from tests.network.consortium.shell import assert_mistake, run
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom import DAY_S
 from wattloom.ports import reserve_hundred
 
@@ -118,7 +118,7 @@ def test_a_new_host_reaches_the_peers_the_gateways_and_the_next_invitation(valle
 @pytest.mark.long
 def test_the_old_application_of_a_removed_member_does_not_count_as_admitted(engine_program, valley):
     north, east = map(valley.folder, FOUNDERS)
-    processes.start([*north.nodes(), *east.nodes()], ready_s=PATIENCE_S)
+    processes.start([*north.nodes(), *east.nodes()], ready_s=TIMEOUT_S)
     assert "hill is a member" in [valley.admit(name).stdout for name in FOUNDERS][-1]
     removal = json.dumps({"type": "remove_organisation", "organisation": "hill"})
     number = done("propose", east.path, "-", "--as", "east", stdin=removal).split()[1]
@@ -135,7 +135,7 @@ def test_a_newcomer_starts_from_a_snapshot_renews_its_certificates_and_becomes_a
     engine_program, valley, monkeypatch
 ):
     north, east, hill = map(valley.folder, (*FOUNDERS, "hill"))
-    processes.start([*north.nodes(), *east.nodes()], ready_s=PATIENCE_S)
+    processes.start([*north.nodes(), *east.nodes()], ready_s=TIMEOUT_S)
     until(north, lambda found: found.nodes[0].snapshots)
 
     assert "is open: 1 of 2" in valley.admit("north").stdout
@@ -143,7 +143,7 @@ def test_a_newcomer_starts_from_a_snapshot_renews_its_certificates_and_becomes_a
     assert len(load_pem(north.gateway_roots_path)) == 2  # an applicant's gateway is not trusted yet
     assert "hill is a member" in valley.admit("east").stdout
     assert "hill-1 begins with the snapshot of block" in valley.join().stdout
-    done("up", hill.path, "--ready-within", PATIENCE_S)
+    done("up", hill.path, "--ready-within", TIMEOUT_S)
     until(hill, lambda found: found.nodes[0].state == "running" and found.nodes[0].agrees)
     with RpcClient(hill.node("hill-1").settings().rpc_url) as rpc:
         assert int(rpc.call("status")["sync_info"]["earliest_block_height"]) > 10
@@ -216,7 +216,7 @@ def resync_from_a_snapshot(network):
     ):
         shutil.rmtree(folder)
     done("use-snapshot", network.path, node.name)
-    done("up", network.path, "--ready-within", PATIENCE_S)
+    done("up", network.path, "--ready-within", TIMEOUT_S)
     until(network, lambda found: found.nodes[0].state == "running" and found.nodes[0].agrees)
     return address_of(node).peer
 
@@ -231,7 +231,7 @@ def check_a_node_whose_peer_lacks_the_first_block(valley, monkeypatch):
     second, only_peer = hill.node("hill-2"), resync_from_a_snapshot(valley.folder("east"))
     peers = second.settings().peers
     second.write_settings(replace(second.settings(), state_sync=None, peers=(only_peer,)))
-    done("start", hill.path, "hill-2", "--ready-within", PATIENCE_S)
+    done("start", hill.path, "hill-2", "--ready-within", TIMEOUT_S)
     with monkeypatch.context() as patch:
         patch.setattr(status, "STALLED_AFTER_S", 3)
         until(hill, lambda found: any("no peer has block 1 " in each for each in found.alarms))
@@ -240,7 +240,7 @@ def check_a_node_whose_peer_lacks_the_first_block(valley, monkeypatch):
     done("stop", hill.path, "hill-2")
     second.write_settings(replace(second.settings(), peers=peers))
     assert "begins with the snapshot" in done("use-snapshot", hill.path, "hill-2")
-    done("start", hill.path, "hill-2", "--ready-within", PATIENCE_S)
+    done("start", hill.path, "hill-2", "--ready-within", TIMEOUT_S)
     until(hill, lambda found: found.nodes[1].agrees)
     done("stop", hill.path, "hill-2")
     shutil.rmtree(second.path)

@@ -14,7 +14,7 @@ from network.consortium.processes import Stopped, why_stopped
 from network.consortium.spec import parse_spec
 from tests.network.consortium.conftest import fill, group_of, until
 from tests.network.consortium.shell import run
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 ALONE = "{organisations: [a], parameters: {heartbeat_s: 1}}"
 
@@ -28,7 +28,7 @@ def test_a_full_disk_ends_a_node_with_the_reason_until_there_is_room_and_a_lost_
         assert run("up", network.path).exit_code == 0
         first = processes.process_of(node)
         fill(small_disk / "ballast")
-        assert processes.wait_ended(first, within_s=PATIENCE_S)
+        assert processes.wait_ended(first, within_s=TIMEOUT_S)
         assert group_of(first) == []
         assert "free space" in why_stopped(node).reason
         shown = run("status", network.path)

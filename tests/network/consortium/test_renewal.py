@@ -35,7 +35,7 @@ def test_gateways_and_administrators_are_warned_of_30_days_before_they_expire(tm
 def test_a_renewal_without_a_running_node_renews_the_gateway_and_keeps_the_administrator(
     tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("network.consortium.renewal.PATIENCE_S", 0.2)
+    monkeypatch.setattr("network.consortium.renewal.TIMEOUT_S", 0.2)
     network = founded(tmp_path, days_ago=366)
     before = load_pem(network.admin_path("a") / "client.pem")
     shown = run("renew", network.path)

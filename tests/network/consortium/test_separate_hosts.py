@@ -23,7 +23,7 @@ from tests.docs.pages import ROOT, Page
 from tests.market.replay.days import TARIFF
 from tests.market.service.town import FIRST, HOMES
 from tests.network.consortium.hosts import hosts
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3_600), pytest.mark.usefixtures("engine_program")]
 
@@ -112,7 +112,7 @@ class Consortium:
 
     def ask(self, name, method):
         """Ask a node by its socket, which is a file and so is reached from outside its host."""
-        with RpcClient(f"unix://{self.node(name).rpc_socket}", timeout_s=PATIENCE_S) as rpc:
+        with RpcClient(f"unix://{self.node(name).rpc_socket}", timeout_s=TIMEOUT_S) as rpc:
             return rpc.call(method)
 
     def height(self, name):

@@ -13,7 +13,7 @@ from network.consortium.create import create_network
 from network.consortium.governance import administrator, gateway_client
 from network.consortium.spec import parse_spec
 from network.transactions import sign
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 
 TWO = """
 organisations: [a, b]
@@ -33,7 +33,7 @@ def test_the_first_transaction_after_a_long_stop_waits_for_the_next_blocks(engin
         with (
             ThreadPoolExecutor(max_workers=1) as pool,
             gateway_client(network, [first], identity=admin, patience_s=1) as hasty,
-            gateway_client(network, [first], identity=admin, patience_s=PATIENCE_S) as patient,
+            gateway_client(network, [first], identity=admin, patience_s=TIMEOUT_S) as patient,
         ):
             wait_for(lambda: patient.describe().block_time_s, "the node has read its genesis")
             far_s = int(time.time()) + 5_000
@@ -59,6 +59,6 @@ def test_the_first_transaction_after_a_long_stop_waits_for_the_next_blocks(engin
             wait_for(is_told_why, "a client without patience is told that nothing was taken")
             paid = pool.submit(patient.submit, *PAYMENT, valid_for_s=300)
             processes.start([second])
-            assert paid.result(PATIENCE_S).block_time_s > stopped_ns // 10**9 + 3_600
+            assert paid.result(TIMEOUT_S).block_time_s > stopped_ns // 10**9 + 3_600
     finally:
         processes.stop(network.nodes())

@@ -20,7 +20,7 @@ from network.solo.folder import LedgerFolder
 from network.solo.sequencer import SoloEngine
 from network.state.store import Store
 
-PATIENCE_S = 240
+TIMEOUT_S = 240
 
 
 class SloppyFolder(LedgerFolder):
@@ -43,9 +43,9 @@ class Load:
 
     def run(self) -> None:
         for raw in self._raws:
-            assert self._room.acquire(timeout=PATIENCE_S)
+            assert self._room.acquire(timeout=TIMEOUT_S)
             self._engine.enqueue(self._engine.check(raw))
-        assert self._done.wait(PATIENCE_S)
+        assert self._done.wait(TIMEOUT_S)
         say("idle")
 
     def _acknowledge(self, block: NewBlock) -> None:
@@ -85,7 +85,7 @@ def limit_growth(data_path: Path, bytes_more: int) -> None:
 def run_until_stopped(engine: SoloEngine, load: Load) -> None:
     """Run the load until the ledger gives up, and say how it behaves then."""
     threading.Thread(target=load.run, daemon=True).start()
-    engine._thread.join(PATIENCE_S)
+    engine._thread.join(TIMEOUT_S)
     probe = engine._queue and next(iter(engine._queue.values()))
     try:
         engine.enqueue(probe)

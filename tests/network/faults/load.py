@@ -13,7 +13,7 @@ from tests.network.faults.network import ACCOUNTS, Network
 from tests.network.faults.nodes import Node
 
 VALID_FOR_S = 500
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 WAIT_S = 240.0
 
 
@@ -70,7 +70,7 @@ class Load:
         *,
         payers: Sequence[str] = ACCOUNTS[:4],
         gateways: Sequence[Node] = (),
-        patience_s: float = PATIENCE_S,
+        patience_s: float = TIMEOUT_S,
     ) -> None:
         self.network = network
         self.sent: list[Sent] = []

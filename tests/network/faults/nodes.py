@@ -17,7 +17,7 @@ from network.cometbft.rpc import RpcClient, RpcError
 from network.consortium import processes
 from network.consortium.layout import NodeFolder, StateSync
 from network.consortium.processes import Stopped, why_stopped, write_pid_file
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.processes import ProcessIdentity
 
 REPOSITORY = Path(__file__).parents[3]
@@ -87,7 +87,7 @@ class Node:
         self._process.terminate()
         assert self.wait_ended() == 0
 
-    def wait_ended(self, patience_s: float = PATIENCE_S) -> int:
+    def wait_ended(self, patience_s: float = TIMEOUT_S) -> int:
         """Return its exit status once it has ended, and its engine with it."""
         assert self._process is not None
         status = self._process.wait(patience_s)

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from chaincode.escrow.agreements import Deploy
-from network.cometbft.rest import marker
+from network.cometbft.idle import marker
 from tests.network.faults.network import ACCOUNTS
 from tests.network.waiting import wait_for
 

@@ -19,7 +19,7 @@ from network.gateway import GatewayThread, Limits, callers
 from network.transactions import READING, sign
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 from wattloom.rpc.calls import Turns
 
 from ..community import CHAIN_ID
@@ -65,12 +65,12 @@ def act(community):
     async def act(channel, member):
         stub, reader = GatewayStub(channel), community.reader(member)
         tx = community.sign(member, "notes:write", Note(name=member))
-        committed = (await stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S)).committed
+        committed = (await stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=TIMEOUT_S)).committed
         query = community.sign(member, "notes:read", Name(name=member))
-        found = await stub.Evaluate(wire.EvaluateRequest(transaction=query.raw), timeout=PATIENCE_S)
+        found = await stub.Evaluate(wire.EvaluateRequest(transaction=query.raw), timeout=TIMEOUT_S)
         events = stub.Events(
             wire.EventsRequest(from_height=committed.height, name="written", reader=reader),
-            timeout=PATIENCE_S,
+            timeout=TIMEOUT_S,
         )
         event = await events.read()
         events.cancel()
@@ -83,7 +83,7 @@ async def open_calls(channel, opening, count):
     """Open calls as a stranger, and return them once the gateway has them all."""
     calls = [OPENINGS[opening](channel) for _ in range(count)]
     health = health_pb2_grpc.HealthStub(channel)
-    await health.Check(health_pb2.HealthCheckRequest(), timeout=PATIENCE_S)
+    await health.Check(health_pb2.HealthCheckRequest(), timeout=TIMEOUT_S)
     return calls
 
 
@@ -139,7 +139,7 @@ READS = {
 def written(stub, community, engine):
     """A note in a height that can be proven."""
     tx = community.sign("anna", "notes:write", Note(name="n"))
-    height = stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S).committed.height
+    height = stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=TIMEOUT_S).committed.height
     while engine.latest()[0] <= height:
         time.sleep(0.01)
 
@@ -185,13 +185,13 @@ def test_a_reader_signs_for_reading_now_on_this_ledger(stub, community):
 def test_a_request_to_read_is_neither_a_transaction_nor_a_query(stub, community):
     for call, kind in ((stub.Submit, wire.SubmitRequest), (stub.Evaluate, wire.EvaluateRequest)):
         with refused_call() as refusal:
-            call(kind(transaction=community.reader()), timeout=PATIENCE_S)
+            call(kind(transaction=community.reader()), timeout=TIMEOUT_S)
         assert refusal.reason == "UNKNOWN_FUNCTION"
 
 
 def test_who_is_no_member_any_more_reads_no_further_block(stub, community, engine, monkeypatch):
     monkeypatch.setattr(callers, "CHECK_AGAIN_S", 0.0)
-    blocks = stub.Blocks(wire.BlocksRequest(reader=community.reader()), timeout=PATIENCE_S)
+    blocks = stub.Blocks(wire.BlocksRequest(reader=community.reader()), timeout=TIMEOUT_S)
     next(blocks)
 
     def refuse(reader):
@@ -206,7 +206,7 @@ def test_who_is_no_member_any_more_reads_no_further_block(stub, community, engin
 def test_one_members_streams_leave_places_for_others(stub, community):
     """The limits of these tests are four streams of a caller, and six in all."""
     greedy = [
-        stub.Blocks(wire.BlocksRequest(from_height=1, reader=community.reader("anna")), timeout=PATIENCE_S)
+        stub.Blocks(wire.BlocksRequest(from_height=1, reader=community.reader("anna")), timeout=TIMEOUT_S)
         for _ in range(4)
     ]
     for stream in greedy:
@@ -233,7 +233,7 @@ async def test_one_members_queries_delay_anothers_by_one_and_are_limited(engine,
     def ask(channel, member):
         query = community.sign(member, "governance:read_validators")
         request = wire.EvaluateRequest(transaction=query.raw)
-        return GatewayStub(channel).Evaluate(request, timeout=PATIENCE_S)
+        return GatewayStub(channel).Evaluate(request, timeout=TIMEOUT_S)
 
     with GatewayThread(engine, tls=tls, limits=Limits(questions_per_caller=50, grace_s=0.05)) as gateway:
         async with connect(gateway) as channel:
@@ -275,7 +275,7 @@ def test_a_request_that_would_expand_is_refused(gateway, ca_pem):
         grpc.secure_channel(gateway.address, credentials, compression=grpc.Compression.Gzip) as channel,
         refused_call() as refusal,
     ):
-        GatewayStub(channel).Submit(wire.SubmitRequest(transaction=bytes(100 << 20)), timeout=PATIENCE_S)
+        GatewayStub(channel).Submit(wire.SubmitRequest(transaction=bytes(100 << 20)), timeout=TIMEOUT_S)
     assert refusal.code is grpc.StatusCode.UNIMPLEMENTED
 
 
@@ -293,7 +293,7 @@ def agents(stub, community):
 
     def submit(name, role, function, argument):
         tx = community.sign(name, function, argument, role=role)
-        stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S)
+        stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=TIMEOUT_S)
 
     party_id, keys = community.party("greedy"), [SigningKey.generate() for _ in range(3)]
     mandate = Mandate(limit_wh=1, highest_nano_per_wh=0, lowest_nano_per_wh=0)
@@ -317,7 +317,7 @@ def signed_by(agent, function, arguments=b""):
 
 def test_a_home_gets_no_more_streams_by_making_keys(stub, community, agents):
     streams = [
-        stub.Blocks(wire.BlocksRequest(from_height=1, reader=signed_by(each, READING)), timeout=PATIENCE_S)
+        stub.Blocks(wire.BlocksRequest(from_height=1, reader=signed_by(each, READING)), timeout=TIMEOUT_S)
         for each in agents[:2] * 2
     ]
     for stream in streams:
@@ -334,7 +334,7 @@ def test_a_home_gets_no_more_pending_transactions_by_making_keys_and_can_still_r
     stub, community, engine, agents
 ):
     def submit(raw):
-        return stub.Submit.future(wire.SubmitRequest(transaction=raw), timeout=PATIENCE_S)
+        return stub.Submit.future(wire.SubmitRequest(transaction=raw), timeout=TIMEOUT_S)
 
     engine.holds, leaving = True, encode(ProgrammeId(programme_id="evening"))
     waiting = [submit(signed_by(each, "services:opt_out", leaving)) for each in agents]

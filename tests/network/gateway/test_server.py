@@ -15,7 +15,7 @@ from network.client import _failover
 from network.gateway import GatewayServer, GatewayThread
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 from wattloom.errors import MachineFault
 from wattloom.rpc.server import MAX_RECEIVE, OPTIONS, ServerNotStarted
 
@@ -40,20 +40,20 @@ def test_a_client_with_another_root_gets_no_connection(gateway, community):
     stranger = TlsAuthority.create("another", not_before_s=community.start_s)
     root = grpc.ssl_channel_credentials(stranger.ca_pem)
     with grpc.secure_channel(gateway.address, root) as channel, refused_call() as refusal:
-        GatewayStub(channel).Describe(wire.DescribeRequest(), timeout=PATIENCE_S)
+        GatewayStub(channel).Describe(wire.DescribeRequest(), timeout=TIMEOUT_S)
     assert refusal.code is grpc.StatusCode.UNAVAILABLE
 
 
 def test_plain_text_gets_no_connection(gateway):
     with grpc.insecure_channel(gateway.address) as channel, refused_call() as refusal:
-        GatewayStub(channel).Describe(wire.DescribeRequest(), timeout=PATIENCE_S)
+        GatewayStub(channel).Describe(wire.DescribeRequest(), timeout=TIMEOUT_S)
     assert refusal.code is grpc.StatusCode.UNAVAILABLE
 
 
 @pytest.mark.parametrize("service", ["", SERVICE])
 def test_a_stock_health_client_reads_that_it_serves(channel, service):
     answer = health_pb2_grpc.HealthStub(channel).Check(
-        health_pb2.HealthCheckRequest(service=service), timeout=PATIENCE_S
+        health_pb2.HealthCheckRequest(service=service), timeout=TIMEOUT_S
     )
     assert answer.status == health_pb2.HealthCheckResponse.SERVING
 
@@ -61,12 +61,12 @@ def test_a_stock_health_client_reads_that_it_serves(channel, service):
 def test_a_stalled_node_is_alive_and_does_not_serve_until_it_goes_on(channel, engine, monkeypatch):
     monkeypatch.setattr("wattloom.rpc.probes.WATCH_S", 0.01)
     health, answers = health_pb2_grpc.HealthStub(channel), health_pb2.HealthCheckResponse
-    states = health.Watch(health_pb2.HealthCheckRequest(service=SERVICE), timeout=PATIENCE_S)
+    states = health.Watch(health_pb2.HealthCheckRequest(service=SERVICE), timeout=TIMEOUT_S)
     assert next(states).status == answers.SERVING
     with monkeypatch.context() as stalled:
         stalled.setattr(engine, "is_stalled", lambda: True)
         assert next(states).status == answers.NOT_SERVING
-        assert health.Check(health_pb2.HealthCheckRequest(), timeout=PATIENCE_S).status == answers.SERVING
+        assert health.Check(health_pb2.HealthCheckRequest(), timeout=TIMEOUT_S).status == answers.SERVING
     assert next(states).status == answers.SERVING
     states.cancel()
 
@@ -88,28 +88,28 @@ def test_bytes_that_are_no_message_are_an_invalid_argument(channel):
     call = channel.unary_unary(SUBMIT)
     for raw in (b"\xff\xff\xff", b"\x0a\x7f", b"\x0a"):
         with refused_call() as refusal:
-            call(raw, timeout=PATIENCE_S)
+            call(raw, timeout=TIMEOUT_S)
         assert (refusal.code, refusal.reason) == (grpc.StatusCode.INVALID_ARGUMENT, "BAD_REQUEST")
 
 
 def test_a_stream_asked_for_with_bytes_that_are_no_message_is_an_invalid_argument(channel):
     with refused_call() as refusal:
-        list(channel.unary_stream(f"/{SERVICE}/Blocks")(b"\xff", timeout=PATIENCE_S))
+        list(channel.unary_stream(f"/{SERVICE}/Blocks")(b"\xff", timeout=TIMEOUT_S))
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.INVALID_ARGUMENT, "BAD_REQUEST")
 
 
 def test_a_transaction_above_the_limit_is_refused_by_the_ledger_and_a_huge_message_by_the_transport(stub):
     with refused_call() as refusal:
-        stub.Submit(wire.SubmitRequest(transaction=bytes(300_000)), timeout=PATIENCE_S)
+        stub.Submit(wire.SubmitRequest(transaction=bytes(300_000)), timeout=TIMEOUT_S)
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.INVALID_ARGUMENT, "TRANSACTION_TOO_LARGE")
     with refused_call() as refusal:
-        stub.Submit(wire.SubmitRequest(transaction=bytes(3_000_000)), timeout=PATIENCE_S)
+        stub.Submit(wire.SubmitRequest(transaction=bytes(3_000_000)), timeout=TIMEOUT_S)
     assert refusal.code is grpc.StatusCode.RESOURCE_EXHAUSTED
 
 
 def test_methods_that_are_none_are_unimplemented(channel):
     with refused_call() as refusal:
-        channel.unary_unary(f"/{SERVICE}/Nothing")(b"", timeout=PATIENCE_S)
+        channel.unary_unary(f"/{SERVICE}/Nothing")(b"", timeout=TIMEOUT_S)
     assert refusal.code is grpc.StatusCode.UNIMPLEMENTED
 
 
@@ -125,10 +125,8 @@ def test_metrics_are_served_on_loopback_when_a_port_is_given(engine, tls, ca_pem
         grpc.secure_channel(gateway.address, grpc.ssl_channel_credentials(ca_pem)) as channel,
     ):
         with refused_call():
-            GatewayStub(channel).Submit(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S)
-        with urllib.request.urlopen(
-            f"http://127.0.0.1:{unused_tcp_port}/metrics", timeout=PATIENCE_S
-        ) as page:
+            GatewayStub(channel).Submit(wire.SubmitRequest(transaction=tx.raw), timeout=TIMEOUT_S)
+        with urllib.request.urlopen(f"http://127.0.0.1:{unused_tcp_port}/metrics", timeout=TIMEOUT_S) as page:
             text = page.read().decode()
     assert 'wattloom_gateway_calls_total{code="NOT_FOUND",method="Submit"} 1.0' in text
     assert "wattloom_gateway_pending_transactions 0.0" in text
@@ -140,7 +138,7 @@ def test_a_gateway_that_stops_sends_its_followers_away_and_to_others(engine, tls
         gateway = stack.enter_context(GatewayThread(engine, tls=tls))
         with grpc.secure_channel(gateway.address, grpc.ssl_channel_credentials(ca_pem)) as channel:
             request = wire.BlocksRequest(from_height=1, reader=community.reader())
-            stream = GatewayStub(channel).Blocks(request, timeout=PATIENCE_S)
+            stream = GatewayStub(channel).Blocks(request, timeout=TIMEOUT_S)
             next(stream)
             stack.close()
             with refused_call() as refusal:
@@ -154,7 +152,7 @@ async def test_calls_in_hand_may_end_while_it_stops(engine, tls, ca_pem, communi
     engine.holds = True
     tx = community.sign("anna", "notes:fail")
     async with grpc.aio.secure_channel(server.address, grpc.ssl_channel_credentials(ca_pem)) as channel:
-        call = GatewayStub(channel).Submit(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S)
+        call = GatewayStub(channel).Submit(wire.SubmitRequest(transaction=tx.raw), timeout=TIMEOUT_S)
         waiting = asyncio.ensure_future(call)
         await asyncio.to_thread(engine.wait_held, 1)
         stopping = asyncio.create_task(server.stop())
@@ -194,13 +192,13 @@ def test_an_engine_that_stops_by_itself_answers_who_waits_and_ends_the_service(
 ):
     engine.holds = True
     tx = community.sign("anna", "notes:write", Note(name="n"))
-    waiting = stub.Submit.future(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S)
+    waiting = stub.Submit.future(wire.SubmitRequest(transaction=tx.raw), timeout=TIMEOUT_S)
     engine.wait_held(1)
     request.getfixturevalue("broken_disk")
     engine.release()
     with refused_call() as refusal:
-        waiting.result(timeout=PATIENCE_S)
+        waiting.result(timeout=TIMEOUT_S)
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.UNAVAILABLE, "OUTCOME_UNKNOWN")
     health = health_pb2_grpc.HealthStub(channel)
-    states = health.Watch(health_pb2.HealthCheckRequest(service=SERVICE), timeout=PATIENCE_S)
+    states = health.Watch(health_pb2.HealthCheckRequest(service=SERVICE), timeout=TIMEOUT_S)
     assert any(state.status == health_pb2.HealthCheckResponse.NOT_SERVING for state in states)

@@ -11,7 +11,7 @@ from network.chain.block import Block
 from network.gateway import GatewayThread, Limits
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 from ..notes import Name, Note, key
 from .refused_calls import refused_call
@@ -21,7 +21,7 @@ from .refused_calls import refused_call
 def write(stub, community):
     def write(name, *, text=""):
         tx = community.sign("anna", "notes:write", Note(name=name, text=text))
-        return stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S).committed
+        return stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=TIMEOUT_S).committed
 
     return write
 
@@ -37,7 +37,7 @@ def read(community):
 def evaluate(stub, community):
     def evaluate(function, argument=None, **options):
         query = community.sign("anna", function, argument, **options)
-        return stub.Evaluate(wire.EvaluateRequest(transaction=query.raw), timeout=PATIENCE_S)
+        return stub.Evaluate(wire.EvaluateRequest(transaction=query.raw), timeout=TIMEOUT_S)
 
     return evaluate
 
@@ -75,7 +75,7 @@ def test_a_transaction_cannot_be_evaluated(evaluate):
 def test_events_of_the_past_and_of_the_future_come_in_one_order_without_gap_or_repetition(stub, write, read):
     before = [write(f"before-{number}").height for number in range(5)]
     stream = stub.Events(
-        read(wire.EventsRequest, from_height=1, contract="notes", name="written"), timeout=PATIENCE_S
+        read(wire.EventsRequest, from_height=1, contract="notes", name="written"), timeout=TIMEOUT_S
     )
     seen = [next(stream) for _ in range(3)]
     after = [write(f"after-{number}").height for number in range(5)]
@@ -89,7 +89,7 @@ def test_events_of_the_past_and_of_the_future_come_in_one_order_without_gap_or_r
 
 def test_events_carry_their_transaction_and_their_place_among_all_of_the_block(stub, write, read):
     committed = write("n", text="abc")
-    stream = stub.Events(read(wire.EventsRequest, from_height=committed.height), timeout=PATIENCE_S)
+    stream = stub.Events(read(wire.EventsRequest, from_height=committed.height), timeout=TIMEOUT_S)
     written, counted = next(stream), next(stream)
     stream.cancel()
     assert written.tx_id == counted.tx_id == committed.tx_id
@@ -101,7 +101,7 @@ def test_events_carry_their_transaction_and_their_place_among_all_of_the_block(s
     assert written.block_time_s == committed.block_time_s
     for name, sequence in (("written", 0), ("counted", 1)):
         only = stub.Events(
-            read(wire.EventsRequest, from_height=committed.height, name=name), timeout=PATIENCE_S
+            read(wire.EventsRequest, from_height=committed.height, name=name), timeout=TIMEOUT_S
         )
         found = next(only)
         only.cancel()
@@ -110,7 +110,7 @@ def test_events_carry_their_transaction_and_their_place_among_all_of_the_block(s
 
 def test_blocks_come_as_they_are_stored_and_end_where_asked(stub, engine, write, read):
     last = write("n").height
-    blocks = list(stub.Blocks(read(wire.BlocksRequest, from_height=1, to_height=last), timeout=PATIENCE_S))
+    blocks = list(stub.Blocks(read(wire.BlocksRequest, from_height=1, to_height=last), timeout=TIMEOUT_S))
     assert [Block.decode(each.block).header.height for each in blocks] == list(range(1, last + 1))
     record = engine.block(last)
     assert (blocks[-1].block, blocks[-1].commit) == (record.block, record.commit)
@@ -121,7 +121,7 @@ def test_blocks_come_as_they_are_stored_and_end_where_asked(stub, engine, write,
 
 def test_blocks_from_nowhere_begin_with_the_next_one(stub, write, read):
     before = write("n").height
-    stream = stub.Blocks(read(wire.BlocksRequest), timeout=PATIENCE_S)
+    stream = stub.Blocks(read(wire.BlocksRequest), timeout=TIMEOUT_S)
     height = Block.decode(next(stream).block).header.height
     stream.cancel()
     assert height > before
@@ -129,7 +129,7 @@ def test_blocks_from_nowhere_begin_with_the_next_one(stub, write, read):
 
 def test_a_range_that_cannot_be_is_refused(stub, read):
     with refused_call() as refusal:
-        list(stub.Blocks(read(wire.BlocksRequest, from_height=5, to_height=4), timeout=PATIENCE_S))
+        list(stub.Blocks(read(wire.BlocksRequest, from_height=5, to_height=4), timeout=TIMEOUT_S))
     assert (refusal.code, refusal.metadata["field"]) == (grpc.StatusCode.INVALID_ARGUMENT, "from_height")
 
 
@@ -139,21 +139,21 @@ def test_a_height_that_is_not_kept_is_out_of_range(stub, engine, write, read):
         last = write(f"n{last}").height
     engine.block = lambda height: None
     with refused_call() as refusal:
-        list(stub.Blocks(read(wire.BlocksRequest, from_height=1, to_height=last), timeout=PATIENCE_S))
+        list(stub.Blocks(read(wire.BlocksRequest, from_height=1, to_height=last), timeout=TIMEOUT_S))
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.OUT_OF_RANGE, "HEIGHT_NOT_KEPT")
 
 
 def test_there_are_only_so_many_streams_and_a_closed_one_makes_room(stub, read):
     request = read(wire.BlocksRequest, from_height=1)
-    streams = [stub.Blocks(request, timeout=PATIENCE_S) for _ in range(4)]
+    streams = [stub.Blocks(request, timeout=TIMEOUT_S) for _ in range(4)]
     for stream in streams:
         next(stream)
     with refused_call() as refusal:
-        next(stub.Blocks(request, timeout=PATIENCE_S))
+        next(stub.Blocks(request, timeout=TIMEOUT_S))
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.RESOURCE_EXHAUSTED, "TOO_MANY_STREAMS")
     for stream in streams:
         stream.cancel()
-    assert _eventually(lambda: next(stub.Blocks(request, timeout=PATIENCE_S)))
+    assert _eventually(lambda: next(stub.Blocks(request, timeout=TIMEOUT_S)))
 
 
 def test_a_follower_that_does_not_read_is_disconnected_and_told_where_to_go_on(
@@ -170,11 +170,11 @@ def test_a_follower_that_does_not_read_is_disconnected_and_told_where_to_go_on(
     ):
         stub = GatewayStub(channel)
         stream = stub.Events(
-            read(wire.EventsRequest, from_height=heights[0], name="written"), timeout=PATIENCE_S
+            read(wire.EventsRequest, from_height=heights[0], name="written"), timeout=TIMEOUT_S
         )
         seen = [next(stream).height]
         only_block = read(wire.BlocksRequest, from_height=1, to_height=1)
-        _eventually(lambda: next(stub.Blocks(only_block, timeout=PATIENCE_S)))  # the one place is free again
+        _eventually(lambda: next(stub.Blocks(only_block, timeout=TIMEOUT_S)))  # the one place is free again
         with refused_call() as refusal:
             seen += [event.height for event in stream]
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.RESOURCE_EXHAUSTED, "FOLLOWER_TOO_SLOW")
@@ -187,19 +187,19 @@ def test_a_value_comes_with_its_proof_and_what_is_not_there_is_not_found(stub, e
     height = write("n").height
     assert _eventually(lambda: engine.latest()[0] > height)
     answer = stub.Prove(
-        read(wire.ProveRequest, contract="notes", key=key("n"), height=height), timeout=PATIENCE_S
+        read(wire.ProveRequest, contract="notes", key=key("n"), height=height), timeout=TIMEOUT_S
     )
     assert (answer.height, answer.value) == (height, b'{"name":"n","text":""}')
     with refused_call() as refusal:
         stub.Prove(
-            read(wire.ProveRequest, contract="notes", key=key("none"), height=height), timeout=PATIENCE_S
+            read(wire.ProveRequest, contract="notes", key=key("none"), height=height), timeout=TIMEOUT_S
         )
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.NOT_FOUND, "PROOF_UNAVAILABLE")
 
 
 def test_describe_names_chain_genesis_engine_and_every_function(stub, engine, folder, write):
     height = write("n").height
-    found = stub.Describe(wire.DescribeRequest(), timeout=PATIENCE_S)
+    found = stub.Describe(wire.DescribeRequest(), timeout=TIMEOUT_S)
     assert (found.chain_id, found.genesis_hash, found.engine) == (
         engine.chain_id,
         folder.genesis().hash,
@@ -214,7 +214,7 @@ def test_describe_names_chain_genesis_engine_and_every_function(stub, engine, fo
 
 def test_describe_answers_on_a_node_whose_software_lacks_the_next_blocks_rules(stub, engine):
     engine.rules = lambda: (Rules(version=99, from_height=9), RuleBook())
-    found = stub.Describe(wire.DescribeRequest(), timeout=PATIENCE_S)
+    found = stub.Describe(wire.DescribeRequest(), timeout=TIMEOUT_S)
     assert (found.rules_version, list(found.known_rules), found.contracts_json) == (99, list(RULES), b"[]")
 
 

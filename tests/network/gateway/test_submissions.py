@@ -11,7 +11,7 @@ from network.transactions import decode
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
 from network.wire.transaction_pb2 import Transaction
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 from ..community import submit
 from ..notes import Note
@@ -37,7 +37,7 @@ def submission(tx):
 
 def test_a_transaction_is_answered_once_its_block_is_durable(stub, engine, note):
     tx = note()
-    committed = stub.Submit(submission(tx), timeout=PATIENCE_S).committed
+    committed = stub.Submit(submission(tx), timeout=TIMEOUT_S).committed
     assert (committed.tx_id, committed.status) == (tx.tx_id, 0)
     assert engine.block(committed.height).results[committed.index].tx_id == tx.tx_id
     assert committed.data == b'{"name":"n","text":""}'
@@ -45,7 +45,7 @@ def test_a_transaction_is_answered_once_its_block_is_durable(stub, engine, note)
 
 
 def test_a_refusal_by_the_rules_is_an_answer_with_place_code_and_sentence(stub, note):
-    committed = stub.Submit(submission(note(function="notes:forbid")), timeout=PATIENCE_S).committed
+    committed = stub.Submit(submission(note(function="notes:forbid")), timeout=TIMEOUT_S).committed
     assert committed.status == 1
     assert committed.data == b'{"code":"FORBIDDEN","details":{"needed":"what nobody has"}}'
     assert committed.height > 0
@@ -54,8 +54,8 @@ def test_a_refusal_by_the_rules_is_an_answer_with_place_code_and_sentence(stub, 
 
 def test_refused_bytes_sent_again_are_refused_with_the_same_record(stub, note):
     tx = note(function="notes:forbid")
-    first = stub.Submit(submission(tx), timeout=PATIENCE_S).committed
-    again = stub.Submit(submission(tx), timeout=PATIENCE_S).committed
+    first = stub.Submit(submission(tx), timeout=TIMEOUT_S).committed
+    again = stub.Submit(submission(tx), timeout=TIMEOUT_S).committed
     again.sentence = first.sentence
     assert again == first
 
@@ -63,27 +63,27 @@ def test_refused_bytes_sent_again_are_refused_with_the_same_record(stub, note):
 def test_the_same_bytes_sent_again_while_pending_join_the_same_waiting(stub, engine, note):
     engine.holds = True
     tx = note()
-    calls = [stub.Submit.future(submission(tx), timeout=PATIENCE_S) for _ in range(3)]
+    calls = [stub.Submit.future(submission(tx), timeout=TIMEOUT_S) for _ in range(3)]
     engine.wait_held(1)
     assert stub.CommitStatus(wire.CommitStatusRequest(tx_id=tx.tx_id)).state == PENDING
     engine.release()
-    answers = [call.result(timeout=PATIENCE_S).committed for call in calls]
+    answers = [call.result(timeout=TIMEOUT_S).committed for call in calls]
     assert answers[0] == answers[1] == answers[2]
     assert answers[0].status == 0
 
 
 def test_a_copy_signed_again_has_the_same_id_and_the_same_answer(stub, community, note):
     tx = note()
-    first = stub.Submit(submission(tx), timeout=PATIENCE_S).committed
+    first = stub.Submit(submission(tx), timeout=TIMEOUT_S).committed
     copy = Transaction(body=tx.body, signature=community.member("anna").sign(tx.body)).SerializeToString()
     assert copy != tx.raw
-    assert stub.Submit(wire.SubmitRequest(transaction=copy), timeout=PATIENCE_S).committed == first
+    assert stub.Submit(wire.SubmitRequest(transaction=copy), timeout=TIMEOUT_S).committed == first
 
 
 def test_bytes_committed_before_the_gateway_started_are_answered_from_the_record(stub, engine, note):
     tx = note()
     recorded = submit(engine, tx)
-    assert stub.Submit(submission(tx), timeout=PATIENCE_S).committed == recorded
+    assert stub.Submit(submission(tx), timeout=TIMEOUT_S).committed == recorded
 
 
 def test_an_abandoned_wait_leaves_the_transaction_ordered(stub, engine, note):
@@ -94,81 +94,81 @@ def test_an_abandoned_wait_leaves_the_transaction_ordered(stub, engine, note):
     assert deadline.code is grpc.StatusCode.DEADLINE_EXCEEDED
     engine.wait_held(1)
     engine.release()
-    status = stub.CommitStatus(wire.CommitStatusRequest(tx_id=tx.tx_id, wait_ms=10_000), timeout=PATIENCE_S)
+    status = stub.CommitStatus(wire.CommitStatusRequest(tx_id=tx.tx_id, wait_ms=10_000), timeout=TIMEOUT_S)
     assert (status.state, status.committed.status) == (COMMITTED, 0)
 
 
 def test_one_member_cannot_take_every_place(stub, engine, note):
     engine.holds = True
-    calls = [stub.Submit.future(submission(note(str(i))), timeout=PATIENCE_S) for i in range(3)]
+    calls = [stub.Submit.future(submission(note(str(i))), timeout=TIMEOUT_S) for i in range(3)]
     engine.wait_held(3)
     with refused_call() as refusal:
-        stub.Submit(submission(note("one more")), timeout=PATIENCE_S)
+        stub.Submit(submission(note("one more")), timeout=TIMEOUT_S)
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.RESOURCE_EXHAUSTED, "MEMBER_BUSY")
     assert refusal.retry_after_s > 0
-    other = stub.Submit.future(submission(note("other", member="bert")), timeout=PATIENCE_S)
+    other = stub.Submit.future(submission(note("other", member="bert")), timeout=TIMEOUT_S)
     engine.wait_held(4)
     engine.release()
-    assert [call.result(timeout=PATIENCE_S).committed.status for call in [*calls, other]] == [0, 0, 0, 0]
+    assert [call.result(timeout=TIMEOUT_S).committed.status for call in [*calls, other]] == [0, 0, 0, 0]
 
 
 def test_places_are_free_again_once_blocks_hold_their_transactions(stub, note):
-    statuses = [stub.Submit(submission(note(str(i))), timeout=PATIENCE_S).committed.status for i in range(12)]
+    statuses = [stub.Submit(submission(note(str(i))), timeout=TIMEOUT_S).committed.status for i in range(12)]
     assert statuses == [0] * 12
 
 
 def test_a_full_gateway_says_when_to_come_back(stub, engine, note):
     engine.holds = True
     members = ["anna"] * 3 + ["bert"] * 3
-    calls = [stub.Submit.future(submission(note(member=member)), timeout=PATIENCE_S) for member in members]
+    calls = [stub.Submit.future(submission(note(member=member)), timeout=TIMEOUT_S) for member in members]
     engine.wait_held(len(calls))
     with refused_call() as refusal:
-        stub.Submit(submission(note("late", member="late")), timeout=PATIENCE_S)
+        stub.Submit(submission(note("late", member="late")), timeout=TIMEOUT_S)
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.RESOURCE_EXHAUSTED, "BUSY")
     assert refusal.retry_after_s > 0
     assert refusal.domain == "wattloom"
     engine.release()
-    assert [call.result(timeout=PATIENCE_S).committed.status for call in calls] == [0] * 6
+    assert [call.result(timeout=TIMEOUT_S).committed.status for call in calls] == [0] * 6
 
 
 def test_a_full_engine_takes_nothing_and_the_same_bytes_go_through_later(stub, engine, note):
     engine.holds, engine.room = True, 0
     tx = note()
     with refused_call() as refusal:
-        stub.Submit(submission(tx), timeout=PATIENCE_S)
+        stub.Submit(submission(tx), timeout=TIMEOUT_S)
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.RESOURCE_EXHAUSTED, "BUSY")
     assert stub.CommitStatus(wire.CommitStatusRequest(tx_id=tx.tx_id)).state == UNKNOWN
     engine.holds = False
-    assert stub.Submit(submission(tx), timeout=PATIENCE_S).committed.status == 0
+    assert stub.Submit(submission(tx), timeout=TIMEOUT_S).committed.status == 0
 
 
 def test_a_stopped_engine_is_unavailable_and_waiting_callers_get_an_unknown_outcome(stub, engine, note):
     engine.holds = True
-    waiting = stub.Submit.future(submission(note("waits")), timeout=PATIENCE_S)
+    waiting = stub.Submit.future(submission(note("waits")), timeout=TIMEOUT_S)
     engine.wait_held(1)
     engine.stopped = True
     with refused_call() as refusal:
-        stub.Submit(submission(note("late")), timeout=PATIENCE_S)
+        stub.Submit(submission(note("late")), timeout=TIMEOUT_S)
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.UNAVAILABLE, "STOPPING")
     with refused_call() as lost:
-        waiting.result(timeout=PATIENCE_S)
+        waiting.result(timeout=TIMEOUT_S)
     assert lost.reason == "OUTCOME_UNKNOWN"
 
 
 def test_a_transaction_whose_validity_passes_in_the_queue_is_refused_at_last(stub, engine, note):
     engine.holds = True
-    call = stub.Submit.future(submission(note(valid_for_s=1)), timeout=PATIENCE_S)
+    call = stub.Submit.future(submission(note(valid_for_s=1)), timeout=TIMEOUT_S)
     engine.wait_held(1)
     while not call.done():  # the ledger knows nothing of what is held, and would rest
         engine.notice_time()
         time.sleep(0.1)
     with refused_call() as refusal:
-        call.result(timeout=PATIENCE_S)
+        call.result(timeout=TIMEOUT_S)
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.FAILED_PRECONDITION, "TRANSACTION_EXPIRED")
 
 
 def test_status_of_a_transaction_that_nobody_sent_is_unknown_with_the_time_that_makes_it_never(stub, engine):
-    status = stub.CommitStatus(wire.CommitStatusRequest(tx_id=bytes(32), wait_ms=10), timeout=PATIENCE_S)
+    status = stub.CommitStatus(wire.CommitStatusRequest(tx_id=bytes(32), wait_ms=10), timeout=TIMEOUT_S)
     assert status.state == UNKNOWN
     assert status.latest_block_time_s == pytest.approx(engine.latest()[1], abs=3)
 
@@ -176,10 +176,10 @@ def test_status_of_a_transaction_that_nobody_sent_is_unknown_with_the_time_that_
 def test_status_can_wait_for_a_transaction_that_another_sends(stub, engine, note):
     tx = note()
     waiting = stub.CommitStatus.future(
-        wire.CommitStatusRequest(tx_id=tx.tx_id, wait_ms=10_000), timeout=PATIENCE_S
+        wire.CommitStatusRequest(tx_id=tx.tx_id, wait_ms=10_000), timeout=TIMEOUT_S
     )
-    stub.Submit(submission(tx), timeout=PATIENCE_S)
-    assert waiting.result(timeout=PATIENCE_S).committed.tx_id == tx.tx_id
+    stub.Submit(submission(tx), timeout=TIMEOUT_S)
+    assert waiting.result(timeout=TIMEOUT_S).committed.tx_id == tx.tx_id
 
 
 @pytest.mark.parametrize(
@@ -191,7 +191,7 @@ def test_status_can_wait_for_a_transaction_that_another_sends(stub, engine, note
 )
 def test_status_names_the_field_that_does_not_fit(stub, request_, field):
     with refused_call() as refusal:
-        stub.CommitStatus(request_, timeout=PATIENCE_S)
+        stub.CommitStatus(request_, timeout=TIMEOUT_S)
     assert (refusal.code, refusal.metadata["field"]) == (grpc.StatusCode.INVALID_ARGUMENT, field)
 
 
@@ -201,7 +201,7 @@ def test_what_is_no_transaction_is_refused_alike_each_time(stub, note):
         refusals = []
         for _ in range(2):
             with refused_call() as refusal:
-                stub.Submit(wire.SubmitRequest(transaction=raw), timeout=PATIENCE_S)
+                stub.Submit(wire.SubmitRequest(transaction=raw), timeout=TIMEOUT_S)
             refusals.append(refusal)
         assert refusals[0] == refusals[1]
         assert refusals[0].code is grpc.StatusCode.INVALID_ARGUMENT
@@ -222,7 +222,7 @@ def test_bad_signatures_strangers_and_wrong_chains_are_told_apart(stub, communit
     ]
     for tx, code, reason in cases:
         with refused_call() as refusal:
-            stub.Submit(submission(tx), timeout=PATIENCE_S)
+            stub.Submit(submission(tx), timeout=TIMEOUT_S)
         assert (refusal.code, refusal.reason) == (code, reason)
         assert refusal.sentence
 
@@ -230,7 +230,7 @@ def test_bad_signatures_strangers_and_wrong_chains_are_told_apart(stub, communit
 class Sender:
     """One SubmitStream call of a stock client: `send` as you like, then read the answers."""
 
-    def __init__(self, stub, timeout_s=PATIENCE_S):
+    def __init__(self, stub, timeout_s=TIMEOUT_S):
         self._requests = queue.SimpleQueue()
         self.call = stub.SubmitStream(iter(self._requests.get, None), timeout=timeout_s)
 
@@ -333,7 +333,7 @@ def test_a_sender_that_goes_away_leaves_its_transaction_ordered(sender, stub, en
     engine.wait_held(1)
     sender.call.cancel()
     engine.release()
-    status = stub.CommitStatus(wire.CommitStatusRequest(tx_id=tx.tx_id, wait_ms=10_000), timeout=PATIENCE_S)
+    status = stub.CommitStatus(wire.CommitStatusRequest(tx_id=tx.tx_id, wait_ms=10_000), timeout=TIMEOUT_S)
     assert status.committed.status == 0
     assert status.committed.tx_id == tx.tx_id
 
@@ -343,7 +343,7 @@ def test_bytes_that_are_no_message_end_the_call(channel):
         "/wattloom.gateway.v1.Gateway/SubmitStream", lambda raw: raw, lambda raw: raw
     )
     with refused_call() as refusal:
-        list(call(iter([b"\xff\xff"]), timeout=PATIENCE_S))
+        list(call(iter([b"\xff\xff"]), timeout=TIMEOUT_S))
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.INVALID_ARGUMENT, "BAD_REQUEST")
 
 

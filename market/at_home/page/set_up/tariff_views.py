@@ -10,7 +10,7 @@ from flask import Blueprint, Response, request
 from flask.typing import ResponseReturnValue
 
 from market.at_home.addon.home import Stage
-from market.at_home.alone.tariff import MOST_PERIODS, SOURCES, OwnTariff, tariff_of
+from market.at_home.alone.tariff import MAX_PERIODS, SOURCES, OwnTariff, tariff_of
 from market.at_home.page.set_up.steps import answers, as_number, onward, page, the_home
 from market.at_home.page.set_up.wording import tariff_labels
 from market.portal.language import gettext
@@ -65,7 +65,7 @@ def _may_enter() -> bool:
 
 def _form(given: Mapping[str, str], problem: str = "", detail: str = "") -> Response:
     kind = given.get("kind") if given.get("kind") in {TIME_OF_DAY, SPOT} else FIXED
-    filled = [at for at in range(MOST_PERIODS) if given.get(f"periods.{at}.cents_per_kwh")]
+    filled = [at for at in range(MAX_PERIODS) if given.get(f"periods.{at}.cents_per_kwh")]
     stored = the_home().stored_tariff()
     return page(
         problem,
@@ -75,7 +75,7 @@ def _form(given: Mapping[str, str], problem: str = "", detail: str = "") -> Resp
         kind=kind,
         labels=tariff_labels(is_spot=kind == SPOT),
         holidays=stored.holidays_from(datetime.now(UTC).date()) if stored else [],
-        period_rows=min(max(filled, default=0) + 3, MOST_PERIODS),
+        period_rows=min(max(filled, default=0) + 3, MAX_PERIODS),
         zones=sorted({zone for each in SOURCES.values() for zone in each}),
     )
 
@@ -117,7 +117,7 @@ def _tariff_of(given: Mapping[str, str], stored: OwnTariff | None) -> OwnTariff:
 
 def _periods_of(given: Mapping[str, str]) -> list[dict[str, str]]:
     periods = []
-    for at in range(MOST_PERIODS):
+    for at in range(MAX_PERIODS):
         start, end, cents = (given.get(f"periods.{at}.{name}", "") for name in PERIOD_FIELDS)
         period = {
             name: each for name in OPTIONAL_PERIOD_FIELDS if (each := given.get(f"periods.{at}.{name}"))

@@ -12,7 +12,7 @@ from identity.errors import IdentityRejected
 from market.agents.private import desk as desks
 from market.agents.private import letters
 from market.agents.private.codes import code_of, key_of
-from market.agents.private.desk import OfferExceeded, TradeDesk
+from market.agents.private.desk import OfferExceeded, PrivateTradeStore
 from market.agents.private.letters import is_unconfirmed, letter_of, take_letter
 from market.agents.private.trade import TradeStage, terms_of
 from market.negotiation.errors import BadAddress, MessageRefused, TooManyNegotiations, Unreadable
@@ -26,12 +26,12 @@ TERMS = {"energy_wh": 1_000, "price_nano_per_wh": 150_000, "delivery": HOUR, "at
 
 @pytest.fixture
 def ann(tmp_path):
-    return TradeDesk(tmp_path / "ann")
+    return PrivateTradeStore(tmp_path / "ann")
 
 
 @pytest.fixture
 def bob(tmp_path):
-    desk = TradeDesk(tmp_path / "bob")
+    desk = PrivateTradeStore(tmp_path / "bob")
     desk.new_code()
     return desk
 
@@ -101,7 +101,7 @@ def test_both_see_that_one_has_left(ann, bob, leaver, stage):
 
 
 def test_an_altered_letter_an_old_code_and_a_flood_begin_no_trade(ann, bob, monkeypatch):
-    monkeypatch.setattr(letters, "MOST_UNANSWERED", 2)
+    monkeypatch.setattr(letters, "MAX_UNANSWERED", 2)
     offers = [written(ann, ann.offer(bob.code(), Side.BUYER, **TERMS)) for _ in range(4)]
     with pytest.raises(IdentityRejected):
         deliver(replace(offers[0], word=replace(offers[0].word, name="Eve")), bob)
@@ -113,8 +113,8 @@ def test_an_altered_letter_an_old_code_and_a_flood_begin_no_trade(ann, bob, monk
 
 
 def test_offers_that_are_withdrawn_at_once_neither_pile_up_nor_outlast_the_code(ann, bob, monkeypatch):
-    monkeypatch.setattr(letters, "MOST_UNANSWERED", 2)
-    monkeypatch.setattr(letters, "MOST_LAPSED", 1)
+    monkeypatch.setattr(letters, "MAX_UNANSWERED", 2)
+    monkeypatch.setattr(letters, "MAX_LAPSED", 1)
 
     def offered(at_s):
         terms = TERMS | {"at_s": at_s, "delivery": range(at_s + 900, at_s + 1_800)}
@@ -131,8 +131,8 @@ def test_offers_that_are_withdrawn_at_once_neither_pile_up_nor_outlast_the_code(
 
 
 def test_one_home_takes_few_of_the_keys_that_hosted_homes_share_on_the_backbone(ann, bob, monkeypatch):
-    monkeypatch.setattr(desks, "MOST_OWN_OFFERS", 2)
-    monkeypatch.setattr(desks, "MOST_SPARE_KEYS", 1)
+    monkeypatch.setattr(desks, "MAX_OWN_OFFERS", 2)
+    monkeypatch.setattr(desks, "MAX_SPARE_KEYS", 1)
     for _ in range(2):
         last = ann.leave(ann.offer(bob.code(), Side.BUYER, **TERMS).trade_id, at_s=NOW_S)
     with pytest.raises(TooManyNegotiations):
@@ -178,7 +178,7 @@ def test_a_damaged_file_is_named_and_old_trades_go_with_their_keys(ann, bob):
 
 
 def test_neither_declining_nor_new_codes_let_a_home_pile_up_offers(ann, bob, monkeypatch):
-    monkeypatch.setattr(letters, "MOST_RECEIVED", 2)
+    monkeypatch.setattr(letters, "MAX_RECEIVED", 2)
 
     def offered(at_s):
         terms = TERMS | {"at_s": at_s, "delivery": range(at_s + 900, at_s + 1_800)}

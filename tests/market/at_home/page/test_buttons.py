@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from market.agents.control.override import Button, Override
 from market.agents.grid.promises import AgentPromise
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.letters import letter_of, take_letter
 from market.households.appliances import Appliance, ApplianceKind, ApplianceRun
 from market.negotiation.terms import Side
@@ -104,7 +104,7 @@ def test_the_rest_of_a_planned_period_is_still_listed_after_a_short_pause():
 
 def with_private_sale(family, folder, delivery):
     """Let the family accept a neighbour's offer to buy its energy."""
-    ours, theirs = TradeDesk(folder / "ours"), TradeDesk(folder / "theirs")
+    ours, theirs = PrivateTradeStore(folder / "ours"), PrivateTradeStore(folder / "theirs")
     terms = {"energy_wh": 1_000, "price_nano_per_wh": 150_000, "delivery": delivery, "at_s": family.at_s}
     offer = theirs.offer(ours.new_code(), Side.BUYER, **terms)
     letter, key = letter_of(offer, theirs.key(offer.key), None), ours.code_key()

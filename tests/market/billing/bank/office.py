@@ -21,7 +21,7 @@ from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import open_items
 from market.billing.bank.orders import read_orders
 from market.billing.customers import Customer, Mandate
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.studies.auction.in_memory import MemoryMarket
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from tests.market.billing.bank.statements import detail, document, entry
@@ -117,7 +117,7 @@ class Office:
             self.market.ledger.submit(BANK, "accounts:take_back" if cents > 0 else "accounts:mint", moved)
 
     def desk(self, today=TODAY, client=None):
-        return BankDesk(self.town, self.records, client or self.client, today)
+        return BankService(self.town, self.records, client or self.client, today)
 
     async def book(self, *entries, client=None, **more):
         desk = self.desk(max(TODAY, date.fromisoformat(more.get("day", str(TODAY)))), client)

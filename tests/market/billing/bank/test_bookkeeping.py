@@ -16,7 +16,7 @@ from market.billing.bank.deposits import Deposit, deposits_of_account
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import Receivables
 from market.billing.invoicing.documents import read_issued
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.office.bookkeeping import ask_ledger, tables_of
 from tests.market.billing.bank.office import empty
 from tests.market.billing.bank.statements import detail, document, entry, transfer
@@ -53,7 +53,7 @@ async def months(tmp_path, town_and_records):
     hamlet = Hamlet(tmp_path)
     hamlet.metered_wh[2] = -300
     await hamlet.settle()
-    it = Months(hamlet, BankDesk(*town_and_records, hamlet.bank, TODAY))
+    it = Months(hamlet, BankService(*town_and_records, hamlet.bank, TODAY))
     empty(it.folder)
     await it.invoice(TODAY)
     return it

@@ -129,7 +129,7 @@ def test_a_bad_file_is_refused_with_its_fault(problem):
 
 
 def test_an_archive_is_unpacked_only_up_to_the_limit(monkeypatch):
-    monkeypatch.setattr("market.billing.bank.delivery.MOST_BYTES", 1 << 20)
+    monkeypatch.setattr("market.billing.bank.delivery.MAX_BYTES", 1 << 20)
     with pytest.raises(StatementError, match="unpacks to more than 1 MiB"):
         read(zipped({f"{each}.pdf": " " * 600_000 for each in "ab"}))
 

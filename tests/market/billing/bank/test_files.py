@@ -14,7 +14,7 @@ from market.billing.bank.renewing import list_files
 from market.billing.bank.waiting import doubt_waiting, waiting_numbers
 from market.billing.bills.key import BillingError
 from market.office import bank_files
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.office.customers import customers_of
 from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, empty, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
@@ -243,7 +243,7 @@ async def test_the_log_names_who_has_written_released_renewed_and_booked(clerk, 
     bank_files.release(town, [1], by="dora")
     for write in (False, True):
         await bank_files.renew(town, records, ledger, "payouts-1-5.xml", LATE, write=write, by="carl")
-        await BankDesk(town, records, ledger, LATE, "dora").write_off([4], "a friend", book=write)
+        await BankService(town, records, ledger, LATE, "dora").write_off([4], "a friend", book=write)
     [cash] = (await clerk.desk().settle([2], "cash", book=True)).lines
     await clerk.desk().set_aside([cash.movement_id], book=True)
     with records.change_log() as log:

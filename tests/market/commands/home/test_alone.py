@@ -169,11 +169,11 @@ def test_a_home_pairs_later_with_its_devices_and_readings_and_runs_alone_again_a
         return store.readings(midnight_s, midnight_s + 1, source=Source.LIVE)[midnight_s]["home"].net_wh
 
     pair = ("init", path, "--portal", url, "--code", pairing_code(url, portal.accounts, HOME))
-    with patch("market.at_home.link.PATIENCE_S", 0.1):
+    with patch("market.at_home.link.TIMEOUT_S", 0.1):
         assert wattloom_home(*pair, "--gateway", f"{LOOPBACK}:{free_ports(1)[0]}").exit_code == 1
     assert folder.settings() == alone
     assert own_day() == [100] * 96
-    with patch("market.at_home.link.PATIENCE_S", 60):
+    with patch("market.at_home.link.TIMEOUT_S", 60):
         assert "this computer is the agent of town.home0001" in wattloom_home(*pair).output
     assert folder.settings() == replace(alone, portal=url)
     assert own_day() == [400] * 24

@@ -5,7 +5,7 @@ from datetime import date, timedelta
 from market.billing.invoicing.documents import read_issued
 from market.data.curves.quality import Quality
 from market.households.readings import Reading, Source
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.portal.app import create_app
 from market.service.duties.monthly_invoices import write_held_back
 from market.town.agenda import Duty, events_of
@@ -40,7 +40,7 @@ def with_setting(town, before, after):
 
 def office_of(market):
     now_s = int(market.clock.seconds())
-    return Office(market.town, market.records, market.utility, market.member("bank"), now_s)
+    return InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
 
 
 async def stop_over(market, *days):

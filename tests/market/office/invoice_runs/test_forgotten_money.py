@@ -14,7 +14,7 @@ from market.billing.bank.orders import read_orders
 from market.billing.bills.billed import read_billed
 from market.billing.invoicing.documents import read_issued
 from market.commands.market.invoices import _show_run
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.office.customers import customers_of
 from market.office.invoice_runs.months import _outdated_days
 from market.office.invoice_runs.run import preview_run, write_run
@@ -104,7 +104,7 @@ async def test_a_summary_has_the_amounts_after_set_off_and_its_preview_agrees(tm
             transfer(100, "Invoice 1", name="Ann Miller", iban="AT611904300234573201", day=day),
             transfer(gross(1) + 30, "Invoice 2", name="Bob Maier", day=day),
         )
-        desk = BankDesk(market.town, market.records, bank, date(2024, 7, 23))
+        desk = BankService(market.town, market.records, bank, date(2024, 7, 23))
         await desk.statement([("file", document(*paid, day=day))], book=True)
         await market.clock.wait_until(start_s(date(2024, 8, 5)))
         preview, written = await preview_run(office_of(market)), await write_run(office_of(market))

@@ -7,7 +7,7 @@ import pytest
 
 from chaincode.accounts.records import Transfer
 from market.billing.bank.collection import read_accounts
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.office.invoice_runs.run import preview_run
 from market.service.duties.erasure import erase_due
 from market.service.market import Market
@@ -59,7 +59,7 @@ async def test_money_that_no_invoice_evens_out_is_named_until_it_is_paid_in_or_b
         lacks = "ann: has left, and its account lacks 0.04 that no invoice asks for"
         assert await named() == ([lacks], [])  # Bob's invoice is open, and Ann has no earnings to get
 
-        desk = BankDesk(town, market.records, market.member("bank"), JULY_5)
+        desk = BankService(town, market.records, market.member("bank"), JULY_5)
         await desk.settle([bobs.number], "cash", book=True)
         has = "bob: has left, and its account has 0.40 that no invoice pays out"
         assert await named() == ([lacks, has], [])
@@ -92,7 +92,7 @@ async def test_bills_that_a_later_invoice_will_have_are_no_difference(tmp_path):
             write_readings(town.inbox / f"{day}.csv", day)
             await morning_after(market, day)
         _, issued = await invoices_of(market, JULY_5)
-        desk = BankDesk(town, market.records, market.member("bank"), JULY_5)
+        desk = BankService(town, market.records, market.member("bank"), JULY_5)
         await desk.settle([each.number for each in issued], "cash", book=True)
         market.records.change_household("ann", until=june(30))  # reported late: the ledger has billed 1 July
         run = await preview_run(office_of(market))
@@ -107,7 +107,7 @@ async def test_a_bill_whose_money_has_yet_to_move_is_no_difference(tmp_path):
         write_readings(town.inbox / "day.csv", day)
         await morning_after(market, date(2024, 7, 4))
         _, issued = await invoices_of(market, JULY_5)
-        desk = BankDesk(town, market.records, market.member("bank"), JULY_5)
+        desk = BankService(town, market.records, market.member("bank"), JULY_5)
         await desk.settle([each.number for each in issued], "cash", book=True)
         assert (await bill_of(market, "ann", day)).paid_nano == 0
         run = await preview_run(office_of(market))

@@ -4,7 +4,7 @@ from datetime import date
 
 import pytest
 
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import preview_run, write_run
 from tests.market.office.invoice_runs.support import gross, office_of, put_readings, with_setting
 from tests.market.service.duties.support import bill, june, town_of
@@ -36,7 +36,7 @@ async def test_a_month_that_earlier_runs_passed_over_gets_a_warning_until_the_cl
 
         def office(before, after):
             town, it = with_setting(market.town, before, after), office_of(market)
-            return Office(town, it.records, it.utility, it.bank, it.now_s)
+            return InvoiceRunContext(town, it.records, it.utility, it.bank, it.now_s)
 
         by_hand = await write_run(office("invoices_on = 5", "first_invoiced_month = 2024-07-01"))
         assert [each.month.month for each in by_hand.invoices] == [7, 7]

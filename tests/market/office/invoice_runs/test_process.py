@@ -11,7 +11,7 @@ from sqlalchemy.exc import OperationalError
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import writing
 from market.households.household import Household
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.process import Invoicing
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import write_run
@@ -42,7 +42,7 @@ class Gated(Invoicing):
         self.runs += 1
         await self.gate.wait()
         market = self.market
-        office = Office(market.town, market.records, market.utility, market.member("bank"), now_s)
+        office = InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
         return await write_run(office, through=through)
 
     async def ended(self):

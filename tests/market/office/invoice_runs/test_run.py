@@ -26,12 +26,12 @@ from market.commands.market.main import app
 from market.office.customers import customers_of
 from market.office.invoice_runs import process
 from market.office.invoice_runs.drafts import DRAFTS_FILE
-from market.office.invoice_runs.months import NO_READINGS, Office
+from market.office.invoice_runs.months import NO_READINGS, InvoiceRunContext
 from market.office.invoice_runs.plan import make_plan
 from market.office.invoice_runs.progress import latest_job
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import clerks_run, preview_run, write_run
-from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.invoice_runs.single_documents import DocumentService
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
@@ -142,7 +142,9 @@ async def test_the_bank_file_of_a_run_that_was_cut_before_its_invoices_is_named_
         office = office_of(market)
         if not is_first:
             await write_run(office)
-        [fee] = DocumentDesk(market.town, market.records, office.today).charge("ann", "Fee", 500, write=True)
+        [fee] = DocumentService(market.town, market.records, office.today).charge(
+            "ann", "Fee", 500, write=True
+        )
         with patch(cut, side_effect=EOFError), pytest.raises(EOFError):
             await write_run(office)
         name = f"debits-{fee.number}-{fee.number}.xml"
@@ -186,7 +188,9 @@ async def test_days_that_an_earlier_release_left_to_the_clerk_are_not_charged_ag
         write_readings(town.inbox / "better.csv", june(8), meters=["AT1"], kwh="1.0")
         await morning_after(market, JULY_5)
         run = await write_run(
-            Office(upgraded, market.records, market.utility, market.member("bank"), start_s(date(2024, 7, 7)))
+            InvoiceRunContext(
+                upgraded, market.records, market.utility, market.member("bank"), start_s(date(2024, 7, 7))
+            )
         )
     assert [(each.home, each.asked_cents, each.tariff_days) for each in run.invoices] == [
         ("ann", gross(3) - gross(2), 0)

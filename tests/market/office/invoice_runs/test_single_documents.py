@@ -14,8 +14,8 @@ from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.items import Receivables
 from market.billing.invoicing import documents
 from market.billing.invoicing.documents import read_issued
-from market.office.bank import BankDesk
-from market.office.invoice_runs.single_documents import DocumentDesk, DocumentRefused
+from market.office.bank import BankService
+from market.office.invoice_runs.single_documents import DocumentRefused, DocumentService
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
@@ -42,7 +42,7 @@ pytestmark = pytest.mark.long
 
 
 def desk(market):
-    return DocumentDesk(market.town, market.records, office_of(market).today)
+    return DocumentService(market.town, market.records, office_of(market).today)
 
 
 async def collect(market, *numbers, is_return=False):
@@ -53,7 +53,7 @@ async def collect(market, *numbers, is_return=False):
         for number, cents in ordered(market)
         if number in numbers
     ]
-    bank = BankDesk(market.town, market.records, market.member("bank"), today)
+    bank = BankService(market.town, market.records, market.member("bank"), today)
     await bank.statement([("file", document(*entries, day=str(today), name=f"S{today}{reason}"))], book=True)
 
 

@@ -11,7 +11,7 @@ from market.billing.bank.collection import read_accounts
 from market.billing.bank.items import Receivables
 from market.billing.invoicing.documents import pdf_of, read_issued
 from market.billing.invoicing.whole_credits import CreditRule
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from tests.market.billing.bank.statements import document, transfer
 from tests.market.billing.papers import lacking, read_pdf
 from tests.market.data.splits.samples import VIENNA, community, point_id
@@ -57,7 +57,7 @@ def pay(town, invoice, now_s):
     )
 
     async def book(office):
-        desk = BankDesk(town, office.records, office.bank, office.today)
+        desk = BankService(town, office.records, office.bank, office.today)
         await desk.statement([("statement.xml", content)], book=True)
         return (await read_accounts(office.bank, [invoice.party_id]))[invoice.party_id].balance_nano
 

@@ -9,7 +9,7 @@ from msgspec import structs
 from market.billing.bank.orders import read_orders
 from market.billing.bills.key import BillingError
 from market.office import bank_files, second_person
-from market.office.bank import BankDesk
+from market.office.bank import BankService
 from market.office.customers import customers_of
 from market.office.importing import import_homes, one_row
 from market.portal.people.accounts import Accounts, Role
@@ -101,7 +101,7 @@ async def test_no_bank_file_pays_to_a_new_iban_before_its_approval(tmp_path, mon
         with pytest.raises(BillingError, match="not held since"):
             bank_files.release(town, [waiting.number])
         with pytest.raises(BillingError, match="waits for its first bank file"):
-            await BankDesk(town, records, bank, july).order(
+            await BankService(town, records, bank, july).order(
                 [waiting.number], is_debit=False, anyway=True, write=True
             )
         assert await bank_files.write_ready(town, records, bank, july) == []

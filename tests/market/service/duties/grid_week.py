@@ -6,7 +6,7 @@ from chaincode.services.messages import Announce, CallReserve, OpenProgramme, Se
 from chaincode.services.records import EventRef
 from market.households.household import Household
 from market.replay.grid import GridScript, HomeOptIn, ScriptedPromise, ScriptStep
-from market.service.duties.grid_services import keep_baselines
+from market.service.duties.grid_services import refresh_baselines
 from tests.chaincode.services.world import EVENING, RESERVE
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, make_town, morning_after, start_s
@@ -64,7 +64,7 @@ def write_day(town, day, **given_kwh):
 async def end_slot(market, at_s):
     await market.clock.wait_until(at_s)
     await market.before_planning(at_s)
-    await keep_baselines(market)
+    await refresh_baselines(market)
 
 
 def small_town(path):

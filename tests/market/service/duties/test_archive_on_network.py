@@ -34,7 +34,7 @@ from network.state.store import Store
 from tests.market.service.duties.grid_week import DAYS, serve, small_town
 from tests.market.service.duties.support import refusal_of, wait_for
 from tests.market.service.town import ZONE, morning_after, opened, start_s
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import TIMEOUT_S
 
 
 def move_to_network(town, path):
@@ -63,7 +63,7 @@ def restart_without_dropped_records(node):
 
 
 async def until_answered(ask):
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         while True:
             with suppress(Refused):
                 return await ask()
@@ -116,7 +116,7 @@ async def test_a_network_drops_two_days_and_checks_three_and_all_five_are_proven
         restart_without_dropped_records(archive)
         async with endpoint_at(town, pruned, archive).client(town.member("utility")) as utility:
             assert await until_answered(lambda: read_billed(utility, statements)) == billed
-        proof = prove_bills(town, endpoint, [each.statement for each in own], patience_s=PATIENCE_S)
+        proof = prove_bills(town, endpoint, [each.statement for each in own], patience_s=TIMEOUT_S)
     finally:
         processes.stop(nodes)
     assert [phases[start_s(day)] for day in DAYS] == [ArchivePhase.DROPPED] * 2 + [ArchivePhase.CHECKED] * 3

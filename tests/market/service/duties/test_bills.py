@@ -12,7 +12,7 @@ from market.households.readings import Reading, Source
 from market.service.duties.morning import run_morning
 from market.town.agenda import Duty, Event
 from market.town.readings.day_readings import readings_of
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from network.client import AsyncClient, Refused
 from tests.market.service.town import (
     FIRST,
@@ -53,7 +53,7 @@ def test_only_the_grid_operator_can_state_more_than_a_connection_carries(tmp_pat
     (town.inbox / folder).mkdir(parents=True, exist_ok=True)
     (town.inbox / folder / "june.csv").write_text("\n".join(["slot_start,home_id,load_kwh,pv_kwh", *rows]))
     with closing(town.records()) as records:
-        take_inbox(town, records)
+        import_inbox(town, records)
         net_wh = readings_of(town, records, FIRST).known["ann"].net_wh
     assert net_wh == [-(most_wh or 27_000 * len(meters))] * 24
 

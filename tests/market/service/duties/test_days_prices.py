@@ -5,7 +5,7 @@ from datetime import date
 import pytest
 
 from market.billing.invoicing.documents import read_issued
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.service.health.files import check_files
 from market.service.health.moment import CheckMoment
@@ -86,7 +86,7 @@ async def test_a_clerks_run_follows_the_file_without_the_service_and_no_later_fi
         await serve(market, at(2, 8))
         state(town, fixed(30, june(10)))
         await market.clock.wait_until(at(33, 9))
-        office = Office(town, market.records, market.utility, market.member("bank"), at(33, 9))
+        office = InvoiceRunContext(town, market.records, market.utility, market.member("bank"), at(33, 9))
         await write_run(office)
         state(town, fixed(50, june(11)))
         await write_run(office)

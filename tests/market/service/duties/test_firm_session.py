@@ -307,7 +307,7 @@ async def test_a_day_has_three_sessions_at_most(tmp_path, monkeypatch):
 
 
 async def test_the_journal_does_not_deny_the_trades_of_a_failed_last_session(tmp_path, monkeypatch):
-    monkeypatch.setattr("market.service.duties.firm_session.MOST_ATTEMPTS", 1)
+    monkeypatch.setattr("market.service.duties.firm_session.MAX_ATTEMPTS", 1)
     async with before_noon(tmp_path) as market:
         interfere(monkeypatch, market, trade_5_wh, "ann")
         await hold_sessions(market, hours=0)

@@ -33,7 +33,7 @@ pytestmark = pytest.mark.long
 
 @pytest.fixture(autouse=True)
 def no_deadline_passes(monkeypatch):
-    monkeypatch.setattr(masked_session, "PATIENCE_S", 3_600)
+    monkeypatch.setattr(masked_session, "TIMEOUT_S", 3_600)
 
 
 async def stop_at_iteration(market, number, monkeypatch):
@@ -122,7 +122,7 @@ async def test_a_utility_that_is_late_or_has_grid_limits_plans_alone(tmp_path, m
         if "limits" in cause:
             await limit_first_hour(east)
             notes.append(await session_of(east))
-        monkeypatch.setattr(masked_session, "PATIENCE_S", 0)
+        monkeypatch.setattr(masked_session, "TIMEOUT_S", 0)
         assert (await session_of(north)).endswith("in the joint session of north, without east")
         [note] = notes or [await session_of(east)]
         assert re.fullmatch(f"3 homes plan to share [\\d.]+ kWh; .*{cause}", note)
@@ -157,7 +157,7 @@ async def test_two_hosted_homes_send_no_plan_and_follow_the_price(tmp_path):
 
 
 async def test_a_service_waits_for_a_later_joint_session_and_names_an_earlier_one(tmp_path, monkeypatch):
-    monkeypatch.setattr(masked_session, "PATIENCE_S", 0)
+    monkeypatch.setattr(masked_session, "TIMEOUT_S", 0)
     later = replace(CHARTER, planning=JointPlanning(lead_s=10 * 3_600 + 1_800))
     async with joint_markets(tmp_path / "later", charter=later) as (north, _):
         assert await session_of(north) == "the session waits until the joint session opens at 13:30"

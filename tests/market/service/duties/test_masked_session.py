@@ -44,7 +44,7 @@ ALIKE = 0.995
 @asynccontextmanager
 async def overheard(tmp_path, monkeypatch, settlement="metered", *, in_circles=True):
     """Yield a market just before noon, all of whose traffic passes a wiretap, and that."""
-    monkeypatch.setattr(masked_session, "PATIENCE_S", 3_600)
+    monkeypatch.setattr(masked_session, "TIMEOUT_S", 3_600)
     homes = [Household(home=name, meter=name) for name in NAMES]
     town = settled_by(make_town(tmp_path / "town", homes), settlement)
     town = town if in_circles else changed(town, "mask_in_circles = true", "")
@@ -237,7 +237,7 @@ async def test_the_next_day_starts_from_these_prices_and_a_jumping_clock_passes_
     async with overheard(tmp_path, monkeypatch) as (market, _):
         clients = {name: await move_home(market, name) for name in NAMES[:3]}
         first, _ = await noon(market, clients)
-        monkeypatch.setattr(masked_session, "PATIENCE_S", 0)
+        monkeypatch.setattr(masked_session, "TIMEOUT_S", 0)
         second = FIRST + timedelta(days=1)
         _, note = await noon(market, {}, second)
         assert note.startswith("3 homes plan to share")

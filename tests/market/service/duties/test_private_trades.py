@@ -14,7 +14,7 @@ from market.service.duties.opening import gather
 from market.service.duties.private_trades import days_to_bill_again, declared_trades
 from market.town.agenda import INCOMPLETE
 from market.town.folder import Town
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from tests.market.service.duties.support import changed
 from tests.market.service.town import (
     FIRST,
@@ -171,7 +171,7 @@ async def test_a_bill_that_is_too_large_for_the_ledger_holds_up_no_other(tmp_pat
         await morning_after(market, FIRST)
         write_readings(market.town.inbox / "better.csv", meters=["AT3"], kwh="1.0")
         before = await bill_of(market, "cleo")
-        take_inbox(market.town, market.records)
+        import_inbox(market.town, market.records)
         result = await bill_day(market, start_s(FIRST), trades)
         assert (await bill_of(market, "cleo")).amount_nano == 2 * before.amount_nano
     assert result.status == INCOMPLETE

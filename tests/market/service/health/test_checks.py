@@ -76,7 +76,7 @@ def test_status_fails_after_days_down_and_only_warns_during_a_restart(town):
         assert shown.exit_code == exit_code
         assert expected in shown.stdout
     assert checks_of(town)["market.service"].since_s == now_s - 10 * DAY_S
-    with town.take_duties(print):
+    with town.acquire_service_lock(print):
         assert "no sign of life" in checks_of(town)["market.service"].sentence
         with beating(town, "service", Supervisor()):
             assert checks_of(town)["market.service"].state == "ok"

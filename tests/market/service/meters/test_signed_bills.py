@@ -21,7 +21,7 @@ from market.billing.customers import Language
 from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Wording
 from market.commands.bill import proof_report
-from market.inventory import take_stock
+from market.inventory import update_inventory
 from market.office.moves import MeterChange, Move, change_meter, move
 from market.service.contents import all_faults
 from market.service.duties import bills
@@ -317,7 +317,7 @@ async def test_only_a_meter_that_a_clerk_has_enrolled_gets_certificates(town, mo
 @pytest.mark.parametrize("fault", ["is lost", "is cut off"])
 async def test_a_lost_register_of_certificates_is_named_and_not_replaced_by_an_empty_one(town, fault):
     async with fitted(town):
-        take_stock(town.path)
+        update_inventory(town.path)
     for file in (town.path / "identity").glob("identity.db*"):
         file.unlink()
     if fault == "is cut off":

@@ -7,7 +7,7 @@ from market.households.readings import Reading
 from market.local_time import SlotCalendar, time_zone
 from market.town.readings.day_readings import readings_of
 from market.town.readings.estimates import estimate_day, estimated_on, mean_of_like_days, usual_use
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from market.town.readings.silent_meters import SilentMeter, silent_meters
 from tests.market.service.town import ZONE, make_town, write_readings
 
@@ -52,7 +52,7 @@ def test_an_estimate_fills_only_what_is_missing_is_never_built_upon_and_gives_wa
 
         def hand_in(day, meter, kwh, hours=24):
             write_readings(town.inbox / "day.csv", day, meters=[meter], kwh=kwh, hours=hours)
-            take_inbox(town, records)
+            import_inbox(town, records)
 
         def known(day):
             found = readings_of(town, records, day).known["sun"]

@@ -19,7 +19,7 @@ from market.town.folder import Town
 from market.town.readings import file_import
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
-from market.town.readings.inbox import file_notes, take_inbox
+from market.town.readings.inbox import file_notes, import_inbox
 from market.town.settings import SettingsError
 from tests.market.service.town import FIRST, make_town, start_s, write_readings
 
@@ -45,7 +45,7 @@ def test_files_are_moved_with_what_is_wrong_and_one_bad_file_or_home_stops_no_ot
     broken.write_text(broken.read_text().replace("AT2,0.5", "AT2,many", 1))
     (inbox / "bad.csv").write_text("hello\n")
     (inbox / "coming.csv.part").write_text("slot_start")
-    notes = take_inbox(town, records)
+    notes = import_inbox(town, records)
     assert sorted(notes) == ["bad.csv is refused", "half.csv is used in part"]
     assert [each.name for each in inbox.iterdir() if each.is_file()] == ["coming.csv.part"]
     note = (inbox / "done" / "half.csv.txt").read_text()
@@ -62,7 +62,7 @@ def test_files_are_moved_with_what_is_wrong_and_one_bad_file_or_home_stops_no_ot
 def test_a_note_quotes_no_long_cell_in_full(town, records):
     file = write_readings(town.inbox / "long.csv", meters=["AT1"])
     file.write_text(file.read_text().replace("AT1,0.5", f"AT1,{'x' * 50_000}", 1))
-    take_inbox(town, records)
+    import_inbox(town, records)
     [note] = town.inbox.glob("*/long.csv.txt")
     assert "x…x" in note.read_text()
     assert "; write a plain decimal" in note.read_text()
@@ -71,7 +71,7 @@ def test_a_note_quotes_no_long_cell_in_full(town, records):
 
 def test_a_meter_id_puts_no_control_character_into_a_note(town, records):
     write_readings(town.inbox / "odd.csv", meters=["AT\x1b[2J"])
-    take_inbox(town, records)
+    import_inbox(town, records)
     assert "AT\N{REPLACEMENT CHARACTER}[2J" in (town.inbox / "refused" / "odd.csv.txt").read_text()
 
 
@@ -80,16 +80,16 @@ def test_what_a_home_says_itself_counts_for_it_alone_and_until_the_grid_operator
     own = inbox / "homes" / "ann" / "own.csv"
     own.parent.mkdir(parents=True)
     write_readings(own, kwh="0.1")
-    assert take_inbox(town, records) == ["own.csv is used in part"]
+    assert import_inbox(town, records) == ["own.csv is used in part"]
     assert "ann has no meter AT2" in (inbox / "done" / "own.csv.txt").read_text()
     [(home, reading)] = readings_of(town, records, FIRST).known.items()
     assert home == "ann"
     assert set(reading.net_wh) == {100}
     assert set(reading.quality) == {Quality.ESTIMATED}
     write_readings(inbox / "grid.csv")
-    take_inbox(town, records)
+    import_inbox(town, records)
     write_readings(own, kwh="0.1")
-    take_inbox(town, records)
+    import_inbox(town, records)
     assert set(readings_of(town, records, FIRST).known["ann"].net_wh) == {500}
 
 
@@ -98,7 +98,7 @@ def test_no_name_of_a_file_stops_the_service(town, records, name):
     inbox = town.path / "readings"
     (inbox / os.fsdecode(name)).write_text("hello\n")
     write_readings(inbox / "good.csv")
-    [note] = take_inbox(town, records)
+    [note] = import_inbox(town, records)
     assert note.encode().endswith(b" is refused")
     assert len(list((inbox / "refused").iterdir())) == 2
     assert (inbox / "done" / "good.csv").exists()
@@ -108,7 +108,7 @@ def test_a_file_of_the_same_name_replaces_no_earlier_one(town, records):
     inbox = town.path / "readings"
     for kwh in ("0.5", "0.6"):
         write_readings(inbox / "june.csv", kwh=kwh)
-        take_inbox(town, records)
+        import_inbox(town, records)
     assert sorted(each.name for each in (inbox / "done").iterdir()) == ["june-2.csv", "june.csv"]
 
 
@@ -211,7 +211,7 @@ def test_days_far_ahead_are_left_out_unless_the_markets_own_clock_is_there(town,
     far = date(2099, 1, 1)
     for name in ("far.csv", "near.csv"):
         write_days(town.inbox / "homes" / "ann" / name, [far if name == "far.csv" else FIRST])
-    assert take_inbox(town, records) == ["far.csv is refused"]
+    assert import_inbox(town, records) == ["far.csv is refused"]
     note = (town.inbox / "refused" / "far.csv.txt").read_text()
     assert "its days from 2099-01-01 on are left out, for they are more than a year ahead; check" in note
     assert stored_days(records) == [start_s(FIRST)]
@@ -221,7 +221,7 @@ def test_days_far_ahead_are_left_out_unless_the_markets_own_clock_is_there(town,
 
 
 def test_a_file_brings_its_newest_days_and_another_file_the_rest(town, records, tmp_path, monkeypatch):
-    monkeypatch.setattr("market.town.readings.file_import.MOST_DAYS", 3, raising=False)
+    monkeypatch.setattr("market.town.readings.file_import.MAX_DAYS", 3, raising=False)
     days = [FIRST + timedelta(days=number) for number in range(5)]
     [sentence] = take_file(town, records, write_days(tmp_path / "all.csv", days)).left_out
     assert f"its days before {days[2]} are left out, for a file may bring 3 days; if you need" in sentence
@@ -240,7 +240,7 @@ def test_a_folder_that_cannot_be_read_keeps_no_other_file_waiting(town, records,
 
     monkeypatch.setattr(Path, "iterdir", iterdir)
     write_days(town.inbox / "good.csv", [FIRST])
-    assert take_inbox(town, records) == ["homes/bob cannot be read (Permission denied)"]
+    assert import_inbox(town, records) == ["homes/bob cannot be read (Permission denied)"]
     assert stored_days(records) == [start_s(FIRST)]
 
 
@@ -251,9 +251,9 @@ def test_the_files_of_a_home_that_has_used_its_time_wait_and_the_grid_operators_
     days = [FIRST + timedelta(days=number) for number in range(4)]
     for name, day in zip(("a.csv", "b.csv", "homes/ann/c.csv", "homes/ann/d.csv"), days, strict=True):
         write_days(town.inbox / name, [day])
-    assert take_inbox(town, records)[-1] == "d.csv stays in the inbox (the files of ann took too long)"
+    assert import_inbox(town, records)[-1] == "d.csv stays in the inbox (the files of ann took too long)"
     assert stored_days(records) == list(map(start_s, days[:3]))
-    take_inbox(town, records)
+    import_inbox(town, records)
     assert stored_days(records) == list(map(start_s, days))
 
 
@@ -265,7 +265,7 @@ def test_a_home_that_has_used_its_time_has_no_further_file_opened_for_its_date(t
     )
     for name in ("a.csv", "b.csv", "homes/ann/c.csv", "homes/ann/d.csv", "homes/ann/e.csv"):
         write_days(town.inbox / name, [FIRST])
-    assert take_inbox(town, records)[-1] == "2 files stay in the inbox (the files of ann took too long)"
+    assert import_inbox(town, records)[-1] == "2 files stay in the inbox (the files of ann took too long)"
     assert opened == ["a.csv", "b.csv", "c.csv"]
 
 
@@ -275,26 +275,26 @@ def test_a_homes_link_is_not_kept_so_that_the_home_can_change_no_note(town, reco
     (own / "a.txt").symlink_to(target)
     write_readings(own / "good.part", meters=["AT1"])
     (own / "good.csv").symlink_to("good.part")
-    assert take_inbox(town, records) == ["a.txt is refused"]
+    assert import_inbox(town, records) == ["a.txt is refused"]
     assert list(readings_of(town, records, FIRST).known) == ["ann"]
     assert not [each for each in town.inbox.glob("*/*") if each.is_symlink()]
     target.unlink()
     (own / "a").write_text("hello")
-    assert take_inbox(town, records) == ["a is refused"]
+    assert import_inbox(town, records) == ["a is refused"]
     assert not target.exists()
 
 
 def test_a_kept_link_that_leads_nowhere_stops_no_morning(town, records, tmp_path):
     target = write_readings(tmp_path / "far.csv", meters=["AT1", "AT9"])
     (town.inbox / "far.csv").symlink_to(target)
-    assert take_inbox(town, records) == ["far.csv is used in part"]
+    assert import_inbox(town, records) == ["far.csv is used in part"]
     target.unlink()
     records.change_household("bob", meter="AT9")
     (town.inbox / "refused" / "a").touch()
     for name in ("a.txt", "b.txt"):
         (town.inbox / "refused" / name).symlink_to(target)
     (town.inbox / "b").write_text("hello")
-    assert take_inbox(town, records) == ["b is refused"]
+    assert import_inbox(town, records) == ["b is refused"]
     assert not target.exists()
 
 
@@ -304,7 +304,7 @@ def test_a_home_corrects_its_own_file_but_not_the_grid_operators_estimate(town, 
     for folder, kwh in ((own, 0.1), (own, 0.5), (town.inbox, 0.5), (own, 0.5), (own, 0.2)):
         hours = 24 if folder is own else 12
         write_readings(folder / "day.csv", meters=["AT1"], kwh=kwh, status="L3", hours=hours)
-        take_inbox(town, records)
+        import_inbox(town, records)
         found.append(readings_of(town, records, FIRST).known["ann"].net_wh[::23])
     assert found == [[100, 100], *[[500, 500]] * 3, [500, 200]]
 
@@ -328,7 +328,7 @@ def test_one_homes_many_notes_hide_none_of_the_grid_operators(town, records):
         (own / f"photo-{number}.jpg").write_text("hello")
         rows = (f"{FIRST}T{hour:02d}:00+01:00,AT1,1" for hour in (*range(9), *range(10, 24)))
         (own / f"gap-{number}.csv").write_text("\n".join(["slot_start,home_id,load_kwh", *rows]))
-    notes = take_inbox(town, records)
+    notes = import_inbox(town, records)
     assert notes == ["correction.csv is refused", "partly.csv is used in part", "8 files of ann have notes"]
     shown, noted = file_notes(town, 4)
     assert noted == 10

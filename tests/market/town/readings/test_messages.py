@@ -15,7 +15,7 @@ from market.data.curves.quality import Quality
 from market.data.tables.table import DataError
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from market.town.readings.split_months import month_qualities
 from market.town.records.tables import delivered_days, due_days, point_values, readings
 from tests.market.data.splits import samples
@@ -56,7 +56,7 @@ def imported(market, *texts):
     town, records = market
     for text in texts:
         (town.inbox / "e66.xml.gz").write_bytes(gzip.compress(text.encode()))
-        assert take_inbox(town, records) in ([], ["e66.xml.gz has warnings"])
+        assert import_inbox(town, records) in ([], ["e66.xml.gz has warnings"])
     reading = readings_of(town, records, FIRST).known.get("ann")
     return reading and list(zip(reading.net_wh[:3], reading.quality, strict=False))
 

@@ -9,7 +9,7 @@ import pytest
 
 from market.data.curves.quality import Quality
 from market.town.readings.day_readings import readings_of
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import import_inbox
 from tests.market.data.standards.mscons_samples import FEED_IN, USE, item, single
 from tests.market.service.town import FIRST, make_town, start_s
 
@@ -32,7 +32,7 @@ def imported(town, *texts):
         (file := town.inbox / f"{number}.txt").write_text(text)
         os.utime(file, (number, number))
     with closing(town.records()) as records:
-        notes = take_inbox(town, records)
+        notes = import_inbox(town, records)
         reading = readings_of(town, records, FIRST).known["ann"]
     return notes, [(reading.net_wh[at], reading.quality[at]) for at in (0, -1)]
 

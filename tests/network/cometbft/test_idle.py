@@ -6,7 +6,7 @@ import pytest
 
 from network.abci import abci_pb2 as wire
 from network.cometbft.adapter import LedgerApplication
-from network.cometbft.rest import PROBING_BLOCKS, Rest, marker
+from network.cometbft.idle import PROBING_BLOCKS, IdleController, marker
 from network.cometbft.rpc import RpcUnavailable
 from network.transactions import READING
 from tests.network.application.bench import Bench
@@ -24,7 +24,7 @@ class Node:
         self.bench, self.now_s = bench, float(bench.time_s)
         self.peers, self.power, self.catching_up, self.answers = ["b", "c", "d"], 1, False, True
         self.prevotes, self.step, self.unsettled, self.offered = ["nil-Vote"] * 4, 2, False, []
-        self.rest = Rest(
+        self.rest = IdleController(
             bench.application,
             self,
             peers=[f"{name}@host:1" for name in self.peers],

@@ -12,15 +12,15 @@ from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord
 from network.cometbft.survey import Survey
-from network.consortium import processes, redialling
+from network.consortium import engine_supervisor, processes
 from network.consortium.new_node import config_toml, write_config
 from tests.network.consortium.conftest import until
 from tests.network.waiting import wait_for
 
 HURRIED_NODE = """
 import pathlib, sys
-from network.consortium import layout, node, redialling
-redialling.LOOK_S, redialling.CUT_OFF_S = 1, float(sys.argv[2])
+from network.consortium import layout, node, engine_supervisor
+engine_supervisor.LOOK_S, engine_supervisor.CUT_OFF_S = 1, float(sys.argv[2])
 layout.NodeSettings.is_rpc_local = sys.argv[2] == "inf"
 node.write_config = lambda _: None
 node.run_node(layout.NodeFolder(pathlib.Path(sys.argv[1])))
@@ -59,11 +59,11 @@ def test_a_node_whose_engine_dials_nobody_any_more_finds_its_peers_again(
 def test_a_check_of_the_peers_that_fails_does_not_stop_the_node(made, monkeypatch):
     surveyor, start = Mock(), Mock()
     surveyor.survey.side_effect = [MalformedRecord("Commit", "signed_header: is missing"), Survey()]
-    monkeypatch.setattr(redialling, "LOOK_S", 0.01)
-    monkeypatch.setattr(redialling, "Surveyor", lambda _: surveyor)
-    monkeypatch.setattr(redialling, "read_seats", lambda _: [])
-    monkeypatch.setattr(redialling, "limit_silence", Mock())
-    links = redialling.Redialling(start, made.node("a-1"), Mock(time_s=lambda: 0), Mock())
+    monkeypatch.setattr(engine_supervisor, "LOOK_S", 0.01)
+    monkeypatch.setattr(engine_supervisor, "Surveyor", lambda _: surveyor)
+    monkeypatch.setattr(engine_supervisor, "read_seats", lambda _: [])
+    monkeypatch.setattr(engine_supervisor, "limit_silence", Mock())
+    links = engine_supervisor.EngineSupervisor(start, made.node("a-1"), Mock(time_s=lambda: 0), Mock())
 
     async def watch_two_checks():
         watching = asyncio.create_task(links.watch())
@@ -84,14 +84,16 @@ async def test_a_node_closes_forgotten_links_unless_the_system_forbids_it(made, 
     forgotten = Mock()
     forgotten.close.return_value = []
     limit_silence = Mock(side_effect=OSError(error, "the call failed"))
-    monkeypatch.setattr(redialling, "LOOK_S", 0.01)
-    monkeypatch.setattr(redialling, "RpcClient", Mock())
-    monkeypatch.setattr(redialling, "Surveyor", lambda _: surveyor)
-    monkeypatch.setattr(redialling, "ForgottenLinks", lambda: forgotten)
-    monkeypatch.setattr(redialling, "read_seats", lambda _: [])
-    monkeypatch.setattr(redialling, "limit_silence", limit_silence)
+    monkeypatch.setattr(engine_supervisor, "LOOK_S", 0.01)
+    monkeypatch.setattr(engine_supervisor, "RpcClient", Mock())
+    monkeypatch.setattr(engine_supervisor, "Surveyor", lambda _: surveyor)
+    monkeypatch.setattr(engine_supervisor, "ForgottenLinks", lambda: forgotten)
+    monkeypatch.setattr(engine_supervisor, "read_seats", lambda _: [])
+    monkeypatch.setattr(engine_supervisor, "limit_silence", limit_silence)
     engine = Mock()
-    links = redialling.Redialling(lambda: engine, made.node("a-1"), Mock(time_s=lambda: 0), Mock())
+    links = engine_supervisor.EngineSupervisor(
+        lambda: engine, made.node("a-1"), Mock(time_s=lambda: 0), Mock()
+    )
 
     watching = asyncio.create_task(links.watch())
     await asyncio.to_thread(wait_for, lambda: surveyor.survey.call_count >= 2, "the second check")

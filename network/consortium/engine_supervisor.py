@@ -34,7 +34,7 @@ CUT_OFF_S: Final = 100.0
 PERMANENT_ERRORS: Final = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.ENOPROTOOPT, errno.EOPNOTSUPP)
 
 
-class Redialling:
+class EngineSupervisor:
     """Runs CometBFT and repairs its links. Use it in the main thread, which the process is tied to.
 
     Attributes

@@ -56,7 +56,7 @@ def is_marker(raw: bytes) -> bool:
     return raw.startswith(b"\0wake")
 
 
-class Rest:
+class IdleController:
     """Wakes CometBFT when this node needs a block, and stops the ledger's time while one is overdue.
 
     Parameters
