@@ -98,7 +98,7 @@ def forecast_solar_w(api: HomeAssistant) -> dict[int, float]:
         raise DeviceError(
             "Forecast.Solar gives no forecast; choose it for your solar panels in the energy dashboard"
         )
-    return sun_w
+    return {start_s: float(power_w) for start_s, power_w in sun_w.items()}
 
 
 def _by_quarter_w(energies_wh: dict[int, float]) -> dict[int, float]:
