@@ -47,6 +47,7 @@ class _Edge:
     least : the lowest target that is still allowed
     changed_s, changed_room : when that last changed, and the room then
     left_s, left_room : when the room left the band (None once it is back), and the room then
+    was_found_outside : the room was outside already when steering began, as after a night setback
     last : the last corrected target
     """
 
@@ -56,6 +57,7 @@ class _Edge:
     changed_room: float = 0.0
     left_s: int | None = None
     left_room: float = 0.0
+    was_found_outside: bool = False
     last: float = math.inf
 
     def correct(
@@ -74,10 +76,13 @@ class _Edge:
         if is_outside and self.left_s is None:
             self.left_s = at_s
             self.left_room = room
+            self.was_found_outside = self.last == math.inf
             blamed = min(target, self.last)
             least = min(blamed + STEP_K, normal) if blamed < normal else self.least
             self._change(least, room, at_s)
-        elif is_outside and has_waited and furthest > max(self.least, normal):
+        elif (
+            is_outside and has_waited and not self._is_warming_up(at_s) and furthest > max(self.least, normal)
+        ):
             is_recovering = room > self.changed_room + NEAR_K
             raised = min(max(self.least, normal) + STEP_K, furthest)
             self._change(self.least if is_recovering else raised, room, at_s)
@@ -96,8 +101,12 @@ class _Edge:
         room = self.sign * room_c
         if self.left_s is None or room >= self.sign * aim_c - SWING_K:
             return False
-        is_recovering = room > self.left_room + NEAR_K
+        is_recovering = room > self.left_room + NEAR_K or self.was_found_outside
         return at_s - self.left_s >= (RECOVERY_S if is_recovering else TIMEOUT_S)
+
+    def _is_warming_up(self, at_s: int) -> bool:
+        """Tell whether the normal target still gets time. A floor takes hours, and more could start a rod."""
+        return self.was_found_outside and self.left_s is not None and at_s - self.left_s < RECOVERY_S
 
     def _change(self, least: float, room: float, at_s: int) -> None:
         self.least = least
@@ -173,6 +182,8 @@ class ComfortWatch:
         if seen.is_cooling or not seen.swing_k:
             return wanted_c
         self._recent = [(at_s, old_c) for at_s, old_c in self._recent if seen.at_s - at_s <= REACTION_S]
+        if not self._recent and seen.normal_c is not None:
+            self._recent = [(seen.at_s, seen.normal_c)]
         target_c = min([wanted_c, *(old_c + LIFT_K for _, old_c in self._recent)])
         self._recent = [(at_s, old_c) for at_s, old_c in self._recent if old_c < target_c]
         self._recent.append((seen.at_s, target_c))

@@ -19,6 +19,7 @@ from market.devices.home_assistant.setup import (
     SetupQuestion,
     finish,
     next_question,
+    normal_target_c,
 )
 from market.devices.settings import HomeAssistantSettings
 from wattloom.form import WrongField
@@ -55,6 +56,13 @@ def pick_devices(
         raise HomeError(f"--set {wrong}") from wrong
     if model.heat_pump and not (entities.outdoor or entities.weather) and NO_OUTDOOR not in advised:
         typer.echo(NO_OUTDOOR)
+    preferred_c = model.heat_pump.kept_c if model.heat_pump else None
+    normal_c = normal_target_c(answers)
+    if preferred_c and normal_c and preferred_c != normal_c:
+        typer.echo(
+            f"Your agent heats to {preferred_c:g} °C, although the normal target is {normal_c:g} °C. "
+            f"To change that, run this again with --set heat_pump.preferred_c={normal_c:g}."
+        )
     return entities, model
 
 

@@ -24,7 +24,7 @@ from market.devices.links import READ_BACK_S, Misbehaves, device_label
 WAIT_S: Final = 2.0
 """Timeout of the read-back right after a write, s. After that, later reads go on checking."""
 
-ROUNDS_WITHIN_S: Final = 600
+ROUNDS_WITHIN_S: Final = 60
 """For this long after a write is due, a rounded target counts as the thermostat's, and not a person's, s."""
 
 
@@ -51,6 +51,7 @@ class WrittenEntities:
         self._unconfirmed: dict[str, _Unconfirmed] = {}
         self._may_round_until: dict[str, float] = {}
         self._steps: dict[str, float] = {}  # of thermostats that were seen to round
+        self._kept_targets: set[tuple[str, Value]] = set()  # which they were seen not to round
         self.states: dict[str, EntityState] = {}
         self.expected: Values = {}
 
@@ -82,6 +83,8 @@ class WrittenEntities:
         for entity_id, now in self.shown().items():
             if is_same(now, self.expected.get(entity_id, now)) or self._accept_rounding(entity_id, now):
                 self._unconfirmed.pop(entity_id, None)
+                if time.monotonic() > self._may_round_until.get(entity_id, math.inf):
+                    self._kept_targets.add((entity_id, now))
             elif not self._may_show(entity_id, now):
                 differing.add(entity_id)
         return differing
@@ -136,6 +139,8 @@ class WrittenEntities:
     def _accept_rounding(self, entity_id: str, now: Value) -> bool:
         """Return whether a thermostat has rounded the last write, and if so expect the rounded value."""
         if time.monotonic() > self._may_round_until.get(entity_id, -math.inf):
+            return False
+        if (entity_id, self.expected[entity_id]) in self._kept_targets:
             return False
         if self._may_show(entity_id, now) and time.monotonic() <= self._unconfirmed[entity_id].until:
             return False  # the written value may still arrive

@@ -20,7 +20,15 @@ from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.profile import SENSORS, DeviceProfile, load_profile, shipped_profiles
 from market.devices.home_assistant.units import to_celsius
-from market.devices.home_assistant.values import COOL, as_text, domain_of, is_same, shown, typed
+from market.devices.home_assistant.values import (
+    COOL,
+    LEAST_FAHRENHEIT,
+    as_text,
+    domain_of,
+    is_same,
+    shown,
+    typed,
+)
 from market.devices.home_assistant.weather import has_hourly_forecast, solar_forecasts
 from market.devices.home_assistant.wiring import wirings_of
 from market.devices.settings import FORECAST_SOLAR, HomeAssistantSettings
@@ -54,6 +62,9 @@ HEATING_MODEL: Final = {
     "heat_pump.preferred_c": "Preferred room temperature when heating, in °C; empty for the usual target",
 }
 """The family's choice for heating."""
+
+TEMPERATURES: Final = ("heat_pump.preferred_c", "heat_pump.normal", "heat_pump.normal_cooling")
+"""Answers that may have a decimal comma."""
 
 _HEATING_COMFORTS: Final = {
     Comfort.BALANCED.value: "Save by timing, around the preferred temperature",
@@ -185,6 +196,8 @@ def finish(
         if value and name not in DEVICES and dialogue.answers.get(name.partition(".")[0]) != "no"
         if not (name.endswith(".profile") and value in (CUSTOM, READ_ONLY))
     }
+    for name in given.keys() & {*TEMPERATURES, *COOLING_MODEL}:
+        given[name] = given[name].replace(",", ".")
     of_model = MODEL.keys() | HEATING_MODEL.keys() | COOLING_MODEL.keys() | UNASKED
     steered = {
         k: v for k, v in given.items() if dialogue.answers.get(f"{k.split('.')[0]}.profile") != READ_ONLY
@@ -219,12 +232,24 @@ def _prefer_normal_target(pump: dict[str, Any], answers: Mapping[str, str]) -> N
         band = fill_record(pump, HeatPump)
     except WrongField:
         return  # it is reported with the other settings, under its full name
-    preferred_c = band.middle_c
-    with suppress(ValueError):
-        normal = float(answers.get("heat_pump.normal") or answers.get("heat_pump.first.thermostat", ""))
-        normal_c = normal if normal < 40 else to_celsius(normal, "°F", "")
-        preferred_c = min(max(round(normal_c, 1), band.low_c), band.high_c)
+    normal_c = normal_target_c(answers) or band.middle_c
+    preferred_c = min(max(normal_c, band.low_c), band.high_c)
     pump |= {"preferred_c": preferred_c, "comfort": answers["heat_pump.comfort"]}
+
+
+def normal_target_c(answers: Mapping[str, str]) -> float | None:
+    """Return the thermostat's target for heating when nobody steers, if the answers have one."""
+    normal = _number(answers.get("heat_pump.normal") or answers.get("heat_pump.first.thermostat", ""))
+    if normal is None:
+        return None
+    return round(normal if normal < LEAST_FAHRENHEIT else to_celsius(normal, "°F", ""), 1)
+
+
+def _number(typed: str) -> float | None:
+    try:
+        return float(typed.replace(",", "."))
+    except ValueError:
+        return None
 
 
 class _Open(Exception):
@@ -352,9 +377,26 @@ class _Dialogue:
         name = "heat_pump.preferred_c"
         before = as_text(known.preferred_c) if known and known.preferred_c else None
         question = SetupQuestion(
-            name=name, text=HEATING_MODEL[name], default=before, is_assumed=True, is_optional=True
+            name=name,
+            text=HEATING_MODEL[name],
+            default=before,
+            is_assumed=True,
+            is_optional=True,
+            problem="" if is_saving else self._preferred_problem(),
         )
         self._ask(question)
+
+    def _preferred_problem(self) -> str:
+        """Say why the typed preferred temperature does not fit the comfort band; empty if it does."""
+        typed = self.answers.get("heat_pump.preferred_c", "")
+        low_c = _number(self.answers.get("heat_pump.low_c", ""))
+        high_c = _number(self.answers.get("heat_pump.high_c", ""))
+        if not typed or low_c is None or high_c is None or not low_c <= high_c:
+            return ""  # a wrong band is reported with the other settings
+        preferred_c = _number(typed)
+        if preferred_c is not None and low_c <= preferred_c <= high_c:
+            return ""
+        return f"is {typed!r}; write a number from {low_c:g} to {high_c:g}"
 
     def _cooling(self) -> None:
         """Offer cooling if the thermostat has that mode. It stays off unless the family names a target."""

@@ -140,6 +140,22 @@ def test_rooms_that_recover_after_the_unit_was_off_are_not_reported():
     assert watch.notes == ()
 
 
+def test_a_floor_that_warms_slowly_after_a_night_setback_gets_three_hours_at_the_normal_target():
+    watch, targets_c = watched([19.7, 19.7, 19.75, 19.8, 19.85, 19.9], 21)
+    assert set(targets_c) == {None}
+    assert watch.notes == ()
+    assert watched([19.7] * 7, 21)[1][-1] == 21.5
+
+
+def test_the_first_target_is_at_most_a_degree_above_the_normal_one():
+    assert watched([20.2] * 4, 22, pump=HeatPump(preferred_c=22, high_c=23), normal_c=20)[1] == [
+        21,
+        21,
+        21,
+        22,
+    ]
+
+
 def test_the_normal_target_is_not_restored_if_it_is_worse():
     assert watched([19.9, 19.9], 20.5, pump=HeatPump(), normal_c=19.8)[1] == [20.5, 20.5]
 

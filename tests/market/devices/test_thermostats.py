@@ -158,9 +158,14 @@ def test_a_unit_that_rounds_gets_whole_degrees_from_then_on(unit_with, wanted_c,
     assert unit.target_c == 21
 
 
-def test_half_a_degree_by_hand_long_after_the_write_is_no_rounding(unit_with):
+@pytest.mark.parametrize(
+    "steps", [[(22.5, 5)], [(22.5, 20), (22, 20), (22.5, 1)]], ids=["late", "kept-before"]
+)
+def test_half_a_degree_by_hand_is_no_rounding_if_the_unit_has_kept_the_target(unit_with, steps):
     unit = unit_with()
-    unit.steer(22.5, minutes=20)
+    for target_c, minutes in steps:
+        unit.steer(target_c, minutes=minutes)
+    assert unit.target_c == 22.5
     unit.target_c = 23
     unit.steer(22.5)
     unit.guard.close()

@@ -191,6 +191,21 @@ def test_a_new_heat_pump_prefers_the_normal_target_and_a_known_one_keeps_its_cho
     assert picked(steady, comfort="saving") == HeatPump()
     with pytest.raises(HomeError, match=r"preferred_c.* write a number from 20 to 22"):
         picked(None, preferred_c="23")
+    assert picked(None, normal="20,5").kept_c == 20.5
+
+
+def test_a_wrong_preferred_temperature_is_asked_for_again_and_a_difference_from_normal_is_named(tmp_path):
+    pump = {"thermostat": "climate.room", "normal": "20", "low_c": "20", "high_c": "22", "power_kw": "2"}
+    given = GIVEN | {f"heat_pump.{name}": value for name, value in pump.items()}
+    entities, known = pick_devices(FORECASTS, given, KNOWN, tmp_path, LINK, may_ask=False)
+    answers = answers_of(entities) | given | {"heat_pump.comfort": "balanced", "heat_pump.preferred_c": "25"}
+    asked = all_questions(FORECASTS, answers | {"heat_pump.preferred_c": "21"}, known, tmp_path)
+    answers = {question.name: question.default for question in asked} | answers
+    with CliRunner().isolation(input="21,5\n") as (said, *_):
+        _, model = pick_devices(FORECASTS, answers, known, tmp_path, LINK, may_ask=True)
+        assert b"write a number from 20 to 22" in said.getvalue()
+        assert "heats to 21.5 °C, although the normal target is 20 °C" in said.getvalue().decode()
+    assert model.heat_pump.kept_c == 21.5
 
 
 def test_cooling_stays_off_until_its_usual_target_is_named_and_is_written_to_the_settings(tmp_path):
