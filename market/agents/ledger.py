@@ -147,6 +147,16 @@ def _days_of(calendar: SlotCalendar, starts: range) -> tuple[list[date], slice]:
     return days, slice(place, place + len(starts))
 
 
+def binding_wh(trades: Trades, period: Period | None) -> list[int]:
+    """Return the firm trades that a home's devices should keep, by slot.
+
+    A bill by the meter credits what a request has bought from the utility, so the home need not draw that.
+    """
+    if not trades.grid_wh or period is None or not period.by_meter:
+        return list(trades.energy_wh.values)
+    return [wh - grid_wh for wh, grid_wh in zip(trades.energy_wh.values, trades.grid_wh.values, strict=True)]
+
+
 def shared_prices_of(period: Period | None) -> FloatArray | None:
     """Return the price between neighbours in each slot of a period if they balance, (T,) per kWh.
 
@@ -237,7 +247,8 @@ class OwnLedger:
             if refusal.code != "NOT_FOUND":
                 raise
             return self._row(None, day)
-        return self._row(found.energy_wh.values, day)
+        period = await self._period(day) if found.grid_wh else None
+        return self._row(binding_wh(found, period), day)
 
     async def plans(self, _homes: Sequence[Household], day: date, /) -> Ints:
         """Return the home's plan of a day, (1, T) Wh."""
@@ -245,11 +256,13 @@ class OwnLedger:
 
     async def shared_prices(self, day: date, /) -> FloatArray | None:
         """Return the price between neighbours if supply meets demand, (T,) per kWh; raise `ClientError`."""
+        return shared_prices_of(await self._period(day))
+
+    async def _period(self, day: date) -> Period | None:
         organisation = self.party_id.partition(".")[0]
-        start_s = self.calendar.slots_of(day).start
-        asked = PeriodRef(organisation=organisation, slot_start_s=start_s)
+        asked = PeriodRef(organisation=organisation, slot_start_s=self.calendar.slots_of(day).start)
         try:
-            return shared_prices_of(await self.client.evaluate("metering:read_period", asked, Period))
+            return await self.client.evaluate("metering:read_period", asked, Period)
         except Refused as refusal:
             if refusal.code != "NOT_FOUND":
                 raise

@@ -49,9 +49,8 @@ TIMEOUT_S: Final = 180
 class OrderingFamilies:
     """Places the hosted homes' orders for each slot that begins after `after_s`.
 
-    Every family orders some hours ahead. Those whose agent places no orders do so again in the slot before
-    delivery, when their plan knows more. Nothing is ordered for the home `visitor`, so that its bill shows
-    only the visitor's own trades.
+    Every family orders some hours ahead, and again in the slot before delivery, when its plan knows more.
+    Nothing is ordered for the home `visitor`, so that its bill shows only the visitor's own trades.
     """
 
     def __init__(self, market: Market, *, after_s: int, visitor: str) -> None:
@@ -88,11 +87,14 @@ class OrderingFamilies:
         with suppress(ClientError):  # the orders then fail too, and log that
             for day in {market.day(now_s + slot_s), market.day(now_s + AHEAD_S)}:
                 self._sharing |= await market.sharing_estimates(day)
-        orders = [
-            self._place(home, plans.get(home.home), start_s, eagerness=rank / len(homes))
-            for rank, home in enumerate(homes, start=1)
-            for start_s in (starts if home.agent_orders else [now_s + slot_s, *starts])
-        ]
+        orders = []
+        for rank, home in enumerate(homes, start=1):
+            plan = plans.get(home.home)
+            eagerness = rank / len(homes)
+            orders.append(self._place(home, plan, now_s + slot_s, eagerness=eagerness))
+            # Some families first wait for a better price, so that the books have a spread.
+            early = -eagerness if home.agent_orders else eagerness
+            orders += [self._place(home, plan, start_s, eagerness=early) for start_s in starts]
         if self._requesting and now_s % REQUEST_EVERY_S < slot_s:
             orders.append(self._request(plans, now_s + REQUEST_AHEAD_S))
         await asyncio.gather(*orders)
@@ -122,8 +124,6 @@ class OrderingFamilies:
         market = self._market
         energy_wh = int(planned_wh(market, plan, start_s) / PLAN_DIVISOR)
         if abs(energy_wh) >= SMALLEST_ORDER_WH and home.trades_on(market.day(start_s)):
-            # A home whose agent orders too would trade its energy twice, so it waits for a better price.
-            eagerness = -eagerness if home.agent_orders else eagerness
             await _order(market, home.home, start_s, energy_wh, eagerness, self._sharing.get(start_s))
 
 

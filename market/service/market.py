@@ -18,7 +18,7 @@ from market import inventory
 from market.agents.forecast.community import KnownFlow, UsualFlow
 from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate, own_readings, read_basis
 from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
-from market.agents.ledger import shared_prices_of, tariffs_of
+from market.agents.ledger import binding_wh, shared_prices_of, tariffs_of
 from market.billing.bills.billed import read_traded
 from market.endpoint import Endpoint, LedgerClient
 from market.homes.checks import FloatArray
@@ -183,9 +183,10 @@ class Market:
             if refusal.code != "NOT_FOUND":
                 raise
             return found
+        period = await self.period(day) if any(own.grid_wh for own in traded.values()) else None
         for row, each in enumerate(homes if traded else ()):
             if (own := traded.get(self.town.party(each.home))) is not None:
-                found[row] = own.energy_wh.values
+                found[row] = binding_wh(own, period)
         return found
 
     async def plans(self, day: date, homes: Sequence[Household] | None = None) -> Ints:

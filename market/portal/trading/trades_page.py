@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 from flask import Blueprint, render_template
 
+from market.agents.private.trade import TradeStage
 from market.households.household import Household
 from market.negotiation.terms import Side
 from market.portal.answers import PageResponse, show
@@ -64,6 +65,7 @@ class TradeLine(NamedTuple):
     records: tuple[object, ...]
     traded_s: Sequence[int] = ()
     gain_nano: int | None = None
+    shares_slot: bool = False
 
 
 @bp.get("/market/trades", endpoint="show")
@@ -87,10 +89,18 @@ def trades_by_day(figures: OwnTrades) -> dict[date, list[TradeLine]]:
     gains_nano = {at_s: nano for of_day in figures.gains_nano.values() for at_s, nano in of_day.items()}
     trades_in_slot = Counter(at_s for line in lines for at_s in line.traded_s)
     for line in lines:
-        is_known = all(trades_in_slot[at_s] == 1 and at_s in gains_nano for at_s in line.traded_s)
+        shares_slot = any(trades_in_slot[at_s] > 1 for at_s in line.traded_s)
+        is_known = not shares_slot and all(at_s in gains_nano for at_s in line.traded_s)
         gain_nano = sum(gains_nano[at_s] for at_s in line.traded_s) if line.traded_s and is_known else None
-        by_day[calendar.day(line.from_s)].append(line._replace(gain_nano=gain_nano))
+        by_day[calendar.day(line.from_s)].append(line._replace(gain_nano=gain_nano, shares_slot=shares_slot))
     return by_day
+
+
+@bp.app_template_global()
+def awaits_reply() -> bool:
+    """Tell whether a neighbour is waiting for the family's reply in a private trade."""
+    site = the_site()
+    return any(trade.stage(site.now_s) is TradeStage.YOUR_TURN for trade in site.desk.trades())
 
 
 def _own_trades() -> OwnTrades:
@@ -160,7 +170,7 @@ def _auction_lines(figures: OwnTrades) -> Iterator[TradeLine]:
                 yield TradeLine(book.slot_start_s, "open_order", (book, order))
     for asked in figures.requests.own:
         need = asked.request
-        traded_s = [need.slot_start_s] if need.neighbours_wh or need.grid_wh else []
+        traded_s = [need.slot_start_s] if need.neighbours_wh else []
         yield TradeLine(need.start_s, "request", (need, asked.offers), traded_s)
     for neighbour in figures.requests.neighbours:
         for answer in neighbour.offers:

@@ -30,7 +30,7 @@ from market.households.household import Household
 from market.office import bank_files
 from market.office.accounts import join
 from market.office.bank import BankService
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import write_run
 from market.office.invoice_runs.single_documents import DocumentService
@@ -391,7 +391,9 @@ class Months:
     @event(1)
     async def clerks_run(self, _):
         it = self.market
-        await write_run(Office(it.town, it.records, it.utility, it.member("bank"), int(it.clock.seconds())))
+        await write_run(
+            InvoiceRunContext(it.town, it.records, it.utility, it.member("bank"), int(it.clock.seconds()))
+        )
         self.follow_run()
         assert self.model.through == month_of(month_of(self.model.today) - DAY)
 

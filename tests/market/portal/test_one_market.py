@@ -83,6 +83,7 @@ def agree_in_private(buyer, seller, kwh):
     buyer.locator("select[name=start]").select_option(str(at(PRIVATE_HOUR)))
     buyer.locator("select[name=minutes]").select_option("60")
     send_despite_warning(buyer, "Send the proposal")
+    shows(seller, "/market", "A neighbour is waiting for your reply.")
     shows(seller, "/market/private", "Your turn")
     seller.get_by_role("link", name="Private trade:").click()
     seller.get_by_label("Price, cents per kWh").fill(str(PRIVATE_PRICE))

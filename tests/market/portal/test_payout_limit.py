@@ -24,7 +24,7 @@ from market.billing.customers import Customer
 from market.households.household import Household
 from market.office.change_log import author_of, log_action
 from market.office.customers import customers_of
-from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.portal.app import create_app
 from market.portal.people.accounts import Role
@@ -115,7 +115,7 @@ class Building:
             try:
                 await answer_request(market)
                 return await write_run(
-                    Office(self.town, self.records, market.utility, market.member("bank"), now_s)
+                    InvoiceRunContext(self.town, self.records, market.utility, market.member("bank"), now_s)
                 )
             finally:
                 await market.close()

@@ -8,6 +8,7 @@ import pytest
 
 from chaincode.auction.messages import PageOfSlot
 from chaincode.auction.records import Order
+from market.agents.ledger import OwnLedger
 from market.agents.private.facts import TradingFacts
 from market.agents.private.trade import terms_of
 from market.households.household import Boldness
@@ -59,6 +60,17 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
     assert offers_by_request(ann) == [[(1_000, 9, 1_000), (2_000, 10, 2_000)]]
     [own] = board(ann)["own"]
     assert own["request"]["amount_nano"] == (1 * (9 + 4) + 2 * (10 + 4) + 1 * 20) * CENT_NANO
+    # The bill credits the kWh from the utility, so Ann's agent steers only for her neighbours' energy.
+    market = street.market
+    assert street.wait(market.trades(DAY))[:, 12].tolist() == [3_000, -2_000, -1_000]
+    at_home = OwnLedger(
+        market.settings.calendar,
+        market.tariff,
+        market.member("ann"),
+        market.town.party("ann"),
+        lambda _: None,
+    )
+    assert street.wait(at_home.trades([], DAY))[0, 12] == 3_000
 
     street.bill(DAY, ann=3.5, bob=-2, cid=-1)  # Ann uses only half of the kWh that she has paid the grid for
     by_hand_cents = {"ann": 1 * (9 + 4) + 2 * (10 + 4) + 0.5 * 20, "bob": -2 * 10, "cid": -1 * 9}
@@ -118,6 +130,7 @@ def test_a_home_that_buys_and_sells_in_one_slot_is_warned_and_its_bill_explains_
     ]
     assert re.findall(r'href="(.*?)"', note) == ["/market/trades"]
     listed = ann.get("/market/trades").text
+    assert re.search("in the day.*s result", listed)
     assert [listed.count(title) for title in ("Request: ", "Answer: ", "You sell", "Your home")] == [
         2,
         1,
@@ -194,7 +207,9 @@ def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street)
     shown = ann.post("/market/requests", data=form)
     assert "You buy the rest firmly from your utility at 20 ct/kWh." in shown.text
     assert "pseudonym, ann." in shown.text
-    assert "is 6.75 ct/kWh worse for you" in shown.text, "with so much sun, sharing would cost 11.25 ct"
+    assert "your limit, they are 6.75 ct/kWh worse for you" in shown.text, (
+        "with so much sun, sharing would cost 11.25 ct"
+    )
     for _ in range(2):
         assert ann.post("/market/requests", data=hidden_fields(shown)).status_code == 303
     [own] = board(ann)["own"]

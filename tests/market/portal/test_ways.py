@@ -168,7 +168,7 @@ def test_orders_a_request_and_an_answer_are_made_on_market_and_followed_to_their
         street.go_on_until(13)
         street.bill(DAY, ann=3, bob=-3, cid=1)
         for page, title, result, bill_line in (
-            (ann, "Request: 3.00 kWh", r"Traded in part: 2.00 kWh\s+€0.46", r"2.00 kWh.*€0.26"),
+            (ann, "Request: 3.00 kWh", r"Traded in part: 2.00 kWh\s+€0.26", r"2.00 kWh.*€0.26"),
             (cid, "You buy 1.00 kWh", r"Traded in full\s+€0.12", r"1.00 kWh.*€0.12"),
             (bob, "Answer: 2.00 kWh", r"Traded in full\s+you get €0.18", r"3.00 kWh.*you get €0.26"),
             (bob, "You sell 1.00 kWh", r"Traded in full\s+you get €0.08", r"3.00 kWh.*you get €0.26"),
