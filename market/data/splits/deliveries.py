@@ -225,7 +225,7 @@ class Deliveries:
         for delivery in sorted(own, key=lambda each: (each.created_s, each.role), reverse=True):
             if (rivals := found.take(delivery)).any():
                 when = local_time(start_s + int(rivals.argmax()) * STEP_S, time_zone(self.zone))
-                series = f"{delivery.point} ({delivery.kind})"
-                problem = f"has two equally new values of {series} for {when:%Y-%m-%d %H:%M}"
+                moment = f"{when:%Y-%m-%d %H:%M}"
+                problem = f"has two equally new values of {delivery.point} ({delivery.kind}) for {moment}"
                 raise self.fail(problem, "give only the one that counts")
         return found.curve

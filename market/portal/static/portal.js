@@ -46,6 +46,7 @@ async function renew() {
   const focused = main.contains(document.activeElement) && nameOf(document.activeElement);
   for (const summary of fresh.querySelectorAll("summary")) summary.parentElement.open = opened.includes(nameOf(summary));
   main.replaceChildren(...fresh.childNodes);
+  showFrame(); // the slider may have moved while the update was on its way
   [...main.querySelectorAll("a, summary, button, .scrolls, [data-frames]")].find((each) => nameOf(each) === focused)?.focus({ preventScroll: true });
 }
 
@@ -98,10 +99,13 @@ function showChosen() {
 }
 
 // The server draws a frame for each value of a slider. The address keeps the value, so that an update does too.
-main.addEventListener("input", ({ target }) => {
-  if (!target.matches("[data-frames]")) return;
-  for (const frame of main.querySelectorAll("[data-frame]")) frame.toggleAttribute("hidden", frame.dataset.frame !== target.value);
-});
+function showFrame() {
+  const slider = main.querySelector("[data-frames]");
+  if (!slider) return;
+  for (const frame of main.querySelectorAll("[data-frame]")) frame.toggleAttribute("hidden", frame.dataset.frame !== slider.value);
+}
+showFrame(); // the slider may have moved before this script ran
+main.addEventListener("input", showFrame);
 main.addEventListener("change", ({ target }) => {
   if (target.matches("[data-frames]")) history.replaceState(null, "", `?${new URLSearchParams(new FormData(target.form))}`);
 });

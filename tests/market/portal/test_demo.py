@@ -87,6 +87,7 @@ def follow_tour(url):
 
 def move_slider(page):
     """Go to a session's first iteration by keyboard."""
+    page.wait_for_url(re.compile("/console/session"))  # only then has its script run
     page.get_by_role("slider").press("Home")
     assert page.locator("#prices h2:visible").all_inner_texts() == ["Prices after iteration 1"]
     assert page.url.endswith("&iteration=1")
