@@ -271,7 +271,7 @@ def test_a_sale_says_whether_it_was_delivered_and_has_one_amount(
     ):
         listed, text = text_of(ann, "/market/private"), text_of(ann, page)
     assert on_bill in listed
-    assert ("you get €0.0" in listed) == bool(delivered_wh)
+    assert (f"{on_bill} you get €0.0" in listed) == bool(delivered_wh)
     assert on_page in text
     assert set(re.findall(r"€[\d.]+\d", text)) == {"€0.075", *(["€0.0375"] if delivered_wh == 250 else [])}
 
