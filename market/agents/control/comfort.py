@@ -25,9 +25,11 @@ REACTION_S: Final = 3_600
 MEMORY_S: Final = 12 * 3_600
 """After this time, a correction shrinks by a step: its cause may have been an open window."""
 
-TIMEOUT_S: Final = 1_800
+WARN_AFTER_S: Final = 1_800
+"""The family is warned if the rooms have been outside the band for this long, and are not recovering."""
+
 RECOVERY_S: Final = 3 * 3_600
-"""After these times outside the band, the family is told: if the rooms do not recover, and in any case."""
+"""The time that recovering rooms get to return to the band, before the family is warned."""
 
 LIFT_K: Final = 1.0
 """How far a target for heating rises within `REACTION_S`. A larger jump can start a backup heater."""
@@ -102,7 +104,7 @@ class _Edge:
         if self.left_s is None or room >= self.sign * aim_c - SWING_K:
             return False
         is_recovering = room > self.left_room + NEAR_K or self.was_found_outside
-        return at_s - self.left_s >= (RECOVERY_S if is_recovering else TIMEOUT_S)
+        return at_s - self.left_s >= (RECOVERY_S if is_recovering else WARN_AFTER_S)
 
     def _is_warming_up(self, at_s: int) -> bool:
         """Tell whether the normal target still gets time. A floor takes hours, and more could start a rod."""

@@ -74,9 +74,8 @@ def test_a_device_that_is_left_out_is_in_no_plan_or_promise():
     home.steer(guard := home.guarded(), 300, battery_w=0)
     agent = Agent(HOUSEHOLD, None, MemoryStore(), guard)
     agent.telemetry = guard.read(home.at_s)
-    answering = agent.answering()
-    assert answering.heat_pump is not None
-    assert answering == replace(HOUSEHOLD, battery=None, heat_pump=answering.heat_pump)  # with a margin
+    with_margin = replace(HOUSEHOLD.heat_pump, low_c=20.5, high_c=21.5)
+    assert agent.answering() == replace(HOUSEHOLD, battery=None, heat_pump=with_margin)
 
 
 @pytest.mark.parametrize(("lag_s", "poll_s"), [(0, 1), (240, 1), (30, 300)])

@@ -54,7 +54,9 @@ def test_a_transaction_and_a_timer_wake_a_network_that_a_strangers_marker_does_n
     assert sum(len(block.results) for block in blocks) == 1
     at_rest(home)
     assert {node.ask("num_unconfirmed_txs")["total"] for node in network.nodes} == {"0"}
-    network.wait_status(lambda found: found.alarms == [], "no alarm remains")  # a node may be dialling a peer
+    # A node may be repairing a link, but any other alarm is wrong at once.
+    assert [alarm for alarm in network.status().alarms if "no connection to" not in alarm] == []
+    network.wait_status(lambda found: found.alarms == [], "all nodes are linked")
 
 
 def test_events_up_to_a_height_to_come_wake_the_network(home):
