@@ -33,6 +33,7 @@ error.
 """
 
 EXTRAS = {
+    "distributed": "cluster",
     **dict.fromkeys(("alembic", "pkcs11", "psycopg", "pymerkle", "sqlalchemy"), "identity"),
     **dict.fromkeys(("gevent", "hdrh", "locust", "psutil", "requests"), "loadtest"),
     **dict.fromkeys(("a2wsgi", "flask", "uvicorn", "webauthn", "werkzeug"), "portal"),
@@ -44,6 +45,7 @@ EXTRAS = {
             "dateutil",
             "fontTools",
             "fpdf",
+            "loky",
             "matplotlib",
             "numba",
             "numpy",

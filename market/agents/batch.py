@@ -6,7 +6,7 @@ idempotent, so a host may be killed at any instant.
 """
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -18,13 +18,14 @@ from market.agents.appliance_starts import read_runs, start_due
 from market.agents.control.balance import BalanceAggregator, Signal
 from market.agents.control.slot_energy import with_slot
 from market.agents.forecast.history import in_chunks, last_days, state_before
-from market.agents.forecast.outlook import TOGETHER
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promise_updates import known_promises, update_promises
 from market.agents.grid.promises import AgentPromise
 from market.agents.ledger import Exchange, exchange_over, planned_over
-from market.agents.plan.slot_plans import PlanningInputs, no_plan, plain_plans, plans_of, unsteered_plan
+from market.agents.plan.plan_task import failed_plan
+from market.agents.plan.slot_plans import PlanningInputs, batches_of, complete_plans, prepare_jobs
 from market.agents.store import AgentFault, Plan
+from market.executor import INLINE, Executor
 from market.homes.isolation import HOME_FAULTS, reason_for
 from market.households.consent import Purpose
 from market.households.household import Household
@@ -41,14 +42,13 @@ AHEAD_S: Final = DAY_S
 TICKS: Final = 2
 """Ticks per simulated slot. Load and sun are constant within it, so more ticks change little."""
 
-PLAIN_TOGETHER: Final = 2_048
-"""Batch size for storing the plans of homes with nothing to plan."""
-
 LEDGER_WITHIN_S: Final = 20
-"""Timeout of the ledger query in `step`, s. After it, homes plan offline so that no set point expires."""
+"""Timeout of a query in real time, s. After it, homes plan offline so that no set point expires."""
 
 SignalOf = Callable[[Sequence[Agent], int], Signal | None]
 """Returns the live balance's signal at a time; called after all agents have read their devices."""
+
+SavePlans = Callable[[Mapping[Agent, Plan]], None]
 
 
 async def step(agents: Sequence[Agent], at_s: int, *, signal_of: SignalOf | None = None) -> None:
@@ -56,12 +56,11 @@ async def step(agents: Sequence[Agent], at_s: int, *, signal_of: SignalOf | None
 
     An agent plans again in a new slot, and when its household, a wish or its devices' presence has changed.
     Faults of devices, ledger, tariff and solver are not raised: they stand in `Agent.faults`.
+    The tick waits for its plans, so a host of many agents uses `market.service.planner` instead.
     """
     if not agents:
         return
-    stored = agents[0].store.households_of([each.household.home for each in agents])
-    for agent in agents:
-        agent.household = stored.get(agent.household.home, agent.household)
+    reload_households(agents)
     await asyncio.to_thread(observe, agents, at_s)
     if with_runs := read_runs(agents, at_s):  # before planning, which may fail or take long
         await asyncio.to_thread(start_due, with_runs, at_s)
@@ -72,56 +71,88 @@ async def step(agents: Sequence[Agent], at_s: int, *, signal_of: SignalOf | None
     await asyncio.to_thread(steer, agents, at_s, signal_of=signal_of)
 
 
-async def _plan_safely(agents: Sequence[Agent], start_s: int) -> None:
-    faults = []
+def reload_households(agents: Sequence[Agent]) -> None:
+    """Give the agents their homes' settings and wishes as the store has them now."""
+    if not agents:
+        return
+    stored = agents[0].store.households_of([agent.household.home for agent in agents])
+    for agent in agents:
+        agent.household = stored.get(agent.household.home, agent.household)
+
+
+async def read_exchange(agents: Sequence[Agent], start_s: int) -> tuple[Exchange, list[AgentFault]]:
+    """Return the exchange of the next 24 hours. If the ledger is away, return what is known, and a fault."""
     try:
         async with asyncio.timeout(LEDGER_WITHIN_S):
-            exchange = await _exchange(agents, start_s)
+            return await _exchange(agents, start_s), []
     except (WattloomError, TimeoutError) as error:
         cause = str(error) or f"no answer within {LEDGER_WITHIN_S} seconds"
-        log.warning("homes plan without their firm trades", reason=cause)
-        faults.append(
-            AgentFault("ledger", f"The ledger cannot be asked, so the plan leaves out firm trades: {cause}")
-        )
-        homes = [each.household for each in agents]
-        exchange = await planned_over(agents[0].ledger, homes, _ahead(agents, start_s))
-    promises = (
-        [known_promises(each, start_s) for each in agents]
-        if faults
-        else await update_promises(agents, start_s)
-    )
+    log.warning("homes plan without their firm trades", reason=cause)
+    fault = AgentFault("ledger", f"The ledger cannot be asked, so the plan leaves out firm trades: {cause}")
+    homes = [agent.household for agent in agents]
+    return await planned_over(agents[0].ledger, homes, slots_ahead(agents, start_s)), [fault]
+
+
+async def _plan_safely(agents: Sequence[Agent], start_s: int) -> None:
+    exchange, faults = await read_exchange(agents, start_s)
+    if faults:
+        promises = [known_promises(agent, start_s) for agent in agents]
+    else:
+        promises = await update_promises(agents, start_s)
     try:
-        await _plan_in_turns(_slot(agents, start_s, exchange, faults, promises))
+        await _plan_batches(planning_inputs(agents, start_s, exchange, faults, promises), INLINE, save_plans)
     except WattloomError as error:  # such as a tariff that has ended
-        log.warning("homes have no plan", reason=str(error))
-        empty = Plan(from_s=start_s, net_wh=[], stored_wh=[], faults=[no_plan(str(error))])
-        _keep(agents, start_s, [replace(empty, pledges=each) for each in promises])
+        save_failure(agents, start_s, promises, error)
 
 
-async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
+def save_plans(plans: Mapping[Agent, Plan]) -> None:
+    """Store new plans, and let the agents steer by them."""
+    if not plans:
+        return
+    store = next(iter(plans)).store
+    store.put_plans({agent.household.home: plan for agent, plan in plans.items()})
+    for agent, plan in plans.items():
+        agent.plan = plan
+        agent.planned_for = agent.circumstances(plan.from_s)
+
+
+def save_failure(
+    agents: Sequence[Agent], start_s: int, promises: Sequence[list[AgentPromise]], error: WattloomError
+) -> None:
+    """Store empty plans that name an error which affects all homes."""
+    log.warning("homes have no plan", reason=str(error))
+    empty = failed_plan(start_s, str(error))
+    save_plans({agent: replace(empty, pledges=own) for agent, own in zip(agents, promises, strict=True)})
+
+
+async def begin_slot(
+    agents: Sequence[Agent], start_s: int, executor: Executor = INLINE, *, save: SavePlans = save_plans
+) -> None:
     """Store the finished slots, and plan from this slot on. Ledger and tariff errors are raised.
 
     A home with nothing to steer, order or promise gets an empty plan, which only shows that its agent runs.
     """
     if not agents:
         return
-    close_slots(agents, start_s)
-    with_runs = read_runs(agents, start_s)
+    await executor.between_ticks(close_slots, agents, start_s)
+    with_runs = await executor.between_ticks(read_runs, agents, start_s)
     next_s = start_s + agents[0].ledger.calendar.slot_s
     try:
-        await _plan_all(agents, start_s)
+        await _plan_all(agents, start_s, executor, save)
     finally:
         start_due(with_runs, start_s, next_s=next_s)
 
 
-async def _plan_all(agents: Sequence[Agent], start_s: int) -> None:
-    promises = dict(zip(agents, await update_promises(agents, start_s), strict=True))
+async def _plan_all(agents: Sequence[Agent], start_s: int, executor: Executor, save: SavePlans) -> None:
+    promises = dict(zip(agents, await update_promises(agents, start_s, executor), strict=True))
     is_idle = {each: not (promises[each] or _has_work(each)) for each in agents}
     if idle := [each for each in agents if is_idle[each]]:
-        _keep(idle, start_s, [Plan(from_s=start_s, net_wh=[], stored_wh=[])] * len(idle))
+        empty = Plan(from_s=start_s, net_wh=[], stored_wh=[])
+        await executor.between_ticks(save, dict.fromkeys(idle, empty))
     if busy := [each for each in agents if not is_idle[each]]:
         exchange = await _exchange(busy, start_s)
-        await _plan_in_turns(_slot(busy, start_s, exchange, (), [promises[each] for each in busy]))
+        slot = planning_inputs(busy, start_s, exchange, (), [promises[each] for each in busy])
+        await _plan_batches(slot, executor, save)
 
 
 def _has_work(agent: Agent) -> bool:
@@ -243,25 +274,32 @@ def plan_slot(
     promises : each home's promises for the grid operator's events; empty: none has any
     are_shown : False if nobody reads the plans, so that only their targets count
     """
-    for some, plans in _planned(_slot(agents, start_s, exchange, faults, promises), are_shown=are_shown):
-        _keep(some, start_s, plans)
+    for inputs in batches_of(planning_inputs(agents, start_s, exchange, faults, promises)):
+        for job in prepare_jobs(inputs, are_shown=are_shown):
+            save_plans(complete_plans(job.slot, job.solve()))
 
 
-async def _plan_in_turns(slot: PlanningInputs) -> None:
-    """Plan as `plan_slot`, and let other tasks run after each chunk of homes."""
-    for some, plans in _planned(slot, are_shown=True):
-        _keep(some, slot.starts.start, plans)
-        await asyncio.sleep(0)
+async def _plan_batches(slot: PlanningInputs, executor: Executor, save: SavePlans) -> None:
+    """Plan as `plan_slot` does, with an executor."""
+
+    async def plan(inputs: PlanningInputs) -> None:
+        for job in await executor.between_ticks(prepare_jobs, inputs):
+            solved = await job.solve_on(executor)
+            plans = await executor.between_ticks(complete_plans, job.slot, solved)
+            await executor.between_ticks(save, plans)
+
+    await executor.for_each(batches_of(slot), plan)
 
 
-def _slot(
+def planning_inputs(
     agents: Sequence[Agent],
     start_s: int,
     exchange: Exchange | None,
     faults: Sequence[AgentFault],
     promises: Sequence[list[AgentPromise]],
 ) -> PlanningInputs:
-    starts = _ahead(agents, start_s)
+    """Return the inputs of a slot's planning; see `plan_slot`. May raise `TariffError`."""
+    starts = slots_ahead(agents, start_s)
     tariffs = agents[0].ledger.tariffs([each.household for each in agents], starts)
     nothing = np.zeros((len(agents), len(starts)), dtype=np.int64)
     exchange = exchange or Exchange(nothing, nothing)
@@ -271,36 +309,12 @@ def _slot(
     )
 
 
-def _planned(slot: PlanningInputs, *, are_shown: bool) -> Iterator[tuple[Sequence[Agent], list[Plan]]]:
-    """Yield chunks of agents with their plans."""
-    plain: list[int] = []
-    others: list[int] = []
-    for row, (agent, promises) in enumerate(zip(slot.agents, slot.promises, strict=True)):
-        if agent.model_fault:
-            yield [agent], [unsteered_plan(slot, row, agent.model_fault)]
-        elif promises or agent.household.is_flexible or agent.household.agent_orders or agent.runs:
-            others.append(row)
-        else:
-            plain.append(row)
-    for first in range(0, len(others), TOGETHER):
-        check_stop()
-        some = slot.of(others[first : first + TOGETHER])
-        yield some.agents, plans_of(some, are_shown=are_shown)
-    for first in range(0, len(plain), PLAIN_TOGETHER):
-        check_stop()
-        some = slot.of(plain[first : first + PLAIN_TOGETHER], slots=1)
-        yield some.agents, plain_plans(some)
-
-
-def _keep(agents: Sequence[Agent], start_s: int, plans: Sequence[Plan]) -> None:
-    agents[0].store.put_plans({agent.household.home: plan for agent, plan in zip(agents, plans, strict=True)})
-    for agent, plan in zip(agents, plans, strict=True):
-        agent.plan, agent.planned_for = plan, agent.circumstances(start_s)
-
-
-def _ahead(agents: Sequence[Agent], start_s: int) -> range:
+def slots_ahead(agents: Sequence[Agent], start_s: int) -> range:
+    """Return the starts of the slots that a plan covers."""
     return range(start_s, start_s + AHEAD_S, agents[0].ledger.calendar.slot_s)
 
 
 async def _exchange(agents: Sequence[Agent], start_s: int) -> Exchange:
-    return await exchange_over(agents[0].ledger, [each.household for each in agents], _ahead(agents, start_s))
+    return await exchange_over(
+        agents[0].ledger, [each.household for each in agents], slots_ahead(agents, start_s)
+    )

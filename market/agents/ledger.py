@@ -104,7 +104,7 @@ async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: rang
     ]
     prices = await ledger.shared_prices(ledger.calendar.day(starts[0]))
     place = ledger.calendar.place(starts[0])[1]
-    envelopes = await _envelopes_over(ledger, homes, starts, ask=True)
+    envelopes = await envelopes_over(ledger, homes, starts, ask=True)
     usual = await _usual_over(ledger, starts, ask=True) if planned_wh.any() else None
     return Exchange(trades_wh, planned_wh, None if prices is None else float(prices[place]), envelopes, usual)
 
@@ -112,7 +112,7 @@ async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: rang
 async def planned_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
     """Return an `Exchange` without asking the ledger: stored plans, cached limits, and no firm trades."""
     planned_wh = await _over(ledger, homes, starts, ledger.plans)
-    envelopes = await _envelopes_over(ledger, homes, starts, ask=False)
+    envelopes = await envelopes_over(ledger, homes, starts, ask=False)
     usual = await _usual_over(ledger, starts, ask=False)
     return Exchange(np.zeros_like(planned_wh), planned_wh, envelopes=envelopes, usual=usual)
 
@@ -132,9 +132,10 @@ async def _over(
     return np.concatenate([await read(homes, day) for day in days], axis=1)[:, slots]
 
 
-async def _envelopes_over(
+async def envelopes_over(
     ledger: Ledger, homes: Sequence[Household], starts: range, *, ask: bool
 ) -> Envelopes:
+    """Return the envelopes in slots that may reach into the next days; `ask=False` uses the cache."""
     days, slots = _days_of(ledger.calendar, starts)
     return Envelopes.joined([await ledger.envelopes(homes, day, ask=ask) for day in days], slots)
 
@@ -182,17 +183,10 @@ def tariffs_of(tariff: Tariff, homes: Sequence[Household], starts: range) -> lis
 
 
 @dataclass(slots=True)
-class StandaloneLedger:
-    """A `Ledger` port for a home without a community: a tariff, but no trades, plans or limits."""
+class NoCommunity:
+    """The part of a `Ledger` port that says that a home has no trades, plans or limits."""
 
     calendar: SlotCalendar
-    tariff: Tariff
-    resale: bool = False
-    services: None = None
-
-    def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
-        """Return each home's prices in the slots."""
-        return tariffs_of(self.tariff, homes, starts)
 
     async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
         """Return no trades."""
@@ -211,6 +205,19 @@ class StandaloneLedger:
     async def usual_flow(self, _day: date, /, *, ask: bool = True) -> UsualFlow | None:  # noqa: ARG002 - the port's
         """Return None: there are no neighbours."""
         return None
+
+
+@dataclass(slots=True)
+class StandaloneLedger(NoCommunity):
+    """A `Ledger` port for a home without a community: a tariff, but no trades, plans or limits."""
+
+    tariff: Tariff
+    resale: bool = False
+    services: None = None
+
+    def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
+        """Return each home's prices in the slots."""
+        return tariffs_of(self.tariff, homes, starts)
 
 
 @dataclass(slots=True)

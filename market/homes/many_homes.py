@@ -41,6 +41,15 @@ def is_fixed(home: Home) -> bool:
     )
 
 
+def faults_alone(homes: Sequence[Home], *, with_flows: bool) -> list[str]:
+    """Return for each home why it has no plan without trade; "" if it has one."""
+
+    def solve(some: Sequence[Home]) -> object:
+        return FlowSolver(some).alone_kwh if with_flows else CommunitySolver.of(some).stand_alone()
+
+    return faults_of(homes, solve)
+
+
 def load_and_sun_kwh(home: Home) -> tuple[FloatArray, FloatArray]:
     """Return what a home must use, and what it can generate; (T,) each."""
     load_kwh, sun_kwh = np.zeros((2, home.slots))

@@ -3,23 +3,29 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import date
+from functools import partial
 from typing import Final, NoReturn, Protocol, runtime_checkable
 
 from chaincode.transactive.grid_records import DayLimits
 from market.agents import batch
 from market.agents.agent import Agent
+from market.agents.appliance_starts import read_runs, start_due
+from market.agents.bounds import steerable
 from market.agents.control.slot_energy import with_value
 from market.agents.forecast.history import in_chunks, recent_days, state_before
 from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices
+from market.agents.store import Plan
 from market.data.curves.quality import Quality
+from market.executor import INLINE, Executor
 from market.households.consent import Purpose
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.service.health.moment import some_of
 from market.service.live_balance import LiveBalance
-from market.service.pace import TICK_S, TICKS_JUDGED, Stopwatch, judge_ticks
+from market.service.pace import TICK_S, TickWatch
+from market.service.planner import PLANS_WITHIN_S, BesideTicks, Planner
 from market.town.clock import Clock
 from market.town.records import Records
 from wattloom.errors import WattloomError
@@ -29,6 +35,9 @@ from wattloom.supervision import Supervisor, Task
 
 LIMITS_WITHIN_S: Final = 5
 """Timeout of the query for the grid's limits, s; the tick waits for it."""
+
+QUICK_PLANS_S: Final = 1.0
+"""A tick pauses at most this long between reading and steering, s, so that it can use quick plans at once."""
 
 TICKING: Final = Task(
     Part.MARKET,
@@ -100,6 +109,7 @@ class Hosting:
         tasks: Supervisor | None = None,
         *,
         limits: GridLimits | None = None,
+        executor: Executor = INLINE,
     ) -> None:
         self.houses = houses
         self._limits = limits
@@ -112,7 +122,15 @@ class Hosting:
         self._agents: dict[str, Agent] = {}
         self._linked_as: dict[str, Household] = {}
         self._busy = asyncio.Lock()
-        self._ticks = Stopwatch(self._tasks, judge_ticks, rounds=TICKS_JUDGED)
+        self._executor = executor
+        self._beside = BesideTicks(executor)
+        self.planner = Planner(self._beside, self._tasks)
+        self.ticks = TickWatch(self._tasks)
+
+    @property
+    def executor(self) -> Executor:
+        """The executor for work with these agents. Simulated devices have no ticks to make room for."""
+        return self._executor if isinstance(self.houses, SimulatedHouses) else self._beside
 
     def agents_of(self, homes: Sequence[Household]) -> list[Agent]:
         """Return one agent for each home, in the same order; create those that do not exist yet."""
@@ -125,16 +143,38 @@ class Hosting:
     async def end_slot(self, homes: Sequence[Household], start_s: int) -> list[Agent]:
         """Close a slot that has ended, let the hosted homes plan again, and return their agents."""
         end_s = start_s + self._ledger.calendar.slot_s
-        async with self._busy:
-            agents = self._host(homes)
-            if isinstance(self.houses, SimulatedHouses):
+        if isinstance(self.houses, SimulatedHouses):
+            async with self._busy:
+                agents = self._host(homes)
                 await self._simulate(self.houses, agents, homes, start_s)
-                await batch.begin_slot(agents, end_s)
-            else:
-                await self._tick(agents)
-                await batch.begin_slot([each for each in agents if each.devices is None], end_s)
+                await batch.begin_slot(agents, end_s, self._executor)
+        else:
+            agents = await self._end_real_slot(homes, end_s)
         self._name_unsteered(agents)
         return agents
+
+    async def _end_real_slot(self, homes: Sequence[Household], end_s: int) -> list[Agent]:
+        """Tick, and wait for the new plans while further ticks go on. A late plan places no order."""
+        async with self._busy:
+            agents = await self._beside.in_tick(self._host, homes)
+            await self._tick(agents)
+        await self.planner.refresh(_linked(agents))
+        unlinked = {agent: agent.household for agent in agents if agent.devices is None}
+        await batch.begin_slot(
+            list(unlinked), end_s, self._beside, save=partial(self._save_unchanged, unlinked)
+        )
+        await self.planner.wait(PLANS_WITHIN_S)
+        return agents
+
+    def _save_unchanged(self, planned_for: Mapping[Agent, Household], plans: Mapping[Agent, Plan]) -> None:
+        """Save the plans of homes without a link, unless a home was changed or linked meanwhile."""
+        stored = self._store.households_of([agent.household.home for agent in plans])
+        unchanged = {}
+        for agent, plan in plans.items():
+            home = stored.get(agent.household.home)
+            if home is not None and steerable(home)[0] == planned_for[agent] and agent.devices is None:
+                unchanged[agent] = plan
+        batch.save_plans(unchanged)
 
     def _name_unsteered(self, agents: Sequence[Agent]) -> None:
         """Report the homes without a plan in a health check, which is first listed when there is one."""
@@ -157,10 +197,15 @@ class Hosting:
                 today = self._ledger.calendar.day(int(self._clock.seconds()))
                 await self._tick([each for each in self._agents.values() if each.household.takes_part(today)])
 
-        await self._tasks.repeat(TICKING, tick, every_s=TICK_S)
+        try:
+            await self._tasks.repeat(TICKING, tick, every_s=TICK_S)
+        finally:
+            self.ticks.stop()
 
     def close(self) -> None:
         """Return all devices to their normal mode."""
+        self.planner.stop()
+        self.ticks.stop()
         self._host([])
         self.balance.close()
 
@@ -174,16 +219,30 @@ class Hosting:
         return self.agents_of(hosted)
 
     async def _tick(self, agents: Sequence[Agent]) -> None:
-        now_s = int(self._clock.seconds())
-        if changed := [each for each in agents if self._has_changed(each)]:
-            await asyncio.to_thread(self._link, changed, now_s)
+        try:
+            await self._read_and_steer(agents, int(self._clock.seconds()))
+        finally:
+            if _linked(agents):
+                self.ticks.note_tick()
+            else:
+                self.ticks.stop()
+
+    async def _read_and_steer(self, agents: Sequence[Agent], now_s: int) -> None:
         if self._limits is not None and self.balance.needs_limits:
             await self._pass_limits(self._limits, now_s)
-        if linked := [each for each in agents if each.devices is not None]:
-            with self._ticks.timing():
-                await batch.step(linked, now_s, signal_of=self.balance.signal)
-        else:  # agents at home still need it
-            await asyncio.to_thread(self.balance.signal, [], now_s)
+        linked = await self._beside.in_tick(self._read, agents, now_s)
+        await self.planner.after_reading(linked, now_s, within_s=QUICK_PLANS_S)
+        # Even without linked homes, agents at home need the signal.
+        await self._beside.in_tick(partial(batch.steer, signal_of=self.balance.signal), linked, now_s)
+
+    def _read(self, agents: Sequence[Agent], now_s: int) -> list[Agent]:
+        """Take up changed settings, read the devices and start appliances; return the linked agents."""
+        batch.reload_households(_linked(agents))
+        self._link([agent for agent in agents if self._has_changed(agent)], now_s)
+        linked = _linked(agents)
+        batch.observe(linked, now_s)
+        start_due(read_runs(linked, now_s), now_s)
+        return linked
 
     async def _pass_limits(self, source: GridLimits, at_s: int) -> None:
         """Pass the current grid limits to the live balance. They are read once per slot, as for agents."""
@@ -241,7 +300,7 @@ class Hosting:
             agent.plan = None
         self._link(agents, start_s)
         batch.observe(agents, start_s)
-        await batch.begin_slot(agents, start_s)
+        await batch.begin_slot(agents, start_s, self._executor)
 
     def _keep_counted(self, counted_wh: Mapping[str, int], start_s: int) -> None:
         """Store each simulated meter's reading of one slot; earlier slots without one are marked missing."""
@@ -277,6 +336,10 @@ class Hosting:
                     agent.devices = self.houses.devices(agent.household, state, at_s)
                 except DeviceError as error:
                     agent.devices = _Unreachable(str(error))
+
+
+def _linked(agents: Sequence[Agent]) -> list[Agent]:
+    return [agent for agent in agents if agent.devices is not None]
 
 
 class _Unreachable:

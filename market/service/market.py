@@ -26,6 +26,7 @@ from market.homes.home import SlotTariff
 from market.households.household import Household
 from market.local_time import Ints, local_time
 from market.office.invoice_runs.process import Invoicing
+from market.service.computing.executor import MarketExecutor
 from market.service.hosted_services import HostedServices
 from market.service.hosting import Hosting, Houses
 from market.service.meters.registry import MarketParts
@@ -61,6 +62,7 @@ class Market:
     Attributes
     ----------
     homes : the homes that take part on the current day; all arrays use this order
+    executor : runs plans, sessions and estimates, on this machine or on a cluster
     hosting : the agents of the homes that do not run their own agent
     meters : the identity service, and the market's other work for certified meters
     tasks : supervises the service's background tasks; their checks join the health checks
@@ -74,6 +76,9 @@ class Market:
     on_duty_failure : called for each failed attempt at a duty; a demo raises an error there to stop
     invoicing : writes a live service's invoices in the background; without it, as in a replay, other duties
         wait for the invoices
+    due_estimates : the days whose savings a live service has still to estimate; None in a replay, whose
+        morning waits for the estimate
+    billing : held during the morning's duty, which changes statements and bills
     reader : runs the utility's queries that each slot repeats; a replay keeps their answers
     reached_s : when a live service has last found that its ledger answers
     lacks_days : whether one of the coming days could not be opened
@@ -98,8 +103,11 @@ class Market:
         self.records: Final = records
         self.clock: Final = clock
         self.tasks: Final = tasks or Supervisor()
+        self.executor: Final = MarketExecutor(town, self.tasks, lambda: self.homes)
         ledger = HostedLedger(self)
-        self.hosting: Final = Hosting(ledger, records, houses, clock, self.tasks, limits=ledger)
+        self.hosting: Final = Hosting(
+            ledger, records, houses, clock, self.tasks, limits=ledger, executor=self.executor
+        )
         self.slot_work: Final = Stopwatch(
             self.tasks, partial(judge_slots, slot_s=town.settings.slot_s), rounds=SLOTS_JUDGED
         )
@@ -111,6 +119,8 @@ class Market:
         self.before_planning: Callable[[int], Awaitable[None]] | None = None
         self.on_duty_failure: Callable[[Event, Exception, str], None] = log_duty_failure
         self.invoicing: Invoicing | None = None
+        self.due_estimates: set[date] | None = None
+        self.billing: Final = asyncio.Lock()
         self.reached_s: int | None = None
         self.lacks_days = False
         self.spot_asked = 0.0, ""
@@ -132,6 +142,7 @@ class Market:
     async def close(self) -> None:
         """Return all devices to their normal mode, stop any run of invoices, and close the connection."""
         self.hosting.close()
+        await self.executor.close()
         await self.meters.close()
         if self.invoicing is not None:
             await self.invoicing.close()

@@ -1,5 +1,6 @@
 """Checks of the service's pace: a slot's work must end well within the slot, and a tick before the next."""
 
+import threading
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
@@ -18,7 +19,12 @@ SLOTS_JUDGED: Final = 5
 """Number of slots whose median duration is checked; a single slow one does no harm."""
 
 TICKS_JUDGED: Final = 3_600 // TICK_S
-"""Number of ticks that are checked: one hour, which includes a tick in which all homes plan."""
+"""Number of ticks that are checked: those of one hour."""
+
+LONGEST_TICK_S: Final = HOLD_S // 2 - 2 * TICK_S
+"""A longer tick fails the check, s. The guard renews a set point only after half its life. One tick interval
+of the other half is the pause between ticks, and a second one lets the failure be seen in time.
+"""
 
 _MORE_POWER: Final = "give the service a faster machine, or move homes to a second market."
 
@@ -44,15 +50,15 @@ def judge_slots(taken_s: Collection[float], slot_s: int) -> Check:
 
 
 def judge_ticks(taken_s: Collection[float]) -> Check:
-    """Return the check of the last ticks; it fails if the longest one lets set points expire."""
+    """Return the check of the last ticks; it fails before the longest one lets set points expire."""
     usual_s = median_low(taken_s)
     longest_s = max(taken_s)
-    is_slow = usual_s > TICK_S or longest_s > HOLD_S / 2
-    state = State.of(is_failing=longest_s > HOLD_S - TICK_S, is_warning=is_slow)
+    is_slow = usual_s > TICK_S or longest_s > 2 * TICK_S
+    state = State.of(is_failing=longest_s > LONGEST_TICK_S, is_warning=is_slow)
     return TICK_WORK.found(
         state,
         f"a tick takes {usual_s:.0f} s of its {TICK_S} s; the longest took {longest_s:.0f} s, "
-        f"and set points last {HOLD_S} s",
+        f"and one of {LONGEST_TICK_S + TICK_S} s can let set points expire",
     )
 
 
@@ -79,3 +85,41 @@ class Stopwatch:
         yield
         self._taken_s.append(self._seconds() - began_s)
         self._tasks.report(self._judge(self._taken_s))
+
+
+class TickWatch:
+    """Checks the time from when each tick is due until it ends, also while the tick or the event loop hangs.
+
+    Attributes
+    ----------
+    last_s : that time for the last tick
+    """
+
+    def __init__(self, tasks: Supervisor) -> None:
+        self.last_s = 0.0
+        self._tasks = tasks
+        self._taken_s = deque[float](maxlen=TICKS_JUDGED)
+        self._due_s = 0.0
+        self._alarm: threading.Timer | None = None
+
+    def note_tick(self) -> None:
+        """Note that a tick has ended, and that the next one is due after `TICK_S`."""
+        now_s = time.monotonic()
+        self.last_s = 0.0 if self._alarm is None else max(now_s - self._due_s, 0.0)
+        self.stop()
+        self._taken_s.append(self.last_s)
+        self._tasks.report(judge_ticks(self._taken_s))
+        self._due_s = now_s + TICK_S
+        silence_s = TICK_S + LONGEST_TICK_S
+        overdue = TICK_WORK.failing(
+            f"no tick has ended for over {silence_s} s, so set points begin to expire"
+        )
+        self._alarm = threading.Timer(silence_s, self._tasks.report, [overdue])
+        self._alarm.daemon = True
+        self._alarm.start()
+
+    def stop(self) -> None:
+        """Expect no further tick."""
+        if self._alarm is not None:
+            self._alarm.cancel()
+            self._alarm = None

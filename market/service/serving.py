@@ -3,11 +3,12 @@
 import asyncio
 import gc
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, closing
 from functools import partial
 from typing import Final
 
-from prometheus_client import CollectorRegistry
+from prometheus_client import CollectorRegistry, Gauge
 from prometheus_client.process_collector import ProcessCollector
 
 from market.office.invoice_runs.process import Invoicing
@@ -15,7 +16,7 @@ from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
 from market.service.health.checks import Health
 from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
-from market.service.hosting import Houses
+from market.service.hosting import Hosting, Houses
 from market.service.live_balance import open_transformer
 from market.service.mailing import keep_logging, keep_mailing
 from market.service.market import Market
@@ -35,6 +36,9 @@ from wattloom.supervision import Supervisor, Task, running
 
 LOOK_S: Final = 60
 """Interval at which the service runs all checks, s, so that a fault is dated even if nobody asks."""
+
+THREADS: Final = 32
+"""Size of the pool for blocking calls. With asyncio's default of six on two cores, a tick could find none."""
 
 WATCHING: Final = Task(
     Part.MARKET,
@@ -66,7 +70,9 @@ async def serve_market(
     """
     collect_garbage_rarely()
     if town.settings.has_agenda:  # its solvers take 130 MB, and the extra `billing` lacks them
+        from market.service.duties.savings import keep_estimating
         from market.service.run import AGENDA, run
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS))
     tasks = Supervisor()
     registry = CollectorRegistry()
     ProcessCollector(registry=registry)
@@ -102,6 +108,9 @@ async def serve_market(
             async with running(*beside, *([keep_billing(market)] if town.settings.day.on_demand else [])):
                 await run_housekeeping(market)
             return
+        market.executor.start(registry)
+        _export_pace(market.hosting, registry)
+        market.due_estimates = set()
         started_s = int(clock.seconds())  # else a first duty that a fault interrupts would be passed over
         async with running(
             market.hosting.keep_ticking(market.homes),
@@ -109,7 +118,18 @@ async def serve_market(
             declare(),
             keep_mailing(market, tasks),
             keep_logging(market, tasks),
+            keep_estimating(market, market.due_estimates),
             keep_trading(market),
             keep_looking_for_outages(market),
         ):
             await tasks.keep(AGENDA, lambda: run(market, from_s=started_s))
+
+
+def _export_pace(hosting: Hosting, registry: CollectorRegistry) -> None:
+    gauges: list[tuple[str, str, Callable[[], float]]] = [
+        ("wattloom_tick_seconds", "Duration of the last tick.", lambda: hosting.ticks.last_s),
+        ("wattloom_plans_waiting", "Homes that wait for a new plan.", lambda: hosting.planner.waiting),
+        ("wattloom_plan_wait_seconds", "The longest of their waits.", lambda: hosting.planner.longest_wait_s),
+    ]
+    for name, meaning, read in gauges:
+        Gauge(name, meaning, registry=registry).set_function(read)

@@ -249,6 +249,29 @@ class MetersSettings(_Section, frozen=True, kw_only=True):
     peers: tuple[ServiceAddress, ...] = ()
 
 
+class ClusterSettings(_Section, frozen=True, kw_only=True):
+    """A Dask cluster that computes plans and estimates. Without this section, the market's machine does.
+
+    Fields
+    ------
+    scheduler : The scheduler's address, such as `tls://scheduler.example.org:8786`.
+    ca : The PEM file with the root certificate of the cluster. Use that CA for nothing else.
+    certificate : The PEM file with the service's certificate from that CA.
+    key : The PEM file with the private key of that certificate.
+    """
+
+    scheduler: Annotated[
+        str,
+        Meta(
+            pattern=r"\Atls://([\w.-]{1,253}|\[[0-9a-fA-F:]+\]):[0-9]{1,5}\Z",
+            description="an address with TLS, such as tls://scheduler.example.org:8786",
+        ),
+    ]
+    ca: str = "keys/cluster-ca.pem"
+    certificate: str = "keys/cluster.pem"
+    key: str = "keys/cluster.key"
+
+
 class ReadingsSettings(_Section, frozen=True, kw_only=True):
     """Defaults for ambiguous meter files, and how long to wait for readings before estimating them.
 
@@ -330,6 +353,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     sign_on: SignOnSettings | None = None
     legal: LegalSettings = LegalSettings()
     mail: MailSettings | None = None
+    cluster: ClusterSettings | None = None
     mqtt: BrokerSettings | None = None
     transformer: DevicesSettings | None = None
 
@@ -446,6 +470,9 @@ estimate_after_days = 3       # when their readings are so late, and in any case
 # [transformer]               # a meter for the live balance; see docs/reference/live-balance.md
 # link = "mqtt"               # it publishes {"grid_w": 12500} to wattloom/grid.transformer/telemetry
 # mqtt = { host = "broker.example.org" }
+
+# [cluster]                   # plans on other machines; see docs/how-to/operator/cluster.md
+# scheduler = "tls://scheduler.example.org:8786"
 
 # [monitoring]                # see docs/how-to/utility/monitoring.md
 # identity_port = 9470        # the --metrics-port of your identity service: its checks join the market's

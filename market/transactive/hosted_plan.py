@@ -1,6 +1,5 @@
 """Solve the hosted homes' joint plan off the ledger, as a warm start for their masked session."""
 
-import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -14,12 +13,12 @@ from chaincode.transactive import congestion
 from chaincode.transactive.grid_records import Limited
 from chaincode.transactive.masked_records import MIN_AGENTS
 from chaincode.transactive.terms import MIN_HOMES, Terms
+from market.executor import INLINE, Executor
 from market.homes.flows import SharedLimit
 from market.homes.home import Home
 from market.homes.isolation import HOME_FAULTS
 from market.homes.many_homes import ManyHomes
 from market.homes.shards import plan_in_shards
-from market.transactive.participant import WORTH_A_THREAD
 from market.units import NANO, WH_PER_KWH, Array, from_pico, to_pico
 from wattloom.logs import log
 
@@ -41,6 +40,7 @@ class HostedPlan(NamedTuple):
     trade_kwh, flow_kwh : (n, T)
     price_per_kwh, congestion_per_kwh : the dual variables, (T,) each; the latter by group
     groups, peak_wh : as the contract finds them in a session of these homes alone
+    alone_kwh : (n, T), the flows without trade, if the peak rule has needed them
     """
 
     trade_kwh: Array
@@ -49,6 +49,7 @@ class HostedPlan(NamedTuple):
     congestion_per_kwh: dict[str, Array]
     groups: list[Limited]
     peak_wh: int | None = None
+    alone_kwh: Array | None = None
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -68,12 +69,13 @@ async def begin(
     *,
     agents: int,
     keeps_peak: bool,
+    executor: Executor = INLINE,
 ) -> Beginning:
     """Plan the hosted homes among themselves, and return the start of their session with `agents` agents.
 
     If no agent can take part, the plan stands, and one iteration hands its prices to the ledger.
     """
-    plan = await _plan_beside_duties(homes, parties, stated, terms, keeps_peak=keeps_peak)
+    plan = await _plan_on(executor, homes, parties, stated, terms, keeps_peak=keeps_peak)
     if plan is None:
         return Beginning(terms)
     plans_kwh, is_final = {"start_kwh": plan.trade_kwh, "start_flow_kwh": plan.flow_kwh}, agents < MIN_AGENTS
@@ -87,27 +89,49 @@ async def begin(
 
 
 async def begin_joint(
-    homes: ManyHomes, parties: Sequence[str], terms: Terms, *, keeps_peak: bool
+    homes: ManyHomes, parties: Sequence[str], terms: Terms, *, keeps_peak: bool, executor: Executor = INLINE
 ) -> Beginning:
     """Plan the hosted homes among themselves, as their start in a session with other utilities' homes.
 
     The prices of that plan are not used, because they know nothing of the other homes.
     """
-    plan = await _plan_beside_duties(homes, parties, [], terms, keeps_peak=keeps_peak)
+    plan = await _plan_on(executor, homes, parties, [], terms, keeps_peak=keeps_peak)
     if plan is None:
         return Beginning(terms)
     homes.hold(plan.trade_kwh, plan.flow_kwh, but=MAX_SOLVERS)
     return Beginning(terms, plans_kwh={"start_kwh": plan.trade_kwh, "start_flow_kwh": plan.flow_kwh})
 
 
-async def _plan_beside_duties(
-    homes: ManyHomes, parties: Sequence[str], stated: Sequence[Limited], terms: Terms, *, keeps_peak: bool
+async def _plan_on(
+    executor: Executor,
+    homes: ManyHomes,
+    parties: Sequence[str],
+    stated: Sequence[Limited],
+    terms: Terms,
+    *,
+    keeps_peak: bool,
 ) -> HostedPlan | None:
-    """Return `plan_hosted`, from a thread if the homes are many; None for a single home."""
+    """Run `plan_hosted` as one task, because each shard uses what earlier ones left; None for one home.
+
+    The task gets numbers in place of the party IDs and of the groups' names, which may be those of streets.
+    """
     if len(parties) < MIN_HOMES:
         return None
-    planning = partial(plan_hosted, homes, parties, stated, terms, keeps_peak=keeps_peak)
-    return planning() if len(parties) < WORTH_A_THREAD else await asyncio.to_thread(planning)
+    numbers = {party: str(row) for row, party in enumerate(parties)}
+    groups = congestion.among(stated, parties)
+    names = {str(number): group.group for number, group in enumerate(groups)}
+    numbered = [
+        replace(group, group=number, homes=[numbers[party] for party in group.homes])
+        for number, group in zip(names, groups, strict=True)
+    ]
+    task = partial(plan_hosted, keeps_peak=keeps_peak)
+    plan = await executor.run("joint_plan", task, homes.homes, list(numbers.values()), numbered, terms)
+    if plan is None:
+        return None
+    if plan.alone_kwh is not None:
+        homes.alone_kwh = plan.alone_kwh  # the session's first answer needs these flows again
+    prices = {names.get(group, group): price for group, price in plan.congestion_per_kwh.items()}
+    return plan._replace(congestion_per_kwh=prices)
 
 
 def plan_hosted(
@@ -153,7 +177,7 @@ def _under_limits(
     usual_kwh = homes.alone_kwh if keeps_peak else None  # so every shard can keep its share of the peak
     plan = plan_in_shards(homes, limits, penalty_per_kwh=cap, usual_kwh=usual_kwh)
     prices = dict(zip((each.group for each in groups), plan.congestion_per_kwh, strict=True))
-    return HostedPlan(plan.trade_kwh, plan.price_per_kwh, plan.flow_kwh, prices, groups, peak_wh)
+    return HostedPlan(plan.trade_kwh, plan.price_per_kwh, plan.flow_kwh, prices, groups, peak_wh, usual_kwh)
 
 
 def _bounds_wh(limits_wh: Sequence[int | None]) -> Array:

@@ -16,6 +16,7 @@ from market.agents.grid.promises import obligation_of
 from market.agents.home_problem import build_home_problem
 from market.agents.plan.appliances import expected_kwh, in_joint_plan
 from market.agents.ports import DeviceError
+from market.executor import Executor
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.homes.isolation import HOME_FAULTS, reason_for
@@ -27,7 +28,7 @@ from market.units import WH_PER_KWH
 from wattloom.processes import check_stop
 
 TOGETHER: Final = 256
-"""Batch size for forecasting and planning: smaller costs more CPU, larger holds memory and the event loop."""
+"""Batch size for forecasting and planning: smaller costs more CPU, larger holds memory and delays ticks."""
 
 
 class BatchForecast(NamedTuple):
@@ -38,6 +39,16 @@ class BatchForecast(NamedTuple):
     outlooks: list[Outlook]
     load_kwh: FloatArray
     sun_kwh: FloatArray
+
+    def of(self, rows: list[int]) -> "BatchForecast":
+        """Return the forecast of some of the homes."""
+        return BatchForecast(
+            [self.homes[row] for row in rows],
+            [self.states[row] for row in rows],
+            [self.outlooks[row] for row in rows],
+            self.load_kwh[rows],
+            self.sun_kwh[rows],
+        )
 
 
 def forecast_homes(agents: Sequence[Agent], starts: range) -> BatchForecast:
@@ -97,6 +108,34 @@ def day_problems(
     learned = _learn(agents, at_s)
     if all(each.expected.profile is None for each in learned):
         return []
+    return _problems(agents, learned, slots, at_s, left_out)
+
+
+async def day_problems_between_ticks(
+    executor: Executor, agents: Sequence[Agent], slots: range, *, at_s: int, left_out: dict[str, str]
+) -> list[Home]:
+    """Return the same as `day_problems`, computed in batches between which devices are steered."""
+    batches = [slice(first, first + TOGETHER) for first in range(0, len(agents), TOGETHER)]
+    learned: list[CachedForecast] = []
+    for rows in batches:
+        learned += await executor.between_ticks(_learn, agents[rows], at_s)
+    if all(forecast.expected.profile is None for forecast in learned):
+        return []
+    problems: list[Home] = []
+    for rows in batches:
+        problems += await executor.between_ticks(
+            _problems, agents[rows], learned[rows], slots, at_s, left_out
+        )
+    return problems
+
+
+def _problems(
+    agents: Sequence[Agent],
+    learned: Sequence[CachedForecast],
+    slots: range,
+    at_s: int,
+    left_out: dict[str, str] | None,
+) -> list[Home]:
     ledger = agents[0].ledger
     homes = [each.household for each in agents]
     known = recent_days(ledger.calendar, agents[0].store, homes, at_s)

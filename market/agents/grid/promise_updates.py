@@ -7,18 +7,20 @@ plan knows.
 
 import asyncio
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from chaincode.services.messages import SetPromise
 from chaincode.services.records import GridEvent
 from market.agents.agent import Agent
-from market.agents.forecast.outlook import forecast_homes
+from market.agents.forecast.outlook import BatchForecast, forecast_homes
 from market.agents.grid.promised_power import PromiseCandidate, weigh
 from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.agents.grid.services import Services
 from market.agents.ledger import Exchange, exchange_over
+from market.executor import INLINE, Executor
+from market.homes.home import SlotTariff
 from market.homes.isolation import each_apart
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -31,7 +33,7 @@ BEFORE_SESSION_S: Final = 13 * 3600
 """How long before its day an event is first weighed, s: at 11:00, an hour before the usual session."""
 
 WEIGHED_TOGETHER: Final = 64
-"""Batch size for weighing: each home is solved for several powers, and other tasks run between batches."""
+"""Batch size for weighing: it is small, because each home is solved for several powers."""
 
 WITHIN_S: Final = 20
 """Timeout of a call to ledger or utility, s. Set points must not expire meanwhile."""
@@ -42,22 +44,52 @@ def known_promises(agent: Agent, at_s: int) -> list[AgentPromise]:
     return [] if agent.plan is None else [each for each in agent.plan.pledges if each.event.end_s > at_s]
 
 
-async def update_promises(agents: Sequence[Agent], start_s: int) -> list[list[AgentPromise]]:
+class _WeighingTask(NamedTuple):
+    """The arguments of `weigh`."""
+
+    candidates: Sequence[PromiseCandidate]
+    tariffs: Sequence[SlotTariff]
+    forecast: BatchForecast
+    exchange: Exchange
+    starts: range
+    may_resell: bool
+    uses_batches: bool
+
+
+async def update_promises(
+    agents: Sequence[Agent], start_s: int, executor: Executor = INLINE
+) -> list[list[AgentPromise]]:
     """Return each agent's promises at the start of a slot, after updating those that are due."""
-    found = [known_promises(each, start_s) for each in agents]
+    try:
+        promises = await read_promises(agents, start_s)
+    except (WattloomError, TimeoutError) as error:
+        log.warning("homes keep the promises that they know", reason=str(error) or "no answer")
+        return [known_promises(agent, start_s) for agent in agents]
+    return await weigh_promises(agents, promises, start_s, executor)
+
+
+async def read_promises(agents: Sequence[Agent], start_s: int) -> list[list[AgentPromise]]:
+    """Return each agent's promises as the ledger has them. Raises `WattloomError` or `TimeoutError`."""
+    services = agents[0].ledger.services
+    if services is None:
+        return [known_promises(agent, start_s) for agent in agents]
+    async with asyncio.timeout(WITHIN_S):
+        invited = await services.invitations([agent.household for agent in agents], start_s)
+    return [
+        [invitation.merged(known_promises(agent, start_s)) for invitation in invitations]
+        for agent, invitations in zip(agents, invited, strict=True)
+    ]
+
+
+async def weigh_promises(
+    agents: Sequence[Agent], known: Sequence[list[AgentPromise]], start_s: int, executor: Executor
+) -> list[list[AgentPromise]]:
+    """Weigh the promises that are due, submit their new powers, and return all promises of each agent."""
+    found = [list(promises) for promises in known]
     services = agents[0].ledger.services
     if services is None:
         return found
-    try:
-        async with asyncio.timeout(WITHIN_S):
-            invited = await services.invitations([each.household for each in agents], start_s)
-    except (WattloomError, TimeoutError) as error:
-        log.warning("homes keep the promises that they know", reason=str(error) or "no answer")
-        return found
-    found = [[each.merged(known) for each in parts] for parts, known in zip(invited, found, strict=True)]
-    events = {
-        (each.event.start_s, each.event.programme_id): each.event for parts in invited for each in parts
-    }
+    events = {(each.event.start_s, each.event.programme_id): each.event for parts in known for each in parts}
     for _, event in sorted(events.items()):
         places = {
             row: at
@@ -74,7 +106,7 @@ async def update_promises(agents: Sequence[Agent], start_s: int) -> list[list[Ag
         ]
         due = [agents[row] for row in places]
         try:
-            weighed = await _weigh(due, candidates, services, start_s)
+            weighed = await _weigh(due, candidates, services, start_s, executor)
         except (WattloomError, TimeoutError) as error:
             log.warning("an event is not weighed", programme=event.programme_id, reason=str(error))
             continue
@@ -101,7 +133,11 @@ def _is_due(promise: AgentPromise, start_s: int) -> bool:
 
 
 async def _weigh(
-    agents: Sequence[Agent], candidates: Sequence[PromiseCandidate], services: Services, start_s: int
+    agents: Sequence[Agent],
+    candidates: Sequence[PromiseCandidate],
+    services: Services,
+    start_s: int,
+    executor: Executor,
 ) -> list[AgentPromise]:
     """Choose each home's best power for one event. Homes without a baseline or devices promise nothing."""
     event, ledger = candidates[0].promise.event, agents[0].ledger
@@ -123,33 +159,65 @@ async def _weigh(
         async with asyncio.timeout(WITHIN_S):
             exchange = await exchange_over(ledger, [each.household for each in able], starts)
         asked = [PromiseCandidate(promises[row], candidates[row].others) for row in rows]
-        for row, each in zip(rows, _weigh_apart(able, asked, exchange, starts), strict=True):
-            found[row] = each
-        await asyncio.sleep(0)
+        weighed: list[AgentPromise] = []
+        for work in await executor.between_ticks(_weighing_tasks, able, asked, exchange, starts):
+            if isinstance(work, AgentPromise):
+                weighed.append(work)
+            else:
+                weighed += await executor.run("promises", _weigh_apart, work)
+        for row, promise in zip(rows, weighed, strict=True):
+            found[row] = promise
     return [replace(each, weighed_s=start_s) for each in found]
 
 
-def _weigh_apart(
+def _weighing_tasks(
     agents: Sequence[Agent], asked: Sequence[PromiseCandidate], exchange: Exchange, starts: range
-) -> list[AgentPromise]:
-    """Weigh an event for a batch of homes. A home whose computation fails promises nothing."""
+) -> list[_WeighingTask | AgentPromise]:
+    """Forecast a batch of homes. A home whose forecast fails gets a declined promise instead of a task."""
+    ledger = agents[0].ledger
 
-    def weighed(rows: Sequence[int]) -> list[AgentPromise]:
+    def prepared(rows: Sequence[int]) -> list[_WeighingTask]:
         forecast = forecast_homes([agents[row] for row in rows], starts)
-        return weigh(
+        task = _WeighingTask(
             [asked[row] for row in rows],
-            agents[0].ledger,
+            ledger.tariffs(forecast.homes, starts),
             forecast,
             exchange.of(list(rows)),
             starts,
-            uses_batches=agents[0].uses_batches,
+            ledger.resale,
+            agents[0].uses_batches,
+        )
+        return [task]
+
+    def declined(row: int, reason: str) -> AgentPromise:
+        return _declined(agents[row].household.home, asked[row], reason)
+
+    return each_apart(range(len(agents)), prepared, declined)
+
+
+def _weigh_apart(task: _WeighingTask) -> list[AgentPromise]:
+    """Weigh an event for a batch of homes. A home whose computation fails promises nothing."""
+
+    def weighed(rows: Sequence[int]) -> list[AgentPromise]:
+        return weigh(
+            [task.candidates[row] for row in rows],
+            [task.tariffs[row] for row in rows],
+            task.forecast.of(list(rows)),
+            task.exchange.of(list(rows)),
+            task.starts,
+            may_resell=task.may_resell,
+            uses_batches=task.uses_batches,
         )
 
     def declined(row: int, reason: str) -> AgentPromise:
-        log.warning("a home promises nothing", home=agents[row].household.home, reason=reason)
-        return asked[row].promise.declined(PromiseVerdict.NO_DEVICES)
+        return _declined(task.forecast.homes[row].home, task.candidates[row], reason)
 
-    return each_apart(range(len(agents)), weighed, declined)
+    return each_apart(range(len(task.candidates)), weighed, declined)
+
+
+def _declined(home: str, candidate: PromiseCandidate, reason: str) -> AgentPromise:
+    log.warning("a home promises nothing", home=home, reason=reason)
+    return candidate.promise.declined(PromiseVerdict.NO_DEVICES)
 
 
 async def _with_baselines(
@@ -186,7 +254,8 @@ def _is_there(agent: Agent, event: GridEvent) -> bool:
 
 
 def _can_steer(agent: Agent) -> bool:
-    return agent.telemetry is not None and not agent.telemetry.by_hand and agent.answering().is_flexible
+    seen = agent.telemetry  # a tick may replace it
+    return seen is not None and not seen.by_hand and agent.answering().is_flexible
 
 
 async def _submit(services: Services, agent: Agent, promise: AgentPromise) -> AgentPromise:

@@ -16,7 +16,7 @@ from market.agents.forecast.outlook import BatchForecast
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import MORE_USE, AgentPromise, Obligation, PromiseVerdict, obligation_of
 from market.agents.kinds.planners import PLANNERS
-from market.agents.ledger import Exchange, Ledger
+from market.agents.ledger import Exchange
 from market.agents.plan.planning import plan_on
 from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.checks import FloatArray
@@ -52,18 +52,21 @@ class _Trial(NamedTuple):
 
 def weigh(
     candidates: Sequence[PromiseCandidate],
-    ledger: Ledger,
+    tariffs: Sequence[SlotTariff],
     forecast: BatchForecast,
     exchange: Exchange,
     starts: range,
     *,
+    may_resell: bool,
     uses_batches: bool,
 ) -> list[AgentPromise]:
     """Evaluate one event for N homes, and return their promises with the best power as `weighed_w`.
 
-    A promise that is already firm keeps its power, and only gets its battery reserve. Raises `TariffError`.
+    A promise that is already firm keeps its power, and only gets its battery reserve.
     """
-    planner = _TrialPlanner(candidates, ledger, forecast, exchange, starts, uses_batches=uses_batches)
+    planner = _TrialPlanner(
+        candidates, tariffs, forecast, exchange, starts, may_resell=may_resell, uses_batches=uses_batches
+    )
     promises = [each.promise for each in candidates]
 
     # 1. Plan each home without the event: the reference for cost and comfort.
@@ -94,19 +97,20 @@ class _TrialPlanner:
     def __init__(
         self,
         candidates: Sequence[PromiseCandidate],
-        ledger: Ledger,
+        tariffs: Sequence[SlotTariff],
         forecast: BatchForecast,
         exchange: Exchange,
         starts: range,
         *,
+        may_resell: bool,
         uses_batches: bool,
     ) -> None:
         self.event = event = candidates[0].promise.event
         self._candidates = candidates
         self._forecast = forecast
         self._starts = starts
-        self._tariffs = ledger.tariffs(forecast.homes, starts)
-        self._may_resell = ledger.resale
+        self._tariffs = tariffs
+        self._may_resell = may_resell
         self._aims_wh = exchange.aims_wh
         self._uses_batches = uses_batches
         self._envelopes = exchange.envelopes or Envelopes.wide(len(candidates), len(starts))

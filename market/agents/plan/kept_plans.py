@@ -17,6 +17,7 @@ from market.agents.forecast.outlook import BatchForecast
 from market.agents.grid.envelopes import Envelopes
 from market.agents.store import Plan, PlanBasis
 from market.homes.home import SlotTariff
+from market.households.aliases import renewal_offset_s
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.households.kinds import ENERGY_ROWS, KINDS, STATE_ROWS, has_loads
@@ -109,7 +110,7 @@ def kept(
         return None
     basis, start_s = plan.basis, now.made_s
     within = STEERING if steers(home, tariff) else SHOWN
-    offset_s = crc32(home.home.encode()) % within.age_s
+    offset_s = renewal_offset_s(home.home) % within.age_s
     is_young = (basis.made_s + offset_s) // within.age_s == (start_s + offset_s) // within.age_s
     if not is_young or basis.made_s >= start_s:
         return None

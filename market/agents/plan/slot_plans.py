@@ -1,33 +1,34 @@
-"""The plans of a batch of homes in one slot: each is kept or solved anew, and gets the slot's targets."""
+"""Collect what a batch of agents needs for a slot's plans, and complete the plans that `plan_task` finds."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.control.expected_price import ExpectedPrice
-from market.agents.control.targets import plain_targets, targets_of
+from market.agents.control.targets import plain_targets
 from market.agents.forecast.habits import habits_of
 from market.agents.forecast.history import recent_days, seen_in
-from market.agents.forecast.outlook import BatchForecast, forecast_homes
+from market.agents.forecast.outlook import TOGETHER, BatchForecast, forecast_homes
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import AgentPromise, Obligation, obligation_of
 from market.agents.ledger import Exchange
 from market.agents.plan.appliances import choose_starts, expected_kwh
-from market.agents.plan.kept_plans import bases_of, kept, steers
-from market.agents.plan.planning import plan_on
-from market.agents.plan.solved_plan import SolvedPlan
-from market.agents.store import AgentFault, Plan, PlanBasis
+from market.agents.plan.plan_task import PlanTask, failed_plan, no_plan, solve_plans
+from market.agents.store import AgentFault, Plan
+from market.executor import Executor
 from market.homes.home import SlotTariff
 from market.homes.isolation import each_apart
-from market.households.devices import DeviceState
-from market.households.kinds import ENERGY_ROWS, STATE_ROWS
-from market.local_time import Ints
+from market.households.aliases import with_name
 from market.units import WH_PER_KWH
 from wattloom.logs import log
+from wattloom.processes import check_stop
+
+PLAIN_TOGETHER: Final = 2_048
+"""Batch size for storing the plans of homes with nothing to plan."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -69,7 +70,82 @@ class PlanningInputs:
         )
 
 
-def plain_plans(slot: PlanningInputs) -> list[Plan]:
+class PlanJob(NamedTuple):
+    """The planning of some agents. `work` is a task, or their plans if these need no solver."""
+
+    slot: PlanningInputs
+    work: PlanTask | list[Plan]
+
+    def solve(self) -> list[Plan]:
+        """Return the plans, which `complete_plans` must still complete."""
+        return solve_plans(self.work) if isinstance(self.work, PlanTask) else self.work
+
+    async def solve_on(self, executor: Executor) -> list[Plan]:
+        """Return the same as `solve`, computed by an executor."""
+        if isinstance(self.work, PlanTask):
+            return await executor.run("plans", solve_plans, self.work)
+        return self.work
+
+
+def batches_of(slot: PlanningInputs) -> Iterator[PlanningInputs]:
+    """Split the inputs into batches for `prepare_jobs`. Homes with nothing to plan get only one slot."""
+    plain: list[int] = []
+    others: list[int] = []
+    for row, (agent, promises) in enumerate(zip(slot.agents, slot.promises, strict=True)):
+        if agent.model_fault:
+            yield slot.of([row])
+        elif promises or agent.household.is_flexible or agent.household.agent_orders or agent.runs:
+            others.append(row)
+        else:
+            plain.append(row)
+    for first in range(0, len(others), TOGETHER):
+        yield slot.of(others[first : first + TOGETHER])
+    for first in range(0, len(plain), PLAIN_TOGETHER):
+        yield slot.of(plain[first : first + PLAIN_TOGETHER], slots=1)
+
+
+def prepare_jobs(slot: PlanningInputs, *, are_shown: bool = True) -> list[PlanJob]:
+    """Forecast a batch of homes. The result is one job, unless the forecast fails for some homes."""
+    check_stop()
+
+    def prepared(rows: Sequence[int]) -> list[PlanJob]:
+        some = slot.of(list(rows))
+        return [PlanJob(some, _task_of(some, are_shown=are_shown))]
+
+    def failed(row: int, cause: str) -> PlanJob:
+        agent = slot.agents[row]
+        if agent.plan is None or no_plan(cause) not in agent.plan.faults:
+            log.warning("a home has no plan", home=agent.household.home, reason=cause)
+        return PlanJob(slot.of([row]), [failed_plan(slot.starts.start, cause)])
+
+    if len(slot.agents) == 1 and slot.agents[0].model_fault:
+        return [failed(0, slot.agents[0].model_fault)]
+    if len(slot.starts) == 1:
+        return [PlanJob(slot, _plain_plans(slot))]
+    return each_apart(range(len(slot.agents)), prepared, failed)
+
+
+def complete_plans(slot: PlanningInputs, plans: Sequence[Plan]) -> dict[Agent, Plan]:
+    """Add to a job's plans what only the agents know: their faults, promises, houses and earlier orders."""
+    completed = {}
+    for agent, plan, promises in zip(slot.agents, plans, slot.promises, strict=True):
+        name = agent.household.home
+        failures = [AgentFault(fault.kind, with_name(fault.sentence, name)) for fault in plan.faults]
+        order_wh = plan.order_wh
+        if plan.net_wh and agent.plan is not None and agent.plan.from_s == plan.from_s:
+            order_wh = agent.plan.order_wh or order_wh  # other terms would make a second order
+        completed[agent] = replace(
+            plan,
+            course=None if agent.telemetry is None else plan.course,
+            faults=[*agent.device_faults, *slot.faults, *failures],
+            order_wh=0 if slot.faults else order_wh,
+            pledges=promises,
+            house=agent.house if agent.household.has_house_to_learn else None,
+        )
+    return completed
+
+
+def _plain_plans(slot: PlanningInputs) -> list[Plan]:
     """Return one-slot plans, without a forecast, for homes that have nothing to steer, order or promise."""
     homes = [each.household for each in slot.agents]
     exchange = slot.exchange
@@ -77,97 +153,34 @@ def plain_plans(slot: PlanningInputs) -> list[Plan]:
         homes, slot.starts, aims_wh=exchange.aims_wh, trades_wh=exchange.trades_wh, envelopes=slot.envelopes
     )
     return [
-        Plan(
-            from_s=slot.starts.start,
-            net_wh=[],
-            stored_wh=[0],
-            course=None if agent.telemetry is None else targets,
-            faults=[*agent.device_faults, *slot.faults],
-        )
-        for agent, targets in zip(slot.agents, all_targets, strict=True)
+        Plan(from_s=slot.starts.start, net_wh=[], stored_wh=[0], course=targets) for targets in all_targets
     ]
 
 
-def plans_of(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
-    """Return each home's plan. If planning fails for a home, it gets an empty plan and the others go on.
-
-    Unless plans `are_shown`, only those that steer devices are solved.
-    """
-    return each_apart(
-        range(len(slot.agents)),
-        lambda rows: _plans_together(slot.of(list(rows)), are_shown=are_shown),
-        partial(unsteered_plan, slot),
-    )
-
-
-def unsteered_plan(slot: PlanningInputs, row: int, cause: str) -> Plan:
-    """Return an empty plan that leaves a home's devices in their normal mode, and says why."""
-    agent = slot.agents[row]
-    fault = no_plan(cause)
-    if agent.plan is None or fault not in agent.plan.faults:
-        log.warning("a home has no plan", home=agent.household.home, reason=cause)
-    faults = [*agent.device_faults, *slot.faults, fault]
-    return Plan(from_s=slot.starts.start, net_wh=[], stored_wh=[], faults=faults, pledges=slot.promises[row])
-
-
-def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
-    agents, starts, exchange = slot.agents, slot.starts, slot.exchange
-    ahead = forecast_homes(agents, starts)
-    aims_wh = exchange.aims_wh
+def _task_of(slot: PlanningInputs, *, are_shown: bool) -> PlanTask:
+    agents = slot.agents
+    ahead = forecast_homes(agents, slot.starts)
     _add_appliances(slot, ahead)
-    obligations = _obligations(slot, ahead)
-    unbound_wh = aims_wh - exchange.trades_wh
-    found = [SolvedPlan(start=state, beyond_wh=[], stored_wh=[]) for state in ahead.states]
-    plans = [Plan(from_s=starts.start, net_wh=[], stored_wh=[])] * len(agents)
-    needed = [row for row, home in enumerate(ahead.homes) if are_shown or steers(home, slot.tariffs[row])]
-    bases = bases_of(ahead, slot.tariffs, aims_wh, exchange.trades_wh, slot.envelopes) if needed else []
-    due: dict[int, PlanBasis | None] = {}
-    for row in needed:
-        home = ahead.homes[row]
-        tariff = slot.tariffs[row]
-        basis = None if obligations[row] else bases[row]
-        if (plan := kept(agents[row].plan, basis, home, tariff, slot_s=starts.step)) is None:
-            due[row] = basis
-            continue
-        plans[row] = plan
-        if steers(home, tariff):
-            found[row] = _as_planned(plan, ahead.states[row], unbound_wh=unbound_wh[row])
-    for (row, basis), planned in zip(due.items(), _solved(slot, ahead, obligations, list(due)), strict=True):
-        found[row] = planned
-        plans[row] = _plan_of(agents[row], planned, starts.start, basis, unbound_wh=unbound_wh[row])
-    all_targets = targets_of(
-        ahead.homes,
-        found,
-        slot.tariffs,
-        starts,
-        net_kwh=ahead.load_kwh - ahead.sun_kwh,
-        aims_wh=aims_wh,
-        trades_wh=exchange.trades_wh,
-        shared_per_kwh=exchange.shared_per_kwh,
-        may_resell=agents[0].ledger.resale,
+    return PlanTask(
+        starts=slot.starts,
+        ahead=ahead,
+        tariffs=slot.tariffs,
+        exchange=slot.exchange,
         envelopes=slot.envelopes,
-        obligations=obligations,
-        usual=exchange.usual,
-        habits=() if exchange.usual is None else habits_of(agents, starts),
-        sun_kwh=ahead.sun_kwh,
+        obligations=_obligations(slot, ahead),
+        habits=() if slot.exchange.usual is None else habits_of(agents, slot.starts),
+        last_plans=[_last_plan(agent) for agent in agents],
+        may_resell=agents[0].ledger.resale,
+        uses_batches=agents[0].uses_batches,
+        are_shown=are_shown,
     )
-    return [
-        replace(
-            plan,
-            course=None if agent.telemetry is None or planned.failure else targets,
-            faults=[
-                *agent.device_faults,
-                *slot.faults,
-                *([no_plan(planned.failure)] if planned.failure else []),
-            ],
-            order_wh=0 if slot.faults else plan.order_wh,
-            pledges=promises,
-            house=agent.house,
-        )
-        for agent, plan, planned, targets, promises in zip(
-            agents, plans, found, all_targets, slot.promises, strict=True
-        )
-    ]
+
+
+def _last_plan(agent: Agent) -> Plan | None:
+    """Return the part of an agent's plan that a task needs. Its faults would name the home and its broker."""
+    if agent.plan is None or any(fault.kind == "plan" for fault in agent.plan.faults):
+        return None
+    return replace(agent.plan, course=None, faults=[], pledges=[], house=None)
 
 
 def _add_appliances(slot: PlanningInputs, ahead: BatchForecast) -> None:
@@ -189,32 +202,6 @@ def _add_appliances(slot: PlanningInputs, ahead: BatchForecast) -> None:
         ahead.load_kwh[row] += expected_kwh(agent.runs, slot.starts)
 
 
-def no_plan(cause: str) -> AgentFault:
-    """Return the fault of a home for which no plan was found."""
-    return AgentFault("plan", f"No plan was found, so devices stay in their normal mode: {cause}")
-
-
-def _solved(
-    slot: PlanningInputs, ahead: BatchForecast, obligations: Sequence[Obligation | None], rows: list[int]
-) -> list[SolvedPlan]:
-    if not rows:
-        return []
-    some = slot.of(rows)
-    return plan_on(
-        [ahead.homes[row] for row in rows],
-        some.tariffs,
-        [ahead.outlooks[row] for row in rows],
-        load_kwh=ahead.load_kwh[rows],
-        sun_kwh=ahead.sun_kwh[rows],
-        trades_wh=some.exchange.aims_wh,
-        states=[ahead.states[row] for row in rows],
-        resale=some.agents[0].ledger.resale,
-        envelopes=some.envelopes,
-        obligations=[obligations[row] for row in rows],
-        uses_batches=some.agents[0].uses_batches,
-    )
-
-
 def _obligations(slot: PlanningInputs, ahead: BatchForecast) -> list[Obligation | None]:
     """Return each home's obligation from its promises, given the telemetry of calls so far."""
     agents, starts = slot.agents, slot.starts
@@ -231,33 +218,3 @@ def _obligations(slot: PlanningInputs, ahead: BatchForecast) -> list[Obligation 
         obligation_of(slot.promises[row], starts, home.battery, net_wh[row], partial(metered_wh, row))
         for row, home in enumerate(ahead.homes)
     ]
-
-
-def _plan_of(
-    agent: Agent, planned: SolvedPlan, start_s: int, basis: PlanBasis | None, *, unbound_wh: Ints
-) -> Plan:
-    """Return a plan as it is stored; `unbound_wh` (H,) is what it expects of neighbours without a trade."""
-    home = agent.household
-    net_wh = (planned.beyond_wh + unbound_wh).tolist()
-    order_wh = round(home.boldness.share * net_wh[1]) if home.agent_orders else 0
-    if agent.plan is not None and agent.plan.from_s == start_s:  # other terms would make a second order
-        order_wh = agent.plan.order_wh or order_wh
-    return Plan(
-        from_s=start_s,
-        net_wh=net_wh,
-        **_device_rows(planned),
-        is_cooling=planned.start.is_cooling,
-        actions=planned.actions,
-        order_wh=order_wh,
-        basis=None if planned.failure else basis,
-    )
-
-
-def _as_planned(plan: Plan, state: DeviceState, *, unbound_wh: Ints) -> SolvedPlan:
-    """Return the parts of a kept plan that the targets are computed from."""
-    return SolvedPlan(start=state, beyond_wh=(plan.net_wh - unbound_wh).tolist(), **_device_rows(plan))
-
-
-def _device_rows(plan: Plan | SolvedPlan) -> dict[str, Any]:
-    """Return the rows that a stored plan and a solved one have in common, by name."""
-    return {name: getattr(plan, name) for name in ("steered_wh", *STATE_ROWS, *ENERGY_ROWS)}

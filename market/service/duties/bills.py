@@ -99,10 +99,11 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     if lacking:
         homes.warnings.append(f"the sums stay until the readings of {name_some(lacking)} are back")
     counted = trades_of_day(market, homes.declared, day, also_billed=parties)
-    statements = _build_statements(market, day, period, homes, parties, counted)
+    statements = await asyncio.to_thread(_build_statements, market, day, period, homes, parties, counted)
     measured = await _commit_readings(market, homes, statements)
     amounts, too_large = await _settle_bills(market, homes, statements, sums_version)
-    if not (lacking or too_large):
+    awaits_estimate = day in (market.due_estimates or ())
+    if not (lacking or too_large or awaits_estimate):
         await keep_community_day(market, period, homes.households, statements, sum(amounts.values()))
     summary = _summary(homes, statements, measured, amounts)
     return _result(summary, homes.warnings, _void_note(set(homes.declared) - set(counted)))

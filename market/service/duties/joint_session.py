@@ -1,5 +1,6 @@
 """The day's joint session: the service enters it with its homes, and answers for those that it hosts."""
 
+import asyncio
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import date
@@ -97,10 +98,12 @@ async def plan_jointly(
         await _require_can_enter(market, period, community, homes)
     if not session_id or not market.records.day_plans(period.slot_start_s):  # else a crash came after the end
         start = Beginning(await first_terms(market, period, homes=len(homes)))
-        many = ManyHomes(hosted, failed=failed) if hosted else None
+        many = await asyncio.to_thread(ManyHomes, hosted, failed=failed) if hosted else None
         if many is not None and market.plans_off_ledger:
             keeps_peak = not community.charter.planning.may_raise_peak
-            start = await begin_joint(many, parties, start.terms, keeps_peak=keeps_peak)
+            start = await begin_joint(
+                many, parties, start.terms, keeps_peak=keeps_peak, executor=market.executor
+            )
         session_id = session_id or await _enter(market, start, homes, agents)
         if many is not None:
             await answer_for_hosted(market, session_id, many, start)

@@ -92,14 +92,23 @@ async def plan_day(
         slots = market.slots_of(day)
         terms = await first_terms(market, period, homes=len(homes))
         start = Beginning(terms)
-        many = ManyHomes(hosted, failed={} if failed is None else failed) if hosted else None
+        failed = {} if failed is None else failed
+        many = await asyncio.to_thread(ManyHomes, hosted, failed=failed) if hosted else None
         trading = market.settings.trading
         keeps_peak = not trading.may_raise_peak
         if many is not None and market.plans_off_ledger:
             day_limits = await read_limits(coordinator, market.settings.organisation, slots)
             parties = [party(each.home_id) for each in hosted]
             stated = [each.limits for each in day_limits.groups]
-            start = await begin(many, parties, stated, terms, agents=len(agents), keeps_peak=keeps_peak)
+            start = await begin(
+                many,
+                parties,
+                stated,
+                terms,
+                agents=len(agents),
+                keeps_peak=keeps_peak,
+                executor=market.executor,
+            )
         pace = market.clock.pace
         opening = (OpenCircles if in_circles else OpenMasked)(
             session_id=session_id,

@@ -7,8 +7,6 @@ from datetime import date, timedelta
 from typing import Final
 
 from chaincode.metering.records import Missed, PeriodRef
-from market.agents.alone import relive_alone
-from market.agents.ledger import StandaloneLedger
 from market.billing.bills.key import CORRECT_S
 from market.billing.invoicing.months import name_days
 from market.holds.declarations import PrivateTrade
@@ -16,12 +14,12 @@ from market.office.invoice_runs.late_corrections import add_late_correction
 from market.office.invoice_runs.report import note_change
 from market.service.duties.archive import archive_days
 from market.service.duties.bills import MARGIN_S, TOO_LATE, bill_day, bills_on_ledger
-from market.service.duties.community_day import is_coordinated
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import serve_grid
 from market.service.duties.joint_sharing import mark_matched_days_due, offer_complete_days
 from market.service.duties.private_trades import days_to_bill_again, declared_trades, still_paid
+from market.service.duties.savings import estimate_savings
 from market.service.duties.spot_prices import PricesAwaited, fetch_late_prices, set_prices
 from market.service.market import Market
 from market.town.agenda import INCOMPLETE, Duty, DutyResult, Event
@@ -97,12 +95,13 @@ async def _set_spot_prices(morning: Morning) -> list[DutyResult]:
 
 
 async def _estimate_savings(morning: Morning) -> None:
-    """Simulate yesterday without the community, for each hosted home whose devices it may have affected."""
+    """Estimate yesterday's savings. A live service does that beside the agenda."""
     market, day = morning.market, morning.yesterday
-    affected = [each for each in market.homes if is_coordinated(market, each, day)]
-    ledger = StandaloneLedger(market.settings.calendar, market.tariff)
+    if market.due_estimates is not None:
+        market.due_estimates.add(day)
+        return
     try:
-        await asyncio.to_thread(relive_alone, affected, ledger, market.records, day)
+        await estimate_savings(market, market.homes, day)
     except WattloomError as error:  # a missing estimate must not block the bills
         log.warning("a day has no estimate of savings", day=str(day), reason=str(error))
 
@@ -248,8 +247,9 @@ async def run_morning(market: Market, event: Event) -> DutyResult:
     """Run all `STEPS`, and join their results."""
     morning = Morning(market, event)
     results = list[DutyResult]()
-    for step in STEPS:
-        results += await step(morning) or []
-        if step is _bill_due_days:
-            results.reverse()  # the journal cuts long notes, so the newest day's bills come first
+    async with market.billing:
+        for step in STEPS:
+            results += await step(morning) or []
+            if step is _bill_due_days:
+                results.reverse()  # the journal cuts long notes, so the newest day's bills come first
     return DutyResult.join(results)

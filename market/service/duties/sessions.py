@@ -14,13 +14,12 @@ from chaincode.metering.records import Period
 from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
 from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form
 from identity.errors import KeyFileError
-from market.agents.forecast.outlook import day_problems
+from market.agents.forecast.outlook import day_problems_between_ticks
 from market.agents.plan.day_ahead import without_grid_resale
-from market.homes.community_solver import CommunitySolver
-from market.homes.flows import FlowSolver
+from market.executor import Executor
 from market.homes.home import Home
-from market.homes.isolation import faults_of
-from market.homes.many_homes import BATCH, is_fixed
+from market.homes.many_homes import BATCH, faults_alone, is_fixed
+from market.households.aliases import with_name
 from market.households.household import Household
 from market.service.duties.firm_session import TOO_FEW, require_ended, trade_firmly
 from market.service.duties.joint_session import PlansAlone, community_to_plan_with, plan_jointly
@@ -70,11 +69,11 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
             f"no session: firm trades are for at most {most} homes, and {len(willing)} would trade; "
             "neighbours share after delivery. Metered settlement under rules 2 takes more"
         )
-    client_ids, faults = _client_ids(market, [each.home for each in willing])
+    client_ids, faults = await asyncio.to_thread(_client_ids, market, [each.home for each in willing])
     mandates = await _mandates(market, client_ids)
     without_key |= faults
     at_home = _agents_at_home(market, day) if metered else []
-    homes = _day_problems(market, event, willing, mandates, left_out)
+    homes = await _day_problems(market, event, willing, mandates, left_out)
     if homes is None:
         if len(at_home) < 2:
             return NOTHING_KNOWN
@@ -82,7 +81,7 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
     # Not needed with ADMM, because nobody loses at clearing prices.
     if not metered and market.settings.trading.coordination != "admm":
         homes = list(map(without_grid_resale, homes))
-    left_out |= await _unsolvable(homes, metered=metered)
+    left_out |= await _unsolvable(market.executor, homes, metered=metered)
     homes = [each for each in homes if each.home_id not in left_out]
     if metered:
         return await _plan(market, period, community, homes, at_home, left_out)
@@ -95,7 +94,7 @@ def _agents_at_home(market: Market, day: date) -> list[str]:
     return [home.home for home in unhosted if home.home in market.on_ledger]
 
 
-def _day_problems(
+async def _day_problems(
     market: Market,
     event: Event,
     willing: Sequence[Household],
@@ -112,10 +111,13 @@ def _day_problems(
     agents = market.hosting.agents_of(trading)
     left_out |= {agent.household.home: agent.model_fault for agent in agents if agent.model_fault}
     agents = [agent for agent in agents if not agent.model_fault]
-    unlimited = day_problems(agents, slots, at_s=event.at_s, left_out=left_out)
+    unlimited = await day_problems_between_ticks(
+        market.hosting.executor, agents, slots, at_s=event.at_s, left_out=left_out
+    )
     if not unlimited and any(home.home not in left_out for home in trading):
         return None
-    return [_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited]
+    limited = (_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited)
+    return await asyncio.to_thread(list, limited)
 
 
 async def _plan(
@@ -139,18 +141,19 @@ async def _plan(
     )
 
 
-async def _unsolvable(homes: Sequence[Home], *, metered: bool) -> dict[str, str]:
+async def _unsolvable(executor: Executor, homes: Sequence[Home], *, metered: bool) -> dict[str, str]:
     """Return the homes that cannot be planned alone, with reasons; they would break the joint solve."""
-
-    def solve(some: Sequence[Home]) -> object:
-        return FlowSolver(some).alone_kwh if metered else CommunitySolver.of(some).stand_alone()
-
     solved = [each for each in homes if not (metered and is_fixed(each))]
     found = dict[str, str]()
-    for first in range(0, len(solved), BATCH):
+
+    async def check(first: int) -> None:
         some = solved[first : first + BATCH]
-        found |= {home.home_id: why for home, why in zip(some, faults_of(some, solve), strict=True) if why}
-        await asyncio.sleep(0)  # devices are steered meanwhile
+        reasons = await executor.run("session", partial(faults_alone, with_flows=metered), some)
+        for home, reason in zip(some, reasons, strict=True):
+            if reason:
+                found[home.home_id] = with_name(reason, home.home_id)
+
+    await executor.for_each(range(0, len(solved), BATCH), check)
     return found
 
 

@@ -1,0 +1,25 @@
+# Dask's settings for a market's scheduler and workers; see docs/how-to/operator/cluster.md.
+# Name this file in DASK_CONFIG. The certificates are read from the folder in which Dask is started.
+distributed:
+  comm:
+    require-encryption: true
+    default-scheme: tls
+    tls:
+      ca-file: cluster-ca.pem
+      scheduler: {cert: node.pem, key: node.key}
+      worker: {cert: node.pem, key: node.key}
+  scheduler:
+    http: {routes: []}  # these pages have no sign-in
+    worker-ttl: 60s     # the tasks of a silent worker then go to another one
+  worker:
+    http: {routes: []}
+    profile: {enabled: false}
+    memory: {target: false, spill: false, monitor-interval: 2s}  # never write homes' data to disk
+  nanny:
+    pre-spawn-environ:
+      NUMBA_NUM_THREADS: 1
+      MALLOC_TRIM_THRESHOLD_: null  # with Dask's value, the solver's arrays are slow to allocate
+  # By default, each idle process spends a few percent of a core on watching itself.
+  admin:
+    tick: {interval: 1s, cycle: 10s, limit: 30s}
+    system-monitor: {interval: 10s}

@@ -1,0 +1,200 @@
+"""The connection to a stock Dask cluster. Dask schedules the tasks, and repeats those of a lost worker."""
+
+import asyncio
+import logging
+import ssl
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NoReturn
+
+import dask.config
+from distributed import Client, Security
+
+from market.service.computing.packing import WorkersFailed, release, run_packed
+from market.town.settings import ClusterSettings, SettingsError
+from wattloom.health import Part, State
+from wattloom.supervision import Supervisor, Task
+
+ANSWER_WITHIN_S: Final = 20
+"""Timeout for connecting, and for each question to the scheduler or the workers, s."""
+
+POLL_S: Final = 5
+RETRY_S: Final = 30
+
+CLUSTER: Final = Task(
+    Part.MARKET,
+    "cluster",
+    "Hosted homes: the service computes on its own machine, so plans and estimates may come later.",
+    "See that the scheduler and its workers run, with the service's release and the cluster's certificates.",
+    does="the cluster computes plans and estimates",
+    fails_as=State.WARNING,
+)
+
+
+class Cluster:
+    """Runs tasks on a cluster. After any fault it gives up all tasks, and connects again later.
+
+    Attributes
+    ----------
+    width : the number of the workers' threads; 0 while the cluster cannot be used
+    """
+
+    def __init__(self, settings: ClusterSettings, folder: Path, tasks: Supervisor) -> None:
+        self.width = 0
+        self._settings = settings
+        self._folder = folder
+        self._tasks = tasks
+        self._connection: _Connection | None = None
+        self._watching: asyncio.Task[NoReturn] | None = None
+        self._was_tried = asyncio.Event()
+        logging.getLogger("distributed").setLevel(logging.CRITICAL)  # the check reports each fault once
+        dask.config.set({"distributed.admin.large-graph-warning-threshold": "1GB"})  # for the joint plan
+
+    def start(self) -> None:
+        """Begin to connect, unless that has begun."""
+        self._watching = self._watching or asyncio.create_task(self._stay_connected())
+
+    async def is_usable(self) -> bool:
+        """Tell whether the cluster takes tasks. This waits only for the very first attempt to connect."""
+        self.start()
+        await self._was_tried.wait()
+        return self.width > 0
+
+    async def run(self, packed: bytes, timeout_s: float) -> bytes:
+        """Return the result of a packed task, or raise `WorkersFailed`."""
+        connection = self._connection
+        if connection is None:
+            raise WorkersFailed("the cluster is not connected")
+        computing = asyncio.create_task(connection.compute(packed, timeout_s))
+        try:
+            await asyncio.wait([computing, connection.fault], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            computing.cancel()
+        if connection.fault.done():
+            raise WorkersFailed(connection.fault.result())
+        return computing.result()
+
+    async def close(self) -> None:
+        """Disconnect. The scheduler then forgets the service's tasks."""
+        if self._watching is not None:
+            self._watching.cancel()
+            await asyncio.wait([self._watching])
+
+    async def _stay_connected(self) -> NoReturn:
+        while True:
+            try:
+                await self._use_until_fault()
+            except Exception as error:  # noqa: BLE001 - Dask passes on whatever a worker raises
+                reason = f"{self._settings.scheduler} is not used: {_describe(error)}"
+                self._tasks.fails(CLUSTER, WorkersFailed(reason))
+            self._was_tried.set()
+            await asyncio.sleep(RETRY_S)
+
+    async def _use_until_fault(self) -> NoReturn:
+        client = Client(
+            self._settings.scheduler,
+            security=load_security(self._settings, self._folder),
+            asynchronous=True,
+            set_as_default=False,
+            direct_to_workers=False,
+            timeout=ANSWER_WITHIN_S / 2,
+        )
+        connection = _Connection(client)
+        try:
+            async with asyncio.timeout(ANSWER_WITHIN_S):
+                await client
+            while not connection.fault.done():
+                self.width = await connection.check_workers()
+                self._connection = connection
+                self._tasks.works(CLUSTER)
+                self._was_tried.set()
+                await asyncio.wait([connection.fault], timeout=POLL_S)
+            raise WorkersFailed(connection.fault.result())
+        finally:
+            self.width = 0
+            self._connection = None
+            connection.fail("the connection is closed")
+            with suppress(Exception):  # the scheduler may be gone
+                await client.close(timeout=POLL_S)
+
+
+class _Connection:
+    """One connection to the scheduler. The future `fault` gets the reason why it can no longer be used."""
+
+    def __init__(self, client: Client) -> None:
+        self.fault: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        self._client = client
+        self._threads: dict[str, int] = {}
+        self._running = 0
+        self._has_room = asyncio.Event()
+        self._next_task = asyncio.Lock()
+
+    def fail(self, reason: str) -> None:
+        if not self.fault.done():
+            self.fault.set_result(reason)
+
+    async def check_workers(self) -> int:
+        """Check the release of each new worker, and return the number of all workers' threads."""
+        async with asyncio.timeout(ANSWER_WITHIN_S):
+            threads = await self._client.nthreads()
+            new = sorted(threads.keys() - self._threads.keys())
+            releases = await self._client.run(release, workers=new) if new else {}
+        if not threads:
+            raise WorkersFailed("it has no workers")
+        for worker, found in releases.items():
+            if found != release():
+                raise WorkersFailed(f"the worker {worker} runs {found}, but the service runs {release()}")
+        self._threads = threads
+        return sum(self._threads.values())
+
+    async def compute(self, packed: bytes, timeout_s: float) -> bytes:
+        """Return a task's result, or set `fault`. It is sent and timed once a thread is free."""
+        async with self._next_task:
+            while self._running >= sum(self._threads.values()):
+                self._has_room.clear()
+                await self._has_room.wait()
+            self._running += 1
+        future = None
+        try:
+            async with asyncio.timeout(timeout_s):
+                future = self._client.submit(run_packed, release(), packed, pure=False)
+                return bytes(await future)
+        except TimeoutError:
+            self.fail(f"a task has not ended within {timeout_s:.0f} s")
+        except Exception as error:  # noqa: BLE001 - Dask passes on whatever a worker raises
+            self.fail(_describe(error))
+        finally:
+            self._running -= 1
+            self._has_room.set()
+            if future is not None:
+                future.release()
+        return b""
+
+
+def load_security(settings: ClusterSettings, folder: Path) -> Security:
+    """Return the settings for mutual TLS. Raise `SettingsError` if one of its files cannot be used."""
+    files = {name: folder / getattr(settings, name) for name in ("ca", "certificate", "key")}
+    for name, file in files.items():
+        if not file.is_file():
+            raise SettingsError(f"{file} is missing; put it there, or correct cluster.{name} in market.toml")
+    try:
+        context = ssl.create_default_context(cafile=files["ca"])
+        context.load_cert_chain(files["certificate"], files["key"], password="")
+    except OSError as error:
+        raise SettingsError(
+            f"the files under [cluster] in market.toml cannot be used ({error.strerror}); they must be "
+            "readable PEM files, and the key must belong to the certificate and have no password"
+        ) from error
+    return Security(
+        require_encryption=True,
+        tls_ca_file=str(files["ca"]),
+        tls_client_cert=str(files["certificate"]),
+        tls_client_key=str(files["key"]),
+    )
+
+
+def _describe(error: BaseException) -> str:
+    """Return the first cause of an error, because Dask reports a refused certificate as a timeout."""
+    while isinstance(error.__cause__, Exception):
+        error = error.__cause__
+    return " ".join(str(error).split())[:300] or "the scheduler or a worker does not answer"
