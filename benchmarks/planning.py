@@ -1,6 +1,6 @@
 """What planning costs: `python -m benchmarks.planning --homes 300 --against FOLDER`.
 
-The homes of `benchmarks.town` live a replayed day in memory: 39 hours in quarter hours with a session, and
+Homes, a third with batteries, live a replayed day in memory: 39 hours in quarter hours with a session, and
 the day again alone. Only the CPU time of `begin_slot` and `relive_alone` is counted.
 """
 
@@ -73,9 +73,9 @@ def main(
     """Print a line of JSON, and one for the other release."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         if data is None:
-            from benchmarks.town import write_homes  # the other checkout may lack it
+            from benchmarks.mixed_town import is_every_third, write_homes  # the other checkout may lack it
 
-            write_homes(data := Path(scratch, "homes.csv"), homes, days=LOAD_DAYS + 2)
+            write_homes(data := Path(scratch, "homes.csv"), homes, days=LOAD_DAYS + 2, has_sun=is_every_third)
         print(json.dumps(measure(data, homes)), flush=True)
         if against is not None:
             command = [sys.executable, "-P", __file__, "--homes", str(homes), "--data", str(data)]

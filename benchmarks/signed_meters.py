@@ -1,4 +1,4 @@
-"""What certified meters cost: the replayed day of `benchmarks.town`, with files and with all meters signing.
+"""What certified meters cost: a replayed day of homes with batteries, with files and with all meters signing.
 
     python -m benchmarks signed_meters
 
@@ -18,16 +18,18 @@ from inspect import iscoroutinefunction
 from pathlib import Path
 from typing import Any
 
-from benchmarks.town import HERE, WARM_UP, write_homes
+from benchmarks.mixed_town import is_every_third, write_homes
+from benchmarks.processes import HERE, call
+from benchmarks.town import WARM_UP
 from market.agents.forecast.forecasts import LOAD_DAYS
 from network.solo.folder import LedgerFolder
 
 
 def run(homes: int = 1_000) -> list[dict[str, Any]]:
     """Measure both at the same time, so under the same load; return a figure for each."""
-    subprocess.run([sys.executable, "-c", WARM_UP], cwd=HERE.parent, check=True, capture_output=True)
     with tempfile.TemporaryDirectory(prefix="wattloom-bench-") as scratch:
-        write_homes(file := Path(scratch, "homes.csv"), homes, days=LOAD_DAYS + 2)
+        call(HERE.parent, WARM_UP, log=Path(scratch, "warm-up.log"))
+        write_homes(file := Path(scratch, "homes.csv"), homes, days=LOAD_DAYS + 2, has_sun=is_every_third)
         towns = {signed: Path(scratch, f"town-{signed}") for signed in (0, homes)}
         children = []
         for signed, town in towns.items():

@@ -1,10 +1,12 @@
-"""What a town costs: `wattloom market replay` in quarter hours on solo, a third of the homes with batteries.
+"""What a town costs: a replay of `benchmarks.mixed_town` in quarter hours, on a solo ledger.
 
     python -m benchmarks.town 100 1000 10000
     python -m benchmarks.town 300 --against ../earlier-release
 
 A replay of one day runs for 47 hours: from the morning before the day until its bills. So it has two sessions
-and 188 slots, and its CPU per home counts all of that, with start, registration and the closing comparison.
+and 188 slots, and its CPU per home counts all of that, with start and registration. The figures for a day
+count from the first morning's end to the last one's. CPU time and memory include child processes, but not the
+workers of a cluster; `service_cpu_s` is the service's process alone.
 
 The ledger's file first fills pages that are free, so its growth can hide that of the tables, which is given
 for the last day. A day is paid three days after its end: with `--days 4` the last day has every duty.
@@ -13,26 +15,20 @@ for the last day. A day is paid three days after its end: with `--days 4` the la
 """
 
 import json
-import os
-import subprocess
-import sys
 import tempfile
+import time
 from collections import Counter
 from collections.abc import Sequence
-from datetime import datetime, time, timedelta
 from pathlib import Path
 from typing import Annotated, Any, Final
 
-import numpy as np
 import typer
 
+from benchmarks import mixed_town
+from benchmarks.processes import HERE, call, calling, end_of, usage_of
 from market.agents.forecast.forecasts import LOAD_DAYS
-from market.communities.synthetic import LOAD_KWH, SUN_KWH
-from market.replay.generated import FIRST
 
-HERE: Final = Path(__file__).resolve().parent
-
-WARM_UP: Final = "from market.homes.community_solver import compile_solvers; compile_solvers()"
+WARM_UP: Final = "market.homes.community_solver.compile_solvers"
 """A machine compiles the solvers once, which is not the town's cost."""
 
 
@@ -42,74 +38,64 @@ def run(
     days: int = 1,
     slot_minutes: int = 15,
     against: Path | None = None,
+    settings: Path | None = None,
     keep: Path | None = None,
 ) -> list[dict[str, Any]]:
     """Measure; return one figure for each size and release."""
     releases = {"this": HERE.parent} | ({} if against is None else {"against": against.resolve()})
+    more_settings = "" if settings is None else settings.read_text(encoding="utf-8")
     figures = []
     with tempfile.TemporaryDirectory(prefix="wattloom-bench-") as scratch:
         folder = (keep or Path(scratch)).resolve()
-        folder.mkdir(parents=True, exist_ok=True)
         for homes in sizes:
-            file = folder / f"homes-{homes}.csv"
-            write_homes(file, homes, days=LOAD_DAYS + 1 + days, slot_minutes=slot_minutes)
+            data = folder / f"data-{homes}"
+            _write_data(data, homes, days=LOAD_DAYS + 2 + days, slot_minutes=slot_minutes)
             for name, source in releases.items():
-                measured = _replay(source, file, folder / f"{name}-{homes}", homes=homes, days=days)
+                town = folder / f"{name}-{homes}"
+                appended = more_settings if name == "this" else ""  # an earlier release may refuse them
+                measured = _replay(source, data, town, appended, homes=homes, days=days)
                 figures.append({"release": name, "homes": homes} | measured)
     return figures
 
 
-def write_homes(file: Path, homes: int, *, days: int, slot_minutes: int = 15) -> None:
-    """Write slots after `market.communities.synthetic`; every third home has sun, and so gets a battery."""
-    per_hour = 60 // slot_minutes
-    chance = np.random.default_rng(1)
-    hours = np.arange(days * 24 * per_hour) // per_hour
-    sky = chance.uniform(0.8, 1.2, days).repeat(24 * per_hour) * chance.uniform(0.7, 1.3, len(hours))
-    midnight = datetime.combine(FIRST, time())
-    starts = (midnight + timedelta(minutes=slot_minutes * slot) for slot in range(len(hours)))
-    times = [f"{each:%Y-%m-%dT%H:%M}+02:00" for each in starts]
-    with file.open("w", encoding="utf-8") as out:
-        out.write("slot_start,home_id,load_kwh,pv_kwh\n")
-        for number in range(homes):
-            usual = chance.uniform(0.6, 1.4) * LOAD_KWH[(hours + chance.integers(-2, 3)) % 24] / per_hour
-            load = usual * chance.lognormal(-(0.45**2) / 2, 0.45, len(hours))
-            sun = (number % 3 == 0) * chance.uniform(4, 9) * SUN_KWH[hours % 24] * sky / per_hour
-            rows = zip(times, load.round(3).tolist(), sun.round(3).tolist(), strict=True)
-            out.writelines(f"{at},m{number:05d},{used},{shone}\n" for at, used, shone in rows)
+def _write_data(folder: Path, homes: int, *, days: int, slot_minutes: int) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    mixed_town.write_homes(folder / "homes.csv", homes, days=days, slot_minutes=slot_minutes)
+    mixed_town.write_weather(folder / "weather.csv", days=days, slot_minutes=slot_minutes)
+    mixed_town.write_tariff(folder, days=days + 2)
 
 
-def _replay(source: Path, file: Path, town: Path, *, homes: int, days: int) -> dict[str, Any]:
-    """Run the command of the release in a folder, and return what it has cost."""
+def _replay(
+    source: Path, data: Path, town: Path, more_settings: str, *, homes: int, days: int
+) -> dict[str, Any]:
+    """Replay a town with the release in a folder, and return what it has cost."""
     if town.exists():
         raise typer.BadParameter(f"{town} exists; name another folder with --keep")
-    steps, out, errors = (town.with_name(f"{town.name}.{end}") for end in ("steps.json", "out", "err"))
-    words = ["market", "replay", "--data", file, "--to", town, "--homes", homes, "--days", days, "--json"]
-    command = [sys.executable, "-P", HERE / "town_probe.py", steps, town / "ledger", *words]
-    environment = os.environ | {"PYTHONPATH": str(source)}
-    subprocess.run(
-        [sys.executable, "-c", WARM_UP], cwd=source, env=environment, check=True, capture_output=True
-    )
-    with out.open("wb") as stdout, errors.open("wb") as stderr:
-        child = subprocess.Popen(
-            [*map(str, command)], cwd=source, env=environment, stdout=stdout, stderr=stderr
-        )
-        _, status, usage = os.wait4(child.pid, 0)
-        child.returncode = os.waitstatus_to_exitcode(status)
-    cpu_s = usage.ru_utime + usage.ru_stime
-    found = {
-        "cpu_s": round(cpu_s, 1),
-        "cpu_s_per_home": round(cpu_s / homes, 4),
-        "peak_mb": usage.ru_maxrss * 1024 // 10**6,
-    }
+    log = Path(f"{town}.log")
+    call(source, WARM_UP, log=log)
+    peak_mb = 0
+    arguments = str(town), str(data), homes, days, more_settings
+    with calling(source, "benchmarks.town_probe.replay", *arguments, log=log) as child:
+        while child.poll() is None:
+            peak_mb = max(peak_mb, usage_of(child.pid).memory_mb)
+            time.sleep(0.5)
     if child.returncode:
-        return found | {"failed": errors.read_text(encoding="utf-8")[-2_000:] or child.returncode}
-    printed = out.read_text(encoding="utf-8")
-    result = json.loads(printed[printed.index("{\n") :])  # the log of imports may stand before it
-    by_steps = _of_steps(json.loads(steps.read_text(encoding="utf-8")), cpu_s, homes=homes, days=days)
-    return found | by_steps | {"paid": result["paid"], "kept_percent": result.get("kept_percent")}
+        return {"peak_mb": peak_mb, "failed": end_of(log) or child.returncode}
+    probed = json.loads(Path(f"{town}.steps.json").read_bytes())
+    steps = probed["steps"]
+    return {
+        "cpu_s": round(probed["cpu_s"], 1),
+        "service_cpu_s": round(probed["service_cpu_s"], 1),
+        "cpu_s_per_home": round(probed["cpu_s"] / homes, 4),
+        "peak_mb": max(peak_mb, steps[-1]["peak_kib"] * 1024 // 10**6),  # samples may miss a short peak
+        **_of_steps(steps, probed["cpu_s"], probed["service_cpu_s"], homes=homes, days=days),
+        **probed["results"],
+    }
 
 
-def _of_steps(steps: list[dict[str, Any]], cpu_s: float, *, homes: int, days: int) -> dict[str, Any]:
+def _of_steps(
+    steps: list[dict[str, Any]], cpu_s: float, service_cpu_s: float, *, homes: int, days: int
+) -> dict[str, Any]:
     spent = Counter[str]({"start": steps[0]["began_cpu_s"]})
     for step in steps:
         spent[step["name"]] += step["cpu_s"]
@@ -117,13 +103,15 @@ def _of_steps(steps: list[dict[str, Any]], cpu_s: float, *, homes: int, days: in
     slots, bills = ([each for each in steps if each["name"] == name] for name in ("slot", "bill"))
     # The first bills are those of the day before the first; from there to the last, whole days pass.
     first, last = bills[0], bills[-1]
-    days_cpu_s = last["began_cpu_s"] + last["cpu_s"] - first["began_cpu_s"] - first["cpu_s"]
+    days_cpu_s = cpu_s - first["began_cpu_s"] - first["cpu_s"]
+    days_service_cpu_s = service_cpu_s - first["ended_service_cpu_s"]
     return {
         **{f"{name}_cpu_s": round(each, 1) for name, each in spent.items()},
         "longest_slot_cpu_s": round(max(each["cpu_s"] for each in slots), 2),
         "longest_slot_s": round(max(each["wall_s"] for each in slots), 2),
         "ledger_bytes_per_home_at_start": steps[0]["ledger_bytes"] // homes,
         "cpu_s_per_home_and_day": round(days_cpu_s / (homes * days), 4),
+        "service_cpu_s_per_home_and_day": round(days_service_cpu_s / (homes * days), 4),
         **{
             f"{name}_per_home_and_day": (last[name] - first[name]) // (homes * days)
             for name in ("ledger_bytes", "records_bytes", "views_bytes")
@@ -137,10 +125,15 @@ def _of_steps(steps: list[dict[str, Any]], cpu_s: float, *, homes: int, days: in
 
 def main(
     sizes: Annotated[list[int], typer.Argument(min=2, help="Numbers of homes, such as 100 1000.")],
+    *,
     days: Annotated[int, typer.Option(min=1, help="Number of days to trade.")] = 1,
     slot_minutes: Annotated[int, typer.Option(help="Length of a slot: 15, 30 or 60.")] = 15,
     against: Annotated[
         Path | None, typer.Option(exists=True, file_okay=False, help="Checkout of a release to compare with.")
+    ] = None,
+    settings: Annotated[
+        Path | None,
+        typer.Option(exists=True, dir_okay=False, help="TOML file to append to this release's market.toml."),
     ] = None,
     keep: Annotated[
         Path | None,
@@ -151,7 +144,10 @@ def main(
     if slot_minutes not in (15, 30, 60):
         raise typer.BadParameter("must be 15, 30 or 60", param_hint="--slot-minutes")
     for homes in sizes:
-        for figure in run([homes], days=days, slot_minutes=slot_minutes, against=against, keep=keep):
+        figures = run(
+            [homes], days=days, slot_minutes=slot_minutes, against=against, settings=settings, keep=keep
+        )
+        for figure in figures:
             print(json.dumps(figure), flush=True)
 
 

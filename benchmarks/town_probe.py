@@ -1,24 +1,35 @@
-"""Run `wattloom` with a stopwatch on each duty of a replay; `benchmarks.town` starts it, in any release.
+"""Replay the mixed town with a stopwatch on each duty; `benchmarks.town` starts this, in any release."""
 
-Usage: python -P town_probe.py FIGURES.json LEDGER_FOLDER ARGUMENTS...
-"""
-
+import asyncio
 import json
+import os
 import resource
 import sqlite3
-import sys
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import closing, suppress
+from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 from typing import Any
 
 import lmdb
 
-from market.replay import run as replay
+from benchmarks.mixed_town import devices_of
+from benchmarks.processes import usage_of
+from market.billing.bills.archive import WithArchive
+from market.billing.bills.billed import read_billed
+from market.homes.community_solver import compile_solvers
+from market.households.readings import Reading, Source
+from market.replay.run import replaying
+from market.replay.town import Replayed, open_town
 from market.service import run as service
-from wattloom.cli import main
+from market.service.market import Market
+from market.service.serving import collect_garbage_rarely
+from market.town.folder import SETTINGS, Town
+from market.town.records import Records
+from market.units import NANO
+from wattloom import logs
 
 TABLES = {
     "blocks": (b"blocks", b"transactions"),
@@ -28,13 +39,47 @@ TABLES = {
 }
 
 stores: list[lmdb.Environment] = []
-"""Those that the command has opened; a process must not open one twice."""
+"""Those that the replay has opened; a process must not open one twice."""
 
 
-def cpu_s() -> float:
-    """Return the CPU time of this process, and of its children that have ended."""
-    both = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
-    return sum(each.ru_utime + each.ru_stime for each in both)
+def wrap(owner: object, name: str, wrapper: Callable[..., object]) -> None:
+    """Replace a function or method by `wrapper`, which gets the original before the other arguments."""
+    original = getattr(owner, name)
+    setattr(owner, name, lambda *arguments, **options: wrapper(original, *arguments, **options))
+
+
+class EstimateWatch:
+    """Times the saving's estimate, from the start of the morning until its last result is stored.
+
+    It watches the records, so it does not matter in which task or process a release computes the estimate.
+    """
+
+    def __init__(self) -> None:
+        self.begin()
+        wrap(Records, "put_readings", self._put_readings)
+
+    def begin(self) -> None:
+        """Note that a morning begins."""
+        self._began_s = self._stored_s = time.monotonic()
+        self._homes: set[str] = set()
+
+    def figures(self) -> dict[str, float]:
+        """Return the last morning's number of estimates so far, and their wall time."""
+        return {"estimated_homes": len(self._homes), "estimate_s": round(self._stored_s - self._began_s, 2)}
+
+    def _put_readings(
+        self,
+        put: Callable[..., None],
+        records: Records,
+        day_s: int,
+        found: Mapping[str, Reading],
+        *,
+        source: Source,
+    ) -> None:
+        put(records, day_s, found, source=source)
+        if source is Source.ALONE:
+            self._homes.update(found)
+            self._stored_s = time.monotonic()
 
 
 def database_bytes(file: Path) -> int:
@@ -70,48 +115,95 @@ def sizes(ledger: Path) -> dict[str, Any]:
     }
 
 
-def timed(
-    name: str, work: Callable[..., Awaitable[Any]], steps: list[dict[str, Any]], ledger: Path
-) -> Callable[..., Awaitable[Any]]:
-    """Return `work`, which adds to `steps` what each call has cost."""
+class Probe:
+    """Records what each step of a replay has cost, with the CPU time of child processes."""
 
-    async def measured(*arguments: object) -> object:
-        began_s = time.perf_counter()
-        began_cpu_s = cpu_s()
-        try:
-            return await work(*arguments)
-        finally:
-            step = {
-                "name": name,
-                "began_cpu_s": began_cpu_s,
-                "cpu_s": cpu_s() - began_cpu_s,
-                "wall_s": time.perf_counter() - began_s,
-                "peak_kib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss,
-            }
-            steps.append(step if name == "slot" else step | sizes(ledger))
+    def __init__(self, ledger: Path) -> None:
+        self.steps: list[dict[str, Any]] = []
+        self.estimate = EstimateWatch()
+        self._ledger = ledger
 
-    return measured
+    def timed(self, name: str, work: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
+        """Return `work`, which adds each call to the steps."""
+
+        async def measured(*arguments: object) -> object:
+            began_s = time.perf_counter()
+            before = usage_of(os.getpid())
+            if name == "bill":
+                self.estimate.begin()
+            try:
+                return await work(*arguments)
+            finally:
+                after = usage_of(os.getpid())
+                step = {
+                    "name": name,
+                    "began_cpu_s": before.cpu_s,
+                    "cpu_s": after.cpu_s - before.cpu_s,
+                    "ended_service_cpu_s": after.own_cpu_s,
+                    "wall_s": time.perf_counter() - began_s,
+                    "peak_kib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss,
+                }
+                self.steps.append(step if name == "slot" else step | sizes(self._ledger))
+
+        return measured
 
 
-def probe(figures: Path, ledger: Path) -> None:
-    """Run the command, and write its steps even if it fails."""
-    steps: list[dict[str, Any]] = []
-    open_store = lmdb.open
-
-    def opened(*arguments: Any, **options: Any) -> lmdb.Environment:  # noqa: ANN401
-        stores.append(open_store(*arguments, **options))
-        return stores[-1]
-
-    setattr(lmdb, "open", opened)  # noqa: B010 - it is a class to the type checker
+def replay(town: str, data: str, homes: int, days: int, more_settings: str) -> None:
+    """Create and replay a town, and write the figures beside its folder, even if the replay fails."""
+    logs.configure("warning")
+    collect_garbage_rarely()
+    compile_solvers()
+    probe = Probe(Path(town, "ledger"))
+    wrap(lmdb, "open", _open_store)
     for duty, work in service.DUTIES.items():
-        service.DUTIES[duty] = timed(duty.name.lower(), work, steps, ledger)
-    for module, function, name in ((service, "prepare", "registration"), (replay, "result_of", "comparison")):
-        setattr(module, function, timed(name, getattr(module, function), steps, ledger))
+        service.DUTIES[duty] = probe.timed(duty.name.lower(), work)
+    vars(service)["prepare"] = probe.timed("registration", vars(service)["prepare"])
+    figures: dict[str, Any] = {"steps": probe.steps}
     try:
-        main()
+        replayed = _create_town(Path(town), Path(data), homes, days, more_settings)
+        figures |= asyncio.run(_run(replayed))
+        figures["results"] |= probe.estimate.figures()
     finally:
-        figures.write_text(json.dumps(steps), encoding="utf-8")
+        Path(f"{town}.steps.json").write_text(json.dumps(figures), encoding="utf-8")
 
 
-if __name__ == "__main__":
-    probe(Path(sys.argv.pop(1)), Path(sys.argv.pop(1)))
+def _open_store(
+    open_store: Callable[..., lmdb.Environment], *arguments: object, **options: object
+) -> lmdb.Environment:
+    stores.append(open_store(*arguments, **options))
+    return stores[-1]
+
+
+def _create_town(path: Path, data: Path, homes: int, days: int, more_settings: str) -> Replayed:
+    # Devices stop where the data end, so the morning of the last bills needs a further day.
+    replayed = open_town(path, data, days=days + 1, tariff=str(data / "tariff.yaml"), most_homes=homes)
+    with closing(replayed.town.records()) as records:
+        for number, home in enumerate(records.households()):
+            if devices := devices_of(number):
+                records.change_household(home.home, **devices)
+    with (path / SETTINGS).open("a", encoding="utf-8") as settings:
+        settings.write(f"\n{more_settings}")
+    return replace(replayed, town=Town(path), days=days)
+
+
+async def _run(replayed: Replayed) -> dict[str, Any]:
+    """Replay all days. Return the bills, and the CPU time at the end, while worker processes still run."""
+    async with replaying(replayed) as simulation:
+        await simulation.run_until(replayed.end_s, lambda *_: None)
+        usage = usage_of(os.getpid())
+        bills = await _bills(simulation.market, replayed)
+    return {"cpu_s": usage.cpu_s, "service_cpu_s": usage.own_cpu_s, "results": bills}
+
+
+async def _bills(market: Market, replayed: Replayed) -> dict[str, float]:
+    """Return the number of bills and their total, and the homes' costs with battery wear, also if alone."""
+    first_s = market.slots_of(replayed.first).start
+    statements = market.records.statements(first_s, replayed.end_s)
+    billed = await read_billed(WithArchive(market.utility, market.records), statements)
+    days = market.records.community_days(first_s).values()
+    return {
+        "bills": len(billed),
+        "paid": sum(each.bill.amount_nano for each in billed) / NANO,
+        "cost_with_wear": sum(each.actual_nano for each in days) / NANO,
+        "cost_alone": sum(each.alone_nano for each in days) / NANO,
+    }
