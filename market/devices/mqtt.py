@@ -29,6 +29,13 @@ from market.households.kinds import KINDS, DeviceName
 FRESH_S: Final = 120
 """Maximum age of a published value, s. An older one counts as missing."""
 
+MAX_LATE_S: Final = 50
+"""Longest time by which a late message shortens the life of its values, s.
+
+A clock that is behind looks like a delay. Such a sender's values must last until it publishes again, which
+may take a minute.
+"""
+
 FIRST_VALUES_S: Final = 70
 """How long a check waits for the first values, s. A bridge publishes each at least once a minute."""
 
@@ -63,6 +70,14 @@ FIELDS: Final[dict[str, Any]] = {
 }
 
 
+class _Received(msgspec.Struct, frozen=True, gc=False):
+    """A published value, when it was sent, and from when its `FRESH_S` count, both by `time.monotonic`."""
+
+    value: Any
+    sent_s: float
+    fresh_from_s: float
+
+
 class MqttDevices:
     """Listens to `PREFIX/HOME/telemetry`, and publishes to `PREFIX/HOME/set` and `PREFIX/HOME/start`.
 
@@ -75,7 +90,7 @@ class MqttDevices:
         self._pace = pace
         self._topic = broker.topic(home, "telemetry")
         self._lock = threading.Lock()
-        self._values: dict[str, tuple[float, Any]] = {}
+        self._values: dict[str, _Received] = {}
         self._mistakes: dict[str, tuple[float, str]] = {}
         self._sent: dict[str, float | None] = {}
         self._is_cooling = False
@@ -106,12 +121,21 @@ class MqttDevices:
         self._at_s = at_s
         self._broker.check()
         self._broker.check_subscription(self._home)
-        oldest = time.monotonic() - FRESH_S
         with self._lock:
-            values = {name: value for name, (at, value) in self._values.items() if at >= oldest}
-            mistakes = [mistake for at, mistake in self._mistakes.values() if at >= oldest]
-            stale = [name for name in self._values if name not in values and name in _STATES]
-            ages_s = {name: oldest + FRESH_S - self._values[name][0] for name in _READINGS if name in values}
+            now_s = time.monotonic()
+            oldest_s = now_s - FRESH_S
+            received = self._values.copy()
+            mistakes = [mistake for at_s, mistake in self._mistakes.values() if at_s >= oldest_s]
+        values = {}
+        ages_s: dict[str, float] = {}
+        stale = []
+        for name, each in received.items():
+            if each.fresh_from_s >= oldest_s:
+                values[name] = each.value
+                if name in _READINGS:
+                    ages_s[name] = round(now_s - each.sent_s)
+            elif name in _STATES:
+                stale.append(name)
         if self._broker.is_limited(self._home):
             mistakes.append(f"too many messages come on {self._topic}, so most are not read; publish fewer")
         if values.get("grid_w") is None:
@@ -126,7 +150,7 @@ class MqttDevices:
             at_s=at_s,
             **{name: values[name] for name in _STATES if values.get(name) is not None},
             by_hand=by_hand,
-            ages_s={name: max(round(age_s), 0) for name, age_s in ages_s.items()},
+            ages_s=ages_s,
             faults=self._read_back_faults(values, by_hand),
             notes=(*mistakes, *(f"no {name} has come on {self._topic} in {FRESH_S} s" for name in stale)),
         )
@@ -136,14 +160,15 @@ class MqttDevices:
         device = self._in_mode(device)
         field, _ = READ_BACK[device]
         with self._lock:
-            at, shown = self._values.get(field, (-math.inf, None))
-        if at < time.monotonic() - FRESH_S:
+            shown = self._values.get(field)
+        if shown is None or shown.fresh_from_s < time.monotonic() - FRESH_S:
             return "pending" if device == COOLING else "none"
-        return "shown" if self._agrees(device, shown) else "pending"
+        return "shown" if self._agrees(device, shown.value) else "pending"
 
     def weather(self, at_s: int) -> Weather | None:  # noqa: ARG002 - the port names it
         """Return the most recently received solar forecast, or None."""
-        watts = self._values.get("sun_forecast", (0, {}))[1]
+        forecast = self._values.get("sun_forecast")
+        watts = {} if forecast is None else forecast.value
         points = sorted((int(moment.timestamp()), value) for moment, value in watts.items())
         return Weather(sun_w=tuple(points)) if points else None
 
@@ -215,11 +240,16 @@ class MqttDevices:
                 check_clock(values["at_s"], "the devices")
         except (DeviceError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
             values, mistake = {}, f"a message on {self._topic} was refused: {error}"
+        now_s = time.monotonic()
+        late_s = max(0.0, time.time() - values["at_s"]) if "at_s" in values else 0.0
+        sent_s = now_s - late_s
+        fresh_from_s = now_s - min(late_s, MAX_LATE_S)
         with self._lock:
-            self._values |= {field: (time.monotonic(), value) for field, value in values.items()}
+            for field, value in values.items():
+                self._values[field] = _Received(value, sent_s, fresh_from_s)
             key = name if name in FIELDS or not name else "other"
             if mistake:
-                self._mistakes[key] = time.monotonic(), mistake
+                self._mistakes[key] = now_s, mistake
             else:
                 self._mistakes.pop(key, None)
 

@@ -143,6 +143,36 @@ def test_a_plug_state_that_expires_is_named(monkeypatch):
     assert link.read(0).notes == ("no car_is_plugged_in has come on telemetry in 120 s",)
 
 
+def link_with_message(monkeypatch, *, late_s):
+    """Return a link that has just got a message whose `at_s` is `late_s` ago, and the link's clock."""
+    now_s = time.time()
+    clock = Mock(**{"monotonic.return_value": 0.0, "time.return_value": now_s})
+    monkeypatch.setattr("market.devices.mqtt.time", clock)
+    monkeypatch.setattr("market.devices.links.time", clock)
+    broker = Mock(**{"is_limited.return_value": False})
+    link = MqttDevices(broker, "anna")
+    deliver = broker.listen.call_args.args[1]
+    deliver("telemetry", json.dumps({"grid_w": 400, "at_s": now_s - late_s}).encode(), False)
+    return link, clock
+
+
+@pytest.mark.parametrize(("late_s", "age_s"), [(7, 10), (119, 122), (-119, 3)])
+def test_a_value_is_dated_by_its_message_but_never_after_its_arrival(monkeypatch, late_s, age_s):
+    link, clock = link_with_message(monkeypatch, late_s=late_s)
+    clock.monotonic.return_value = 3.0
+    assert link.read(0).ages_s == {"grid_w": age_s}
+
+
+@pytest.mark.parametrize(("late_s", "valid_s"), [(30, 90), (119, 70), (-119, 120)])
+def test_a_late_value_expires_sooner_but_outlasts_a_minute_with_any_clock(monkeypatch, late_s, valid_s):
+    link, clock = link_with_message(monkeypatch, late_s=late_s)
+    clock.monotonic.return_value = valid_s - 1
+    assert link.read(0).grid_w == 400
+    clock.monotonic.return_value = valid_s + 1
+    with pytest.raises(DeviceError, match="no grid_w has come"):
+        link.read(0)
+
+
 def test_silence_releases_the_devices(bridge, devices, monkeypatch):
     reported(bridge, devices)
     devices.apply(SetPoints(until_s=EVENING_S + 60, battery_w=1_000))
