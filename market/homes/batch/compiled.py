@@ -58,6 +58,11 @@ def inner(function: Callable[P, R]) -> Callable[P, R]:
     return cast("Callable[P, R]", numba.njit(**INNER)(function))
 
 
+def inlined(function: Callable[P, R]) -> Callable[P, R]:
+    """Return `function` as `inner` does, but copied into its callers, which thereby see its constants."""
+    return cast("Callable[P, R]", numba.njit(**INNER, forceinline=True)(function))
+
+
 @contextmanager
 def _keeping() -> Iterator[None]:
     """Set numba's cache folder to the one for this version of the sources.

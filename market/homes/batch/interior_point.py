@@ -97,12 +97,7 @@ def approach(pattern: Pattern, values: BatchValues, at: Point, work: Work, goal:
     for _ in range(ITERATIONS):
         gradient(work.r, pattern, values, at.u, at.y, ALONE)
         inequality_residual(work.rc, pattern, values, at.u, ALONE)
-        mean = 0.0
-        for i in range(k):
-            work.rc[i, 0] += at.s[i, 0]
-            work.w[i, 0] = at.y[i, 0] / at.s[i, 0]
-            work.shift[i, 0] = at.y[i, 0]
-            mean += at.s[i, 0] * at.y[i, 0] / k
+        mean = _prepare(at, work)
         if not mean > goal:
             return not np.isnan(mean)
         rho = min(MAX_RHO, max(LEAST_RHO, 1e-2 * mean))
@@ -112,6 +107,21 @@ def approach(pattern: Pattern, values: BatchValues, at: Point, work: Work, goal:
         _direction(pattern, values, work)
         _advance(at, work.step, min(1.0, max(SHORT_OF_THE_EDGE, 1.0 - mean) * _longest(at, work.step)))
     return False
+
+
+@inner
+def _prepare(at: Point, work: Work) -> float:
+    """Add the slacks to `rc`, write the weights and the predictor's shift, and return the mean of s y."""
+    s, y = at.s.ravel(), at.y.ravel()
+    rc, w, shift = work.rc.ravel(), work.w.ravel(), work.shift.ravel()
+    for i in range(s.size):
+        rc[i] += s[i]
+        w[i] = y[i] / s[i]
+        shift[i] = y[i]
+    mean = 0.0
+    for i in range(s.size):
+        mean += s[i] * y[i] / s.size
+    return mean
 
 
 @inner
@@ -133,11 +143,15 @@ def _reduce(
     shift: FloatArray,
 ) -> None:
     """Write the right-hand side in u alone: u = -r - C'(w rc - shift)."""
-    for i in range(u.shape[0]):
-        u[i, 0] = -r[i, 0]
-    for entry in range(pattern.C_row.size):
-        i, j = pattern.C_row[entry], pattern.C_column[entry]
-        u[j, 0] += C[entry, 0] * (shift[i, 0] - w[i, 0] * rc[i, 0])
+    side = u.ravel()
+    for i in range(side.size):
+        side[i] = -r[i, 0]
+    by_row = np.empty(w.shape[0])
+    for i in range(by_row.size):
+        by_row[i] = shift[i, 0] - w[i, 0] * rc[i, 0]
+    entries = C.ravel()
+    for entry in range(entries.size):
+        side[pattern.C_column[entry]] += entries[entry] * by_row[pattern.C_row[entry]]
 
 
 @inner
@@ -145,13 +159,14 @@ def _expand(
     step: Point, pattern: Pattern, C: FloatArray, rc: FloatArray, w: FloatArray, shift: FloatArray
 ) -> None:
     """Write the rest of the step: ds = -rc - C dz, dy = -w ds - shift."""
-    u, s, y = step.u, step.s, step.y
-    for i in range(w.shape[0]):
-        s[i, 0] = -rc[i, 0]
-    for entry in range(pattern.C_row.size):
-        s[pattern.C_row[entry], 0] -= C[entry, 0] * u[pattern.C_column[entry], 0]
-    for i in range(w.shape[0]):
-        y[i, 0] = -w[i, 0] * s[i, 0] - shift[i, 0]
+    u, s, y = step.u.ravel(), step.s.ravel(), step.y.ravel()
+    entries = C.ravel()
+    for i in range(s.size):
+        s[i] = -rc[i, 0]
+    for entry in range(entries.size):
+        s[pattern.C_row[entry]] -= entries[entry] * u[pattern.C_column[entry]]
+    for i in range(s.size):
+        y[i] = -w[i, 0] * s[i] - shift[i, 0]
 
 
 @inner
@@ -170,12 +185,12 @@ def _correct(at: Point, work: Work, mean: float) -> None:
 @inner
 def _longest(at: Point, step: Point) -> float:
     """Return how many times the step may be taken before a slack or a multiplier is zero."""
+    rates = np.empty(at.s.shape[0])
+    for i in range(rates.size):
+        rates[i] = max(-step.s[i, 0] / at.s[i, 0], -step.y[i, 0] / at.y[i, 0])
     fastest = 1e-30
-    for i in range(at.s.shape[0]):
-        if -step.s[i, 0] > fastest * at.s[i, 0]:
-            fastest = -step.s[i, 0] / at.s[i, 0]
-        if -step.y[i, 0] > fastest * at.y[i, 0]:
-            fastest = -step.y[i, 0] / at.y[i, 0]
+    for i in range(rates.size):
+        fastest = max(fastest, rates[i])
     return 1.0 / fastest
 
 

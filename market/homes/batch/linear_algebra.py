@@ -8,7 +8,7 @@ costs more than its arithmetic.
 
 import numpy as np
 
-from market.homes.batch.compiled import Lanes, compiled, inner
+from market.homes.batch.compiled import Lanes, compiled, inlined, inner
 from market.homes.batch.pattern import BatchValues, IndexArray, Pattern
 from market.homes.checks import FloatArray
 
@@ -16,11 +16,21 @@ LEAST_PIVOT = 1e-14
 """Minimum magnitude of a pivot. A pivot that rounding has made smaller is replaced by this value."""
 
 
+@inlined
+def _check_width(array: FloatArray, lanes: Lanes) -> None:
+    """Check an array's width. The compiler then knows it, which saves a multiplication in each access."""
+    if array.shape[1] != len(lanes):
+        raise ValueError("the array needs one column for each lane")
+
+
 @inner
 def gradient(
     out: FloatArray, pattern: Pattern, values: BatchValues, u: FloatArray, y: FloatArray, lanes: Lanes
 ) -> None:
     """Set out = K0 u + q + C'y with K0 = [P, A'; A, 0]: by place, P z + c + A'lam + C'y and A z - b."""
+    _check_width(out, lanes)
+    _check_width(u, lanes)
+    _check_width(y, lanes)
     for i in range(u.shape[0]):
         for lane in range(len(lanes)):
             out[i, lane] = values.q[i, lane] + values.diagonal[i, lane] * u[i, lane]
@@ -41,6 +51,8 @@ def inequality_residual(
     out: FloatArray, pattern: Pattern, values: BatchValues, u: FloatArray, lanes: Lanes
 ) -> None:
     """Set out = C z - d, by how much each inequality is violated."""
+    _check_width(out, lanes)
+    _check_width(u, lanes)
     for i in range(out.shape[0]):
         for lane in range(len(lanes)):
             out[i, lane] = -values.d[i, lane]
@@ -63,29 +75,30 @@ def factor(
     """Write 1/D and L of K = [P + rho I + C'WC, A'; A, -delta I] = L D L', laid out by position.
 
     K is quasi-definite, so pivots need no exchange. Source: Vanderbei: Symmetric quasidefinite matrices, SIAM
-    J. Optim. 5, 1995; the elimination is column by column, right-looking.
+    J. Optim. 5, 1995; the elimination is right-looking. It takes a stage of independent columns at a time,
+    because one column has too few entries to be worth a loop.
     """
     _assemble(K, pattern, values, w, rho, delta, lanes)
-    m, start, below, target = pattern.sign.size, pattern.start, pattern.below, pattern.target
-    L = K[m:]
-    scaled = np.empty(len(lanes))
-    product = 0
-    for column in range(m):
-        sign = pattern.sign[column]
+    _check_width(K, lanes)
+    L = K[pattern.sign.size :]
+    scaled = np.empty((pattern.below.size, len(lanes)))
+    for stage in range(pattern.stage_column.size - 1):
+        first, end = pattern.stage_column[stage], pattern.stage_column[stage + 1]
+        for column in range(first, end):
+            sign = pattern.sign[column]
+            for lane in range(len(lanes)):
+                K[column, lane] = sign / max(sign * K[column, lane], LEAST_PIVOT)
+        for entry in range(pattern.start[first], pattern.start[end]):
+            column = pattern.L_column[entry]
+            for lane in range(len(lanes)):
+                scaled[entry, lane] = L[entry, lane] * K[column, lane]
+        for update in range(pattern.stage_update[stage], pattern.stage_update[stage + 1]):
+            left, right, position = pattern.left[update], pattern.right[update], pattern.target[update]
+            for lane in range(len(lanes)):
+                K[position, lane] -= scaled[left, lane] * L[right, lane]
+    for entry in range(pattern.below.size):
         for lane in range(len(lanes)):
-            K[column, lane] = sign / max(sign * K[column, lane], LEAST_PIVOT)
-        for first in range(start[column], start[column + 1]):
-            row = below[first]
-            for lane in range(len(lanes)):
-                scaled[lane] = L[first, lane] * K[column, lane]
-                K[row, lane] -= scaled[lane] * L[first, lane]
-            for second in range(first + 1, start[column + 1]):
-                position = target[product]
-                product += 1
-                for lane in range(len(lanes)):
-                    K[position, lane] -= scaled[lane] * L[second, lane]
-            for lane in range(len(lanes)):
-                L[first, lane] = scaled[lane]
+            L[entry, lane] = scaled[entry, lane]
 
 
 @inner
@@ -99,13 +112,15 @@ def _assemble(
     lanes: Lanes,
 ) -> None:
     m = pattern.sign.size
+    _check_width(K, lanes)
+    _check_width(w, lanes)
     for i in range(m):
         shift = rho if pattern.sign[i] > 0 else -delta
         for lane in range(len(lanes)):
             K[i, lane] = values.diagonal[i, lane] + shift
-    for position in range(m, K.shape[0]):  # numba assigns to a slice slowly
-        for lane in range(len(lanes)):
-            K[position, lane] = 0.0
+    L = K[m:].ravel()
+    for entry in range(L.size):  # numba assigns to a slice slowly
+        L[entry] = 0.0
     for entry in range(pattern.at.size):
         position = pattern.at[entry]
         for lane in range(len(lanes)):
@@ -120,6 +135,8 @@ def _assemble(
 def solve(x: FloatArray, K: FloatArray, pattern: Pattern, lanes: Lanes) -> None:
     """Turn the right-hand side x (m, lanes), by place, into K^-1 x, in place."""
     m, below, L_column = pattern.sign.size, pattern.below, pattern.L_column
+    _check_width(K, lanes)
+    _check_width(x, lanes)
     L = K[m:]
     for entry in range(below.size):
         row, column = below[entry], L_column[entry]

@@ -21,7 +21,9 @@ class Pattern(NamedTuple):
     Attributes
     ----------
     sign : (m,), by place: + for a variable, - for an equality, which is the sign of its pivot
-    start, below, target : the elimination
+    start, below : the elimination
+    left, right, target : for each of its updates, two entries of L and the position that their product leaves
+    stage_column, stage_update : the first column and the first update of each of its stages, then their ends
     L_column, backwards : the column of each entry of L, and the entries from the last column to the first
     row, column, at : places and position of each entry of K below its diagonal that P or A has
     C_start, C_row, C_column : the rows of C, (k + 1,), and each entry's row and the place of its variable
@@ -31,7 +33,11 @@ class Pattern(NamedTuple):
     sign: FloatArray
     start: IndexArray
     below: IndexArray
+    left: IndexArray
+    right: IndexArray
     target: IndexArray
+    stage_column: IndexArray
+    stage_update: IndexArray
     L_column: IndexArray
     backwards: IndexArray
     row: IndexArray
@@ -97,11 +103,17 @@ class Structure:
         elimination = eliminate(np.r_[row, pair_row], np.r_[column, pair_column], n + p)
         place = elimination.place
         L_column = np.repeat(np.arange(n + p), np.diff(elimination.start))
+        left, right, target = elimination.updates()
+        stages = elimination.stages()
         pattern = Pattern(
             sign=_by_place(np.r_[np.ones(n), -np.ones(p)], place),
             start=_index(elimination.start),
             below=_index(elimination.below),
-            target=_index(elimination.targets()),
+            left=_index(left),
+            right=_index(right),
+            target=_index(target),
+            stage_column=_index(stages),
+            stage_update=_index(np.searchsorted(L_column[left], stages)),
             L_column=_index(L_column),
             backwards=_index(np.argsort(-L_column, kind="stable")),
             row=_index(place[row]),

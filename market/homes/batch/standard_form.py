@@ -38,16 +38,30 @@ class Elimination:
         """Return where the array of values holds the entries (rows, columns), given by unknown."""
         return self._find(self.place[rows], self.place[columns])
 
-    def targets(self) -> IntArray:
-        """Return where the product of each two entries of a column is subtracted, in order of elimination.
+    def updates(self) -> tuple[IntArray, IntArray, IntArray]:
+        """Return each two entries of a column of L, and the position from which their product is subtracted.
 
-        For column j with rows r0 < r1 < ...: first (r1, r0), (r2, r0), ..., then (r2, r1), ...
+        They are in order of elimination. For a column with rows r0 < r1 < ..., the positions are those of
+        (r0, r0), (r1, r0), ..., then (r1, r1), (r2, r1), ...
         """
         counts = np.diff(self.start)
-        pairs = {count: np.array(np.triu_indices(count, 1)) for count in set(counts)}
+        pairs = {count: np.array(np.triu_indices(count)) for count in set(counts)}
         columns = zip(self.start, counts, strict=False)
         first, second = np.concatenate([at + pairs[count] for at, count in columns], axis=1)
-        return self._find(self.below[second], self.below[first])
+        return first, second, self._find(self.below[second], self.below[first])
+
+    def stages(self) -> IntArray:
+        """Return the first column of each run of columns that do not update each other, and then m."""
+        size = self.place.size
+        firsts = [0]
+        first_updated = size
+        for column in range(size):
+            if column == first_updated:
+                firsts.append(column)
+                first_updated = size
+            if self.start[column] < self.start[column + 1]:
+                first_updated = min(first_updated, self.below[self.start[column]])
+        return np.array([*firsts, size])
 
     def _find(self, rows: IntArray, columns: IntArray) -> IntArray:
         m = self.place.size
