@@ -1,7 +1,9 @@
 """The settings of a home's car and heat pump, and the car's part of its optimisation problem."""
 
+import math
 from dataclasses import dataclass, replace
-from datetime import datetime, time, timedelta, tzinfo
+from datetime import date, datetime, time, timedelta, tzinfo
+from functools import lru_cache
 from typing import Annotated, Final
 
 import msgspec
@@ -110,17 +112,16 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
     def departures(self, outlook: Outlook) -> Ints:
         """Return the car's next departure after each slot, (T,) Unix seconds; 0 if it is away in the slot."""
-        starts = np.array(outlook.starts)
-        zone = outlook.zone
-        first, last = (local_time(outlook.starts[at], zone).date() for at in (0, -1))
-        days = [first + timedelta(days=more) for more in range(-2, (last - first).days + 2)]
-        times = [self.leaves if day.weekday() < SATURDAY else self.leaves_at_weekends for day in days]
-        leaves_s = [int(datetime.combine(*both, zone).timestamp()) for both in zip(days, times, strict=True)]
-        found = np.zeros_like(starts)
-        for day in days[:-1]:
-            back_s = datetime.combine(day, self.returns, zone).timestamp()
-            gone_s = next(at_s for at_s in leaves_s if at_s > back_s)
-            found[(starts >= back_s) & (starts + outlook.starts.step <= gone_s)] = gone_s
+        starts, zone = outlook.starts, outlook.zone
+        first_day = local_time(starts[0], zone).date()
+        last_day = local_time(starts[-1], zone).date()
+        stays_s = _stays_s(self.returns, self.leaves, self.leaves_at_weekends, first_day, last_day, zone)
+        found = np.zeros(len(starts), dtype=np.int64)
+        for back_s, gone_s in stays_s:
+            first = math.ceil((back_s - starts.start) / starts.step)
+            end = (gone_s - starts.start) // starts.step
+            if end > 0:
+                found[max(first, 0) : end] = gone_s
         return found
 
     def expected_departures(self, outlook: Outlook, state: DeviceState, wish: CarWish | None) -> Ints:
@@ -159,7 +160,7 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         starts, slot_s, taken_kwh = outlook.starts, outlook.starts.step, state.car_wh / WH_PER_KWH
         leaves_s = self.expected_departures(outlook, state, wish)
         is_home = leaves_s > 0
-        next_ends_s = np.array(starts) + 2 * slot_s
+        next_ends_s = np.arange(starts.start, starts.stop, slot_s) + 2 * slot_s
         most_kwh = np.where(is_home, np.clip(free_kwh, 0.0, self.power_kw * slot_s / 3600), 0.0)
         due_kwh = np.where(is_home & (leaves_s < next_ends_s), self.need_kwh, 0.0)
         need_kwh = self.need_kwh
@@ -172,12 +173,28 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
                 due_kwh[wished[-1]] = wish_kwh
         return Charger(
             most_kwh=most_kwh,
-            stays=1.0 * (is_home & (leaves_s == np.r_[leaves_s[0], leaves_s[:-1]])),
+            stays=1.0 * (is_home & (leaves_s == np.concatenate([leaves_s[:1], leaves_s[:-1]]))),
             due_kwh=due_kwh,
             need_kwh=need_kwh,
             start_kwh=min(taken_kwh, need_kwh),
             penalty_per_kwh=2 * dearest_per_kwh,
         )
+
+
+@lru_cache(4_096)
+def _stays_s(
+    returns: time, leaves: time, leaves_at_weekends: time, first: date, last: date, zone: tzinfo
+) -> tuple[tuple[float, int], ...]:
+    """Return a car's arrival and departure, Unix seconds, for each stay that may touch days first..last."""
+    days = [first + timedelta(days=more) for more in range(-2, (last - first).days + 2)]
+    times = [leaves if day.weekday() < SATURDAY else leaves_at_weekends for day in days]
+    leaves_s = [int(datetime.combine(*both, zone).timestamp()) for both in zip(days, times, strict=True)]
+    stays_s = []
+    for day in days[:-1]:
+        back_s = datetime.combine(day, returns, zone).timestamp()
+        gone_s = next(at_s for at_s in leaves_s if at_s > back_s)
+        stays_s.append((back_s, gone_s))
+    return tuple(stays_s)
 
 
 def _wished(wish: CarWish, starts: range, leaves_s: Ints) -> Ints:
@@ -276,7 +293,8 @@ class Charger:
     def data(self, setting: HomeSetting, /) -> Data:
         """Return the model's parameters; energy charged earlier enters the first slot as `brought_kwh`."""
         names = ("most_kwh", "stays", "due_kwh", "need_kwh", "penalty_per_kwh")
-        brought_kwh = np.r_[self.stays[0] * self.start_kwh, np.zeros(setting.slots - 1)]
+        brought_kwh = np.zeros(setting.slots)
+        brought_kwh[0] = self.stays[0] * self.start_kwh
         return {name: getattr(self, name) for name in names} | {"brought_kwh": brought_kwh}
 
     @staticmethod

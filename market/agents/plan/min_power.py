@@ -41,17 +41,22 @@ def _gathered_kwh(
     added_cost = np.maximum(least_kwh - planned_kwh, 0.0) * (prices - prices[charger.most_kwh > 0].min())
     ranked = np.lexsort((slots, -planned_kwh.round(2), added_cost.round(4)))
     ranked = ranked[charger.most_kwh[ranked] >= least_kwh - NOISE_KWH]
-    for stay in np.split(slots, np.flatnonzero(charger.stays[1:] == 0) + 1):
+    stay_of_slot = np.cumsum(charger.stays == 0)
+    for number in np.unique(stay_of_slot[ranked]):
+        stay = slots[stay_of_slot == number]
         for last in (*stay[charger.due_kwh[stay] > 0], stay[-1]):
             span = slice(stay[0], last + 1)
             due_kwh = planned_kwh[span].sum()
             usable = ranked[(ranked >= stay[0]) & (ranked <= last)]
             for slot in usable:
-                if found_kwh[span].sum() < due_kwh - NOISE_KWH:
-                    found_kwh[slot] = max(found_kwh[slot], planned_kwh[slot], least_kwh)
+                if found_kwh[span].sum() >= due_kwh - NOISE_KWH:
+                    break
+                found_kwh[slot] = max(found_kwh[slot], planned_kwh[slot], least_kwh)
             for slot in usable:  # where some slots have no room for the minimum, the others take more
-                if (lacks_kwh := due_kwh - found_kwh[span].sum()) > NOISE_KWH:
-                    found_kwh[slot] = min(found_kwh[slot] + lacks_kwh, charger.most_kwh[slot])
+                lacks_kwh = due_kwh - found_kwh[span].sum()
+                if lacks_kwh <= NOISE_KWH:
+                    break
+                found_kwh[slot] = min(found_kwh[slot] + lacks_kwh, charger.most_kwh[slot])
             taken_kwh = np.minimum(found_kwh[span].cumsum(), due_kwh)
             found_kwh[span] = np.maximum(np.diff(taken_kwh, prepend=0.0), 0.0)
     return found_kwh

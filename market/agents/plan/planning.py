@@ -34,6 +34,7 @@ def plan_on(
     envelopes: Envelopes | None = None,
     obligations: Sequence[Obligation | None] = (),
     uses_batches: bool = True,
+    with_actions: bool = True,
 ) -> list[SolvedPlan]:
     """Solve each of N homes' plans separately; a home without a solution gets a `failure`, not an error.
 
@@ -45,6 +46,7 @@ def plan_on(
     envelopes : each home's share of the grid's limits
     obligations : what each home's promises to the grid ask of it; empty: none has any
     uses_batches : see `CommunitySolver`
+    with_actions : False if nobody reads the plans, so that their actions need not be explained
     """
     outlooks = [outlook] * len(households) if isinstance(outlook, Outlook) else outlook
     spare_kwh, slots = sun_kwh - load_kwh, load_kwh.shape[1]
@@ -85,6 +87,8 @@ def plan_on(
         _fill_from_schedule(found[row], plan, households[row])
         found[row].beyond_wh = (found[row].beyond_wh + aims_wh[row] - trades_wh[row]).tolist()
         found[row].car_can_wait_wh = _car_can_wait_wh(homes[row], plan)
+        if not with_actions:
+            continue
         found[row].actions = actions_of(
             households[row],
             plan,
