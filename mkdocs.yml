@@ -75,6 +75,7 @@ nav:
       - how-to/operator/hold-node.md
       - how-to/operator/upgrade.md
       - how-to/operator/capacity.md
+      - how-to/operator/cluster.md
   - For grid operators:
       - how-to/grid-operator/services.md
       - how-to/grid-operator/openadr.md

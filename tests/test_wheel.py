@@ -38,6 +38,7 @@ EXTRAS = {
     "market/commands/home/": "home",
     "market/commands/market/portal.py": "portal",
     "market/portal/": "portal",
+    "market/service/computing/cluster.py": "cluster",
     "market/": "market",
     "wattloom/databases.py": "identity",
 }

@@ -10,8 +10,9 @@ from functools import cache, lru_cache, partial
 import msgspec
 from msgspec.structs import replace
 
-from market.agents.saving import steering_nano
+from market.agents.saving import day_of, steering_nano
 from market.households.household import Household
+from market.households.readings import Source
 from market.portal.context import Portal
 from market.portal.money.home_bills import earned_by_day, slot_figures, trading_gain_nano, vat_rates
 from market.portal.money.trading_result import gains_on_tariff_nano, net_purses_nano
@@ -71,6 +72,10 @@ class _BeingCorrected(Exception):
     """A bill is being corrected and has no figures; an exception, so that no cache stores the result."""
 
 
+class _BeingEstimated(Exception):
+    """A day is billed, but its saving would still lack the cost of steering, so it is not shown yet."""
+
+
 def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -> Savings | None:
     """Return a home's estimated savings by day and month, for the billed days that begin in a time range.
 
@@ -88,6 +93,8 @@ def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -
         rates = rates_in(day.replace(day=1))
         try:
             saved = _saved_on(portal, household, day, bill, rates)
+        except _BeingEstimated:
+            continue
         except _BeingCorrected:
             corrected.append(day)
             continue
@@ -98,6 +105,8 @@ def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -
             vat_nano=saved.vat_nano + rates.on_services(earned_nano[day]),
         )
         by_month[day.replace(day=1)].append(saved)
+    if not (by_month or corrected):
+        return None
     months = [SavedMonth(month=month, days=days, **_sums(days)) for month, days in by_month.items()]
     return Savings(months=months[::-1], corrected=corrected, **_sums(months))
 
@@ -108,12 +117,23 @@ def saved_in(portal: Portal, household: Household, first: date, end: date) -> Sa
     return None if found is None or found.corrected else found
 
 
-@lru_cache(32_000)  # a month of 1,000 homes; a day is lived again alone before it is billed
+def _awaits_estimate(portal: Portal, household: Household, slots: range) -> bool:
+    """Tell whether a day may still be simulated alone. The community's totals are stored after that."""
+    records = portal.records
+    if not household.is_flexible or day_of(household, records, slots, Source.ALONE):
+        return False
+    has_telemetry = day_of(household, records, slots, Source.LIVE) is not None
+    return has_telemetry and not records.community_days(slots.start)
+
+
+@lru_cache(32_000)  # a month of 1,000 homes
 def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord, rates: VatRates) -> SavedDay:
     slots = slot_figures(portal, household.home, bill)
     basis = portal.views.basis(bill)
     if slots is None or basis is None:
         raise _BeingCorrected
+    if basis.period.by_meter and _awaits_estimate(portal, household, portal.slots_of(day)):
+        raise _BeingEstimated
     buy, sell = slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh
     by_slot_nano = gains_on_tariff_nano(basis.period, slots)
     on_bill_nano = int(by_slot_nano.sum())

@@ -5,7 +5,7 @@ import logging
 import ssl
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 import dask.config
 from distributed import Client, Security
@@ -66,8 +66,9 @@ class Cluster:
         if connection is None:
             raise WorkersFailed("the cluster is not connected")
         computing = asyncio.create_task(connection.compute(packed, timeout_s))
+        outcomes: list[asyncio.Future[Any]] = [computing, connection.fault]
         try:
-            await asyncio.wait([computing, connection.fault], return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait(outcomes, return_when=asyncio.FIRST_COMPLETED)
         finally:
             computing.cancel()
         if connection.fault.done():

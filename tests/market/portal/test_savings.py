@@ -6,6 +6,7 @@ from msgspec import structs
 
 from market.billing.customers import Customer
 from market.households.readings import Source
+from market.portal.money.savings import savings_of
 from tests.market.portal.support import own_portal  # noqa: F401 - fixtures
 
 CENTS = {hour: 35 if 16 <= hour < 21 else 20 for hour in range(24)}
@@ -76,3 +77,18 @@ def test_the_utility_estimates_nothing_for_a_home_with_its_own_agent(sign_in, ow
     assert browser.get("/money.json").json["saved_nano"] is None
     assert "estimate" not in browser.get("/money").text
     assert browser.get("/money/savings").status_code == 404
+
+
+def test_a_billed_day_shows_no_saving_until_its_estimate_is_stored(own_portal, monkeypatch):
+    records = own_portal.records
+    home = records.household("home0001")
+    readings = records.readings
+
+    def without_estimates(*span, source, **homes):
+        return {} if source is Source.ALONE else readings(*span, source=source, **homes)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(records, "readings", without_estimates)
+        patch.setattr(records, "community_days", lambda _first_s: {})
+        assert savings_of(own_portal, home, 0, int(own_portal.now_s())) is None
+    assert savings_of(own_portal, home, 0, int(own_portal.now_s())).devices_nano < 0
