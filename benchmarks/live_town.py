@@ -181,7 +181,7 @@ def _configure(
     day = town.settings.day
     for name, usual, minutes in (("session", day.session, session_in), ("bills", day.bills, bills_in)):
         if minutes is not None:
-            due = now + timedelta(minutes=minutes, seconds=30)  # rounds to the nearest minute
+            due = now + timedelta(minutes=minutes + 1)  # rounds up: a duty before the start would be left out
             text = text.replace(f'{name} = "{usual}"', f'{name} = "{due:%H:%M}"')
     # Invoices would add to the work on one day of the month only.
     text = text.replace(f"invoices_on = {now.day} ", f"invoices_on = {now.day + 1} ")

@@ -30,10 +30,11 @@ class Usage(NamedTuple):
 def usage_of(process_id: int) -> Usage:
     """Measure a process and all its descendants. The CPU time includes those that have ended."""
     parent = psutil.Process(process_id)
+    children = parent.children(recursive=True)
     own = parent.cpu_times()
     cpu_s = 0.0
     memory_bytes = 0
-    for process in (parent, *parent.children(recursive=True)):
+    for process in (parent, *children):
         with suppress(psutil.NoSuchProcess):
             times = process.cpu_times()
             cpu_s += times.user + times.system + times.children_user + times.children_system

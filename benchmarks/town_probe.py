@@ -16,7 +16,7 @@ from typing import Any
 import lmdb
 
 from benchmarks.mixed_town import devices_of
-from benchmarks.processes import usage_of
+from benchmarks.processes import Usage, usage_of
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed
 from market.homes.community_solver import compile_solvers
@@ -122,19 +122,27 @@ class Probe:
         self.steps: list[dict[str, Any]] = []
         self.estimate = EstimateWatch()
         self._ledger = ledger
+        self._overhead_s = 0.0
+
+    def usage(self) -> Usage:
+        """Return the usage so far, without the milliseconds that each search for child processes takes."""
+        began_s = time.thread_time()
+        found = usage_of(os.getpid())
+        self._overhead_s += time.thread_time() - began_s
+        return Usage(found.cpu_s - self._overhead_s, found.own_cpu_s - self._overhead_s, found.memory_mb)
 
     def timed(self, name: str, work: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
         """Return `work`, which adds each call to the steps."""
 
         async def measured(*arguments: object) -> object:
             began_s = time.perf_counter()
-            before = usage_of(os.getpid())
+            before = self.usage()
             if name == "bill":
                 self.estimate.begin()
             try:
                 return await work(*arguments)
             finally:
-                after = usage_of(os.getpid())
+                after = self.usage()
                 step = {
                     "name": name,
                     "began_cpu_s": before.cpu_s,
@@ -161,7 +169,7 @@ def replay(town: str, data: str, homes: int, days: int, more_settings: str) -> N
     figures: dict[str, Any] = {"steps": probe.steps}
     try:
         replayed = _create_town(Path(town), Path(data), homes, days, more_settings)
-        figures |= asyncio.run(_run(replayed))
+        figures |= asyncio.run(_run(replayed, probe))
         figures["results"] |= probe.estimate.figures()
     finally:
         Path(f"{town}.steps.json").write_text(json.dumps(figures), encoding="utf-8")
@@ -186,11 +194,11 @@ def _create_town(path: Path, data: Path, homes: int, days: int, more_settings: s
     return replace(replayed, town=Town(path), days=days)
 
 
-async def _run(replayed: Replayed) -> dict[str, Any]:
+async def _run(replayed: Replayed, probe: Probe) -> dict[str, Any]:
     """Replay all days. Return the bills, and the CPU time at the end, while worker processes still run."""
     async with replaying(replayed) as simulation:
         await simulation.run_until(replayed.end_s, lambda *_: None)
-        usage = usage_of(os.getpid())
+        usage = probe.usage()
         bills = await _bills(simulation.market, replayed)
     return {"cpu_s": usage.cpu_s, "service_cpu_s": usage.own_cpu_s, "results": bills}
 
