@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import sys
 from collections.abc import Callable
 from contextlib import AsyncExitStack, closing
 from functools import partial
@@ -32,6 +33,13 @@ from network.gateway.server import YOUNG_OBJECTS
 from wattloom.health import Part, State
 from wattloom.monitoring import serving_metrics
 from wattloom.supervision import Supervisor, Task, running
+
+THREAD_TURN_S: Final = 0.0002
+"""Python's thread switch interval in a service with MQTT, s.
+
+The MQTT reader makes five system calls for a message, and may wait this long for a computing thread after
+each. With the default of 5 ms, it could fall to 40 messages a second; 5,000 linked homes send 500.
+"""
 
 LOOK_S: Final = 60
 """Interval at which the service runs all checks, s, so that a fault is dated even if nobody asks."""
@@ -64,6 +72,8 @@ async def serve_market(
     It starts only if records and ledger answer, so that a wrong setting is reported at once. From then on no
     fault of theirs ends it. `on_running` is called at that point.
     """
+    if town.settings.mqtt is not None:
+        sys.setswitchinterval(THREAD_TURN_S)
     collect_garbage_rarely()
     if town.settings.has_agenda:  # its solvers take 130 MB, and the extra `billing` lacks them
         from market.service.run import AGENDA, run
