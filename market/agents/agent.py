@@ -227,9 +227,9 @@ class Agent:
             self._read_fault = self._steer_fault = ""
 
     def answering(self) -> Household:
-        """Return a copy of the household without the devices that send no telemetry or are left out.
+        """Return the household without the devices that send no telemetry or are left out.
 
-        If the family saves by a lower temperature, the copy's comfort band leaves room for the rooms' swing.
+        If the family saves by a lower temperature, its comfort band leaves room for the rooms' swing.
         """
         home, seen = self.household, self.telemetry
         if seen is not None and seen.left_out:
@@ -238,7 +238,10 @@ class Agent:
             low_c, high_c = pump.aims_c(seen.swing_k, seen.normal_c)
             pump = replace(pump, low_c=low_c, high_c=high_c, preferred_c=UNSET, comfort=UNSET)
             home = replace(home, heat_pump=pump)
-        return without(home, [each for each in KINDS if seen is None or not each.is_measured(seen)])
+        for kind in KINDS:
+            if kind.is_in(home) and (seen is None or not kind.is_measured(seen)):
+                home = without(home, [kind])
+        return home
 
     def state(self, before: DeviceState, start_s: int) -> DeviceState:
         """Return the devices' present state, given their state at the start of this slot."""

@@ -40,5 +40,7 @@ class BackOff:
 
     def reason(self, at_s: int) -> str:
         """Return the error message that caused the current pause; empty if there is no pause."""
+        if self._faults <= self._spared:
+            return ""
         is_running = self._until_s - self._longest_s <= at_s < self._until_s  # the clock may have gone back
-        return self._reason if is_running and self._faults > self._spared else ""
+        return self._reason if is_running else ""

@@ -98,6 +98,8 @@ class Broker:
 
     def is_limited(self, home: str) -> bool:
         """Tell whether a home is unsubscribed for exceeding the rate limit; resubscribe after the pause."""
+        if not self._unheard_since:
+            return False
         level = quote(home, safe="")
         if time.monotonic() - self._unheard_since.get(level, math.inf) > UNHEARD_S:
             self._unheard_since.pop(level, None)
@@ -106,14 +108,14 @@ class Broker:
 
     def check(self) -> None:
         """Raise `DeviceError` unless the broker is connected; wait only for the very first attempt."""
-        if not self._was_tried.wait(TIMEOUT_S):
+        if not self._was_tried.is_set() and not self._was_tried.wait(TIMEOUT_S):  # `wait` takes a lock
             self._was_tried.set()
         if self._problem:
             raise DeviceError(f"{self.name} {self._problem}")
 
     def check_subscription(self, home: str) -> None:
         """Raise `DeviceError` if the broker has refused the subscription to a home's telemetry."""
-        if (level := quote(home, safe="")) in self._refused:
+        if self._refused and (level := quote(home, safe="")) in self._refused:
             raise DeviceError(
                 f"{self.name} refuses the subscription to {self._subscription(level)}; "
                 "let `user` read that topic, and restart Wattloom"

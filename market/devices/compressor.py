@@ -48,7 +48,8 @@ class Compressor:
             self._started_s = self._stopped_s = now.at_s
             return
         more_k = _more_work_k(pump, now, before_c, in_force_c)
-        was_running, is_running = ((each.heat_pump_w or 0.0) > NOISE_W for each in (last, now))
+        was_running = (last.heat_pump_w or 0.0) > NOISE_W
+        is_running = (now.heat_pump_w or 0.0) > NOISE_W
         if more_k > 0 or is_running > was_running:
             self._started_s = now.at_s
         if more_k < 0 or is_running < was_running:
@@ -56,6 +57,8 @@ class Compressor:
 
     def must_wait(self, pump: HeatPump, now: Telemetry, wanted_c: float, in_force_c: float | None) -> bool:
         """Tell whether a new target could end a run or a pause too early."""
+        if wanted_c == in_force_c:
+            return False
         run_s, pause_s = shortest_s(pump, is_cooling=now.is_cooling)
         more_k = _more_work_k(pump, now, in_force_c, wanted_c)
         if more_k > 0:
@@ -65,6 +68,8 @@ class Compressor:
 
 def _more_work_k(pump: HeatPump, now: Telemetry, old_c: float | None, new_c: float | None) -> float:
     """Return by how much a change of the target asks for more heating or cooling; None is normal mode."""
+    if old_c == new_c:
+        return 0.0
     usual_c = pump.usual_c(is_cooling=now.is_cooling)
     warmer_k = (usual_c if new_c is None else new_c) - (usual_c if old_c is None else old_c)
     return -warmer_k if now.is_cooling else warmer_k

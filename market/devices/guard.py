@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import tzinfo
-from typing import TYPE_CHECKING, Final, cast
+from operator import attrgetter
+from typing import TYPE_CHECKING, Final, TypeVar, TypeVarTuple, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -40,6 +41,9 @@ if TYPE_CHECKING:
     from market.households.appliances import Appliance
     from market.households.household import Household
 
+Arguments = TypeVarTuple("Arguments")
+Result = TypeVar("Result")
+
 DEAD_BAND: Final = {BATTERY: 50.0, CAR: 50.0, HEAT_PUMP: 0.2}
 """Smaller changes of a set point, in W or K, are not sent."""
 
@@ -48,6 +52,10 @@ OUTAGE_S: Final = 900
 
 TRIP_S: Final = 1_800
 """After a longer gap in a car's telemetry, assume that it was away and reset its charged energy."""
+
+_USUAL_TRAITS: Final = dict.fromkeys(SET_POINT_OF, DeviceTraits())
+_set_point_values: Final = attrgetter(*SET_POINT_OF.values())
+_NORMAL_MODE: Final = (None,) * len(SET_POINT_OF)
 
 
 class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -132,7 +140,7 @@ class Guard:
         self._in_force: SetPoints | None = None
         self._release_due_s: int | None = 0
         self._left_alone_until_s: dict[str, int] = {}
-        self._pauses = {device: BackOff() for device in SET_POINT_OF}
+        self._pauses: dict[str, BackOff] = {}  # only for devices that have had a fault
         self._link_pause = BackOff(60, PAUSE_S, spared=2, forgets_s=3_600)
         self._fault = ""
         self._at_s = 0
@@ -140,7 +148,7 @@ class Guard:
         self._lock = threading.RLock()
         self._is_checking = False
         self._is_closed = False
-        self.traits = dict.fromkeys(SET_POINT_OF, DeviceTraits())
+        self.traits = _USUAL_TRAITS.copy()
         self.status = GuardStatus(dry_run=dry_run)
 
     @property
@@ -150,40 +158,40 @@ class Guard:
 
     def read(self, at_s: int) -> Telemetry:
         """Return telemetry that is plausible; otherwise release the devices and raise `DeviceError`."""
-        with self._failing_safe():
-            before, self._now = self._now, None
-            before_s, self._at_s = self._at_s, at_s
-            if at_s < before_s - CLOCKS_MAY_DIFFER_S * self.pace:
-                raise DeviceError(f"the clock went back by {(before_s - at_s) // 60} minutes; check the time")
-            battery_set_w = None if self._dry_run or self._in_force is None else self._in_force.battery_w
-            due_s = self._release_due_s if self._in_force is None else self._in_force.until_s
-            if due_s is not None and due_s <= at_s:
-                self._release()
-            now = self.link.read(at_s)
-            self._is_cooling = now.is_cooling
-            self._in_other_mode = now.in_other_mode
-            self._ask_traits()
-            self._note_manual_overrides(now)
-            self._others.observe(now, None if self._is_checking else battery_set_w)
-            self._plausibility.check(now, self.household)
-            if (battery := self.household.battery) is not None:
-                # After a fault, the battery's release may have failed.
-                gap_s = 0 if before is None else self._timeout_s
-                self._unseen.count(now, battery, battery_set_w, gap_s=gap_s)
-            self._leave_out(self._faults_in(now))
-            self._count_car(before, now)
-            if (pump := self.household.heat_pump) is not None:
-                self._compressor.observe(pump, now, self._in_force.heat_pump_c if self._in_force else None)
-            left_out = tuple(each for each in self.devices() if self._is_checking or self._is_left_out(each))
-            budgeted = tuple(each for each in self.devices() if self.traits[each].writes_per_day is not None)
-            now = replace(now, budgeted=budgeted)
-            self._now = replace(now, sun_w=max(now.sun_w, 0.0), notes=self._notes(now), left_out=left_out)
-            is_news = len(self._now.notes) > len(before.notes if before else ())
-            if is_news and not self._is_checking:  # a check reports by itself
-                log.warning("; ".join(self._now.notes), home=self.household.home)
-            if before is None:
-                self._fault = ""
-            return self._now
+        return self._fail_safe(self._read, at_s)
+
+    def _read(self, at_s: int) -> Telemetry:
+        before, self._now = self._now, None
+        before_s, self._at_s = self._at_s, at_s
+        if at_s < before_s - CLOCKS_MAY_DIFFER_S * self.pace:
+            raise DeviceError(f"the clock went back by {(before_s - at_s) // 60} minutes; check the time")
+        battery_set_w = None if self._dry_run or self._in_force is None else self._in_force.battery_w
+        due_s = self._release_due_s if self._in_force is None else self._in_force.until_s
+        if due_s is not None and due_s <= at_s:
+            self._release()
+        now = self.link.read(at_s)
+        self._is_cooling = now.is_cooling
+        self._in_other_mode = now.in_other_mode
+        self._ask_traits()
+        self._note_manual_overrides(now)
+        self._others.observe(now, None if self._is_checking else battery_set_w)
+        self._plausibility.check(now, self.household)
+        if (battery := self.household.battery) is not None:
+            # After a fault, the battery's release may have failed.
+            gap_s = 0 if before is None else self._timeout_s
+            self._unseen.count(now, battery, battery_set_w, gap_s=gap_s)
+        if faults := self._faults_in(now):
+            self._leave_out(faults)
+        self._count_car(before, now)
+        if (pump := self.household.heat_pump) is not None:
+            self._compressor.observe(pump, now, self._in_force.heat_pump_c if self._in_force else None)
+        self._now = self._annotated(now)
+        is_news = len(self._now.notes) > len(before.notes if before else ())
+        if is_news and not self._is_checking:  # a check reports by itself
+            log.warning("; ".join(self._now.notes), home=self.household.home)
+        if before is None:
+            self._fault = ""
+        return self._now
 
     def devices(self) -> list[str]:
         """Return the names of the devices that the household has."""
@@ -200,9 +208,11 @@ class Guard:
 
     def apply(self, set_points: SetPoints) -> None:
         """Clamp set points to the limits, and send them if needed. Do nothing without valid telemetry."""
-        with self._failing_safe():
-            if (now := self._now) is not None and not self._is_checking:
-                self._put_in_force(self._allowed(set_points, now))
+        self._fail_safe(self._apply, set_points)
+
+    def _apply(self, set_points: SetPoints) -> None:
+        if (now := self._now) is not None and not self._is_checking:
+            self._put_in_force(self._allowed(set_points, now))
 
     def check_start(self, appliance: Appliance) -> int | None:
         """Raise `DeviceError` if an appliance cannot be started now; return its last start, if known."""
@@ -216,9 +226,11 @@ class Guard:
 
     def release(self) -> None:
         """Return every device to its normal mode; if that fails, a later `read` tries again."""
-        with self._failing_safe():
-            if not self._is_checking and (faults := self._release()):
-                raise DeviceFaults(faults)
+        self._fail_safe(self._release_or_raise)
+
+    def _release_or_raise(self) -> None:
+        if not self._is_checking and (faults := self._release()):
+            raise DeviceFaults(faults)
 
     def close(self) -> None:
         """Release the devices as far as they can be reached, and end the link."""
@@ -239,7 +251,7 @@ class Guard:
             if self._dry_run or self._is_checking or self._is_closed:
                 raise DeviceError("no check can start in a dry run, during another, or after the stop")
             self._is_checking, self._link_pause = True, BackOff(60, PAUSE_S, spared=2, forgets_s=3_600)
-            self._pauses = {device: BackOff() for device in SET_POINT_OF}
+            self._pauses = {}
         try:
             yield
         finally:
@@ -255,33 +267,50 @@ class Guard:
                 raise DeviceError("the agent has stopped")
             now = self.read(max(at_s, self._at_s))
             if device is None:
-                with self._failing_safe():
-                    self._put_in_force(None)
+                self._fail_safe(self._put_in_force, None)
                 return now, None
             wanted = SetPoints(until_s=now.at_s + self._timeout_s, **{SET_POINT_OF[device]: value})
             # A check takes only a few minutes, so it cannot make a car late.
             allowed = within_limits(wanted, now, self.household, zone=self._zone, car_wh=float("inf"))
-            is_free = not (self._pauses[device].reason(now.at_s) or self._is_left_alone(device, now))
-            with self._failing_safe():
-                self._put_in_force(_unless_empty(allowed) if is_free else None)
-            if reason := self._pauses[device].reason(now.at_s):
+            is_free = not (self._pause_reason(device, now.at_s) or self._is_left_alone(device, now))
+            self._fail_safe(self._put_in_force, _unless_empty(allowed) if is_free else None)
+            if reason := self._pause_reason(device, now.at_s):
                 raise DeviceError(reason)
             return now, getattr(self._in_force, SET_POINT_OF[device], None)
 
     def read_back(self, device: str, *, is_release: bool) -> ReadBack:
         """For a check: return whether a device shows the last command."""
-        with self._failing_safe():
+
+        def ask_link() -> ReadBack:
             ask = getattr(self.link, "read_back", None)
             return "shown" if ask is None else cast("ReadBack", ask(device, is_release=is_release))
 
+        return self._fail_safe(ask_link)
+
     def note_check(self, device: str, *, has_passed: bool) -> None:
         """Store the result of a device's check."""
-        with self._failing_safe():
+
+        def store() -> None:
             if self._record is not None:
                 self._record.note_check(self._checked_as(device), self.traits[device], has_passed=has_passed)
 
+        self._fail_safe(store)
+
+    def _annotated(self, now: Telemetry) -> Telemetry:
+        """Add to a reading which devices are left out or have a write budget, and the notes."""
+        left_out: tuple[str, ...] = ()
+        budgeted: tuple[str, ...] = ()
+        for device in self.devices():
+            if self._is_checking or self._is_left_out(device):
+                left_out += (device,)
+            if self.traits[device].writes_per_day is not None:
+                budgeted += (device,)
+        notes = self._notes(now, left_out)
+        return replace(now, sun_w=max(now.sun_w, 0.0), notes=notes, left_out=left_out, budgeted=budgeted)
+
     def _ask_traits(self) -> None:
-        self.traits = dict.fromkeys(SET_POINT_OF, DeviceTraits()) | dict(getattr(self.link, "traits", dict)())
+        ask = getattr(self.link, "traits", None)
+        self.traits = _USUAL_TRAITS.copy() if ask is None else _USUAL_TRAITS | dict(ask())
         if (battery := self.household.battery) is not None and battery.has_modes_only:
             self.traits[BATTERY] = replace(self.traits[BATTERY], has_power=False, can_discharge=False)
 
@@ -294,9 +323,12 @@ class Guard:
     def _allowed(self, wanted: SetPoints, now: Telemetry) -> SetPoints | None:
         if wanted.until_s <= now.at_s or self._link_pause.reason(now.at_s):
             return None
-        wanted = replace(wanted, until_s=min(wanted.until_s, now.at_s + self._timeout_s))
+        if wanted.until_s > now.at_s + self._timeout_s:
+            wanted = replace(wanted, until_s=now.at_s + self._timeout_s)
         for device, field in SET_POINT_OF.items():
             new = getattr(wanted, field)
+            if new is None:
+                continue
             old = getattr(self._in_force, field, None)
             if self._is_left_alone(device, now) or self._is_left_out(device) or self._is_in_vain(device, new):
                 wanted = replace(wanted, **{field: None})
@@ -307,6 +339,8 @@ class Guard:
             if self._compressor.must_wait(pump, now, wanted.heat_pump_c, old_c):
                 wanted = replace(wanted, heat_pump_c=old_c)
         allowed = self._limited(wanted, now)
+        if self.traits == _USUAL_TRAITS:  # no device has a write budget
+            return _unless_empty(allowed)
         counted = lowered(now, self._unseen.counted_wh)
         afforded = self._budgets.afford(allowed, self._in_force, counted, self.household, self.traits)
         # The limits have priority over the budget: a set point that is kept to save a write must still
@@ -324,6 +358,8 @@ class Guard:
         A discharge must preserve the reserve even if the battery is at the lowest level that it could have by
         now.
         """
+        if _unless_empty(wanted) is None:  # limits never take a device out of its normal mode
+            return wanted
         wanted = self._others.limited(wanted, now)
         if (wanted.battery_w or 0.0) >= 0:
             return self._clamped(wanted, now)
@@ -381,15 +417,19 @@ class Guard:
     def _leave_out(self, faults: Mapping[str, str]) -> None:
         """Begin a pause for each of these devices, and release those that are steered."""
         for device, reason in faults.items():
-            self._pauses[device].fail(self._at_s, reason)
+            self._pauses.setdefault(device, BackOff()).fail(self._at_s, reason)
         if faults and self._in_force is not None:
             others = replace(self._in_force, **{SET_POINT_OF[device]: None for device in faults})
             if others != self._in_force:
                 self._put_in_force(_unless_empty(others))
 
+    def _pause_reason(self, device: str, at_s: int) -> str:
+        return self._pauses[device].reason(at_s) if device in self._pauses else ""
+
     def _is_left_out(self, device: str) -> bool:
-        is_paused = bool(self._pauses[device].reason(self._at_s))
-        return is_paused or not self.traits[device].is_steered or self._awaits_check(device)
+        if self._pause_reason(device, self._at_s):
+            return True
+        return not self.traits[device].is_steered or self._awaits_check(device)
 
     def _is_unchecked(self, device: str) -> bool:
         traits = self.traits[device]
@@ -405,12 +445,16 @@ class Guard:
         return COOLING if device == HEAT_PUMP and self._is_cooling and pump and pump.cooling else device
 
     def _awaits_check(self, device: str) -> bool:
+        if self._record is None:
+            return False
         needs_check = bool(self.traits[device].profile) or self._checked_as(device) == COOLING
         return needs_check and not self._dry_run and self._is_unchecked(device)
 
     def _note_manual_overrides(self, now: Telemetry) -> None:
         for device in now.handed_back:
             self._left_alone_until_s.pop(device, None)
+        if not now.by_hand:
+            return
         for device in SET_POINT_OF.keys() & now.by_hand:
             if self._in_force is not None and getattr(self._in_force, SET_POINT_OF[device]) is not None:
                 if device not in now.in_other_mode:
@@ -449,12 +493,11 @@ class Guard:
             except Exception as error:  # noqa: BLE001 - a plug-in's bug
                 raise DeviceError(describe_unexpected(error)) from None
 
-    @contextmanager
-    def _failing_safe(self) -> Iterator[None]:
-        """Release the devices if the block raises any error, even a plug-in's bug; then update `status`."""
+    def _fail_safe(self, work: Callable[[*Arguments], Result], *arguments: *Arguments) -> Result:
+        """Call `work`, and release the devices on any error, even a plug-in's bug; then update `status`."""
         with self._lock:
             try:
-                yield
+                return work(*arguments)
             except Exception as error:
                 self._fault = str(error) if isinstance(error, DeviceError) else describe_unexpected(error)
                 if self._in_force is not None:
@@ -467,52 +510,58 @@ class Guard:
             finally:
                 self._report()
 
-    def _notes(self, now: Telemetry) -> tuple[str, ...]:
-        alone = [
-            device_label(device)
-            for device in SET_POINT_OF
-            if self._is_left_alone(device, now) and device not in now.in_other_mode
-        ]
-        waiting = [
-            device_label(self._checked_as(each)) for each in self.devices() if self._awaits_check(each)
-        ]
-        battery = self.household.battery
-        return (
-            *(f"{each} was changed by hand, and is left alone" for each in alone),
-            *(f"{each} is not steered until it has passed `wattloom home check`" for each in waiting),
-            *self._pause_notes(),
-            *self._others.notes(now.at_s),
-            *(self._unseen.notes(battery, self.traits[BATTERY].reading_s) if battery else ()),
-            *now.notes,
-        )
+    def _notes(self, now: Telemetry, left_out: tuple[str, ...]) -> tuple[str, ...]:
+        notes: list[str] = []
+        if now.by_hand or self._left_alone_until_s:
+            notes += [
+                f"{device_label(device)} was changed by hand, and is left alone"
+                for device in SET_POINT_OF
+                if self._is_left_alone(device, now) and device not in now.in_other_mode
+            ]
+        for device in left_out:
+            if self._awaits_check(device):
+                label = device_label(self._checked_as(device))
+                notes.append(f"{label} is not steered until it has passed `wattloom home check`")
+        notes += self._pause_notes()
+        notes += self._others.notes(now.at_s)
+        if (battery := self.household.battery) is not None:
+            notes += self._unseen.notes(battery, self.traits[BATTERY].reading_s)
+        return (*notes, *now.notes)
 
-    def _pause_notes(self) -> Iterator[str]:
-        if reason := self._link_pause.reason(self._at_s):
-            yield reason
-        for device, pause in self._pauses.items():
-            if reason := pause.reason(self._at_s):
-                yield f"{reason} ({device_label(device)} is left out for now)"
+    def _pause_notes(self) -> list[str]:
+        reason = self._link_pause.reason(self._at_s)
+        notes = [reason] if reason else []
+        if self._pauses:
+            for device in SET_POINT_OF:
+                reason = self._pause_reason(device, self._at_s)
+                if reason:
+                    notes.append(f"{reason} ({device_label(device)} is left out for now)")
+        return notes
 
     def _report(self) -> None:
-        notes = (self._fault, *(self._now.notes if self._now else ()), *self._pause_notes())
+        notes = self._now.notes if self._now else ()
+        pause_notes = self._pause_notes()
+        if self._fault or notes or pause_notes:
+            sentences = filter(None, (self._fault, *notes, *pause_notes))
+            notes = tuple(dict.fromkeys(sentences))
         self.status = GuardStatus(
             set_points=_unless_empty(self._in_force),
-            notes=(*dict.fromkeys(filter(None, notes)),),
+            notes=notes,
             dry_run=self._dry_run,
             measured_w=self._obedience.differing,
-            unchecked=tuple(filter(self._is_unchecked, self.devices())),
+            unchecked=() if self._record is None else tuple(filter(self._is_unchecked, self.devices())),
             is_cooling=self._is_cooling,
         )
 
 
 def _needs_sending(allowed: SetPoints, in_force: SetPoints, at_s: int) -> bool:
     """Return whether a value has changed, or the set points in force must be renewed or end earlier."""
-    is_same = replace(in_force, until_s=allowed.until_s) == allowed
+    is_same = _set_point_values(in_force) == _set_point_values(allowed)
     return not is_same or not (at_s + allowed.until_s) / 2 < in_force.until_s <= allowed.until_s
 
 
 def _unless_empty(points: SetPoints | None) -> SetPoints | None:
-    return None if points is None or points == SetPoints(until_s=points.until_s) else points
+    return None if points is None or _set_point_values(points) == _NORMAL_MODE else points
 
 
 def describe_unexpected(error: Exception) -> str:

@@ -56,10 +56,9 @@ class UnseenDischarge:
             self.counted_wh = self._measured_wh = self._unwatched_wh = self._frozen_wh = 0.0
         else:
             seconds = abs(now.at_s - last.at_s)
-            measured_wh, commanded_wh = (
-                self._drawn_wh(max(-(power_w or 0.0), 0.0), min(seconds, gap_s), battery)
-                for power_w in (now.battery_w, set_point_w)
-            )
+            watched_s = min(seconds, gap_s)
+            measured_wh = self._drawn_wh(-(now.battery_w or 0.0), watched_s, battery)
+            commanded_wh = self._drawn_wh(-(set_point_w or 0.0), watched_s, battery)
             counted_wh = max(measured_wh, commanded_wh)
             rest_wh = max(self._drawn_wh(1_000 * battery.power_kw, seconds, battery) - counted_wh, 0.0)
             self.counted_wh += counted_wh
@@ -100,9 +99,13 @@ class UnseenDischarge:
         self.store()
 
     def _drawn_wh(self, power_w: float, seconds: float, battery: HomeBattery) -> float:
+        if power_w <= 0:
+            return 0.0
         return power_w * seconds / self._pace / 3_600 / battery.efficiency
 
 
 def lowered(now: Telemetry, by_wh: float) -> Telemetry:
     """Return a reading with a lower level."""
-    return now if now.stored_wh is None else replace(now, stored_wh=max(now.stored_wh - by_wh, 0.0))
+    if now.stored_wh is None or (not by_wh and now.stored_wh >= 0):
+        return now
+    return replace(now, stored_wh=max(now.stored_wh - by_wh, 0.0))

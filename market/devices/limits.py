@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from market.households.household import Household
 
 SATURDAY: Final = 5
+DAY: Final = timedelta(days=1)
 
 SPARE_S: Final = 300
 """Margin by which a car must be charged before it leaves, s: chargers start slowly."""
@@ -39,19 +40,22 @@ def within_limits(
     connection_w = 1_000 * household.connection_kw
     rest_w = now.grid_w - (now.battery_w or 0.0) - (now.car_w or 0.0)
     car_w = _car_w(wanted, now, household, zone=zone, car_wh=car_wh, free_w=connection_w - rest_w)
-    # The car may draw its present power or its next one: the battery leaves room for either.
-    next_car_w = _normal_car_w(now, household) if car_w is None else car_w
-    draws_w = [rest_w + each for each in (now.car_w or 0.0, next_car_w)]
-    return SetPoints(
-        until_s=wanted.until_s,
-        battery_w=_battery_w(
+    battery_w = None
+    if wanted.battery_w is not None:
+        # The car may draw its present power or its next one: the battery leaves room for either.
+        next_car_w = _normal_car_w(now, household) if car_w is None else car_w
+        draws_w = rest_w + (now.car_w or 0.0), rest_w + next_car_w
+        battery_w = _battery_w(
             wanted,
             now,
             household,
             may_draw_w=connection_w - max(draws_w),
             may_feed_w=connection_w + min(draws_w),
             lag_s=lag_s,
-        ),
+        )
+    return SetPoints(
+        until_s=wanted.until_s,
+        battery_w=battery_w,
         car_w=car_w,
         heat_pump_c=_heat_pump_c(wanted, now, household, free_w=connection_w - rest_w),
     )
@@ -102,16 +106,21 @@ def _car_w(
 
 def _needs(car: HomeCar, wish: CarWish | None, at_s: int, zone: tzinfo) -> list[tuple[float, float]]:
     """Return the car's targets as (deadline, Wh). A charging request for later postpones the departure."""
-    today = datetime.fromtimestamp(at_s, zone).date()
-    departures = (
-        datetime.combine(day, car.leaves if day.weekday() < SATURDAY else car.leaves_at_weekends, zone)
-        for day in (today, today + timedelta(days=1))
-    )
-    leaves_s = next(each.timestamp() for each in departures if each.timestamp() > at_s)
+    leaves_s = _next_departure_s(car, at_s, zone)
     if wish is None or not wish.holds(at_s):
         return [(leaves_s, 1_000 * car.need_kwh)]
     due_s = at_s if wish.at_once else wish.until_s
     return [(max(leaves_s, wish.until_s), 1_000 * car.need_kwh), (due_s, wish.need_wh)]
+
+
+def _next_departure_s(car: HomeCar, at_s: int, zone: tzinfo) -> float:
+    day = datetime.fromtimestamp(at_s, zone).date()
+    while True:
+        leaves = car.leaves if day.weekday() < SATURDAY else car.leaves_at_weekends
+        leaves_s = datetime.combine(day, leaves, zone).timestamp()
+        if leaves_s > at_s:
+            return leaves_s
+        day += DAY
 
 
 def _normal_car_w(now: Telemetry, household: Household) -> float:

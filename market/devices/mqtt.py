@@ -3,6 +3,7 @@
 import math
 import threading
 import time
+from contextlib import suppress
 from difflib import get_close_matches
 from typing import Any, Final
 
@@ -58,7 +59,8 @@ _READINGS: Final = (
     "indoor_c",
     "outdoor_c",
 )
-_STATES: Final = (*_READINGS, "car_is_plugged_in", "is_cooling")
+_WITH_AGE: Final = frozenset(_READINGS)
+_STATES: Final = _WITH_AGE | {"car_is_plugged_in", "is_cooling"}
 FIELDS: Final[dict[str, Any]] = {
     **dict.fromkeys(_READINGS, float | None),
     **{field: float | None for field, _ in READ_BACK.values()},
@@ -68,6 +70,13 @@ FIELDS: Final[dict[str, Any]] = {
     "at_s": float,
     "sun_forecast": SunForecast,
 }
+_MESSAGE: Final = msgspec.json.Decoder(
+    msgspec.defstruct(
+        "Message",
+        [(field, kind, msgspec.UNSET) for field, kind in FIELDS.items()],
+        forbid_unknown_fields=True,
+    )
+)
 
 
 class _Received(msgspec.Struct, frozen=True, gc=False):
@@ -89,6 +98,7 @@ class MqttDevices:
         self._home = home
         self._pace = pace
         self._topic = broker.topic(home, "telemetry")
+        self._set_topic = broker.topic(home, "set")
         self._lock = threading.Lock()
         self._values: dict[str, _Received] = {}
         self._mistakes: dict[str, tuple[float, str]] = {}
@@ -127,12 +137,15 @@ class MqttDevices:
             received = self._values.copy()
             mistakes = [mistake for at_s, mistake in self._mistakes.values() if at_s >= oldest_s]
         values = {}
+        states = {}
         ages_s: dict[str, float] = {}
         stale = []
         for name, each in received.items():
             if each.fresh_from_s >= oldest_s:
                 values[name] = each.value
-                if name in _READINGS:
+                if name in _STATES and each.value is not None:
+                    states[name] = each.value
+                if name in _WITH_AGE:
                     ages_s[name] = round(now_s - each.sent_s)
             elif name in _STATES:
                 stale.append(name)
@@ -145,14 +158,16 @@ class MqttDevices:
         by_hand = values.get("by_hand", ())
         self._is_cooling = bool(values.get("is_cooling"))
         if "is_cooling" in stale:  # a target for the wrong mode would make it run all the time
-            values.pop("indoor_c", None)
+            states.pop("indoor_c", None)
+        if stale:
+            mistakes += [f"no {name} has come on {self._topic} in {FRESH_S} s" for name in stale]
         return Telemetry(
             at_s=at_s,
-            **{name: values[name] for name in _STATES if values.get(name) is not None},
             by_hand=by_hand,
             ages_s=ages_s,
             faults=self._read_back_faults(values, by_hand),
-            notes=(*mistakes, *(f"no {name} has come on {self._topic} in {FRESH_S} s" for name in stale)),
+            notes=tuple(mistakes),
+            **states,
         )
 
     def read_back(self, device: str, *, is_release: bool) -> ReadBack:  # noqa: ARG002 - other links need it
@@ -179,7 +194,7 @@ class MqttDevices:
         if self._is_cooling:  # in its own field, so that no bridge heats to it
             message["cooling_c"] = self._sent[COOLING]
         message["valid_s"] = max(math.ceil((set_points.until_s - self._at_s) / self._pace), 0)
-        self._broker.publish(self._broker.topic(self._home, "set"), msgspec.json.encode(message))
+        self._broker.publish(self._set_topic, msgspec.json.encode(message))
 
     def check_start(self, appliance: Appliance) -> None:
         """Raise `DeviceError` unless the appliance is set up for MQTT, and the broker is connected."""
@@ -213,8 +228,10 @@ class MqttDevices:
         faults = {}
         for device, (field, _) in READ_BACK.items():
             sent = self._sent.get(device)
-            kind = HEAT_PUMP if device == COOLING else device
             shown = values.get(field, None if device == COOLING else sent)  # cooling must be read back
+            if shown == sent and not self._differs_since:
+                continue
+            kind = HEAT_PUMP if device == COOLING else device
             if self._agrees(device, shown) or kind in by_hand:
                 self._differs_since.pop(device, None)
             elif time.monotonic() - self._differs_since.setdefault(device, time.monotonic()) > READ_BACK_S:
@@ -258,6 +275,11 @@ def _values(name: str, payload: bytes) -> dict[str, Any]:
     """Parse a telemetry payload: a JSON object, or the value of the single field `name` if given."""
     if len(payload) > MAX_PAYLOAD_BYTES:
         raise DeviceError(f"it has more than {MAX_PAYLOAD_BYTES} bytes")
+    if not name:
+        # One pass is several times as fast as the loop below, which converts texts and explains mistakes.
+        with suppress(msgspec.ValidationError):
+            message = msgspec.structs.asdict(_MESSAGE.decode(payload))
+            return {field: value for field, value in message.items() if value is not msgspec.UNSET}
     given = (
         {name: msgspec.json.decode(payload)} if name else msgspec.json.decode(payload, type=dict[str, Any])
     )

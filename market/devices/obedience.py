@@ -97,13 +97,14 @@ class Obedience:
         """Return an error message for each device that has missed its set points for too long."""
         faults = self._judge_idle_car(now, traits[CAR])
         self.differing = {}
-        for device in self._history:
+        for device, history in self._history.items():
+            if len(history) == 1 and history[0][1] is None and not self._doubts.are_open:
+                continue  # it has long been in normal mode, so there is nothing to follow
             power_w = getattr(now, SET_POINT_OF[device])
             recent_w = self._recent_set_points(device, now, traits[device])
             is_off = is_idle = False
             if recent_w and power_w is not None:
-                ranges = [allowed_w(device, each, now, household, traits[device]) for each in recent_w]
-                is_off = not min(low for low, _ in ranges) <= power_w <= max(high for _, high in ranges)
+                is_off = _is_outside(device, recent_w, now, household, traits[device])
                 is_idle = device == CAR and power_w < NOISE_W < min(recent_w)
                 if is_off or min(abs(power_w - each) for each in recent_w) > NOISE_W + 0.1 * abs(power_w):
                     self.differing[device] = power_w
@@ -124,9 +125,14 @@ class Obedience:
         while len(history) > 1 and history[1][0] <= now.at_s - longest_s:
             del history[0]
         since_s = now.at_s - self._pace * (traits.delay_s + age_s)
-        first = max((at for at, (at_s, _) in enumerate(history) if at_s <= since_s), default=0)
-        values = [value for _, value in history[first:] if value is not None]
-        return values if len(values) == len(history) - first else []
+        values = []
+        for at_s, value in reversed(history):
+            if value is None:
+                return []
+            values.append(value)
+            if at_s <= since_s:
+                break
+        return values[::-1]
 
     def _judge_idle_car(self, now: Telemetry, traits: DeviceTraits) -> dict[str, str]:
         if self._idle is None or (now.car_is_plugged_in and (now.car_w or 0.0) < NOISE_W):
@@ -136,6 +142,21 @@ class Obedience:
         if is_prompt and now.car_is_plugged_in:
             return {CAR: _sentence(CAR, set_point_w, "draws nothing, although it charges in normal mode")}
         return {}
+
+
+def _is_outside(
+    device: str, recent_w: list[float], now: Telemetry, household: Household, traits: DeviceTraits
+) -> bool:
+    """Tell whether a power is below, or above, what each of the recent set points allows."""
+    power_w = getattr(now, SET_POINT_OF[device])
+    is_high_enough = is_low_enough = False
+    for set_point_w in reversed(recent_w):  # the newest usually decides
+        low_w, high_w = allowed_w(device, set_point_w, now, household, traits)
+        is_high_enough = is_high_enough or low_w <= power_w
+        is_low_enough = is_low_enough or power_w <= high_w
+        if is_high_enough and is_low_enough:
+            return False
+    return True
 
 
 def _sentence(device: str, set_point_w: float, does: str, *, is_against: bool = False) -> str:

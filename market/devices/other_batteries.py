@@ -41,8 +41,9 @@ class OtherBatteries:
             self._supplied_s = now.at_s
         elif other_w > IDLE_W:
             self._took_s = now.at_s
-        used_w = now.sun_w + _need_w(now) - loads_w(now)
-        if self._lasts("unnamed", (set_w or 0.0) > 0 and used_w < -NOISE_W, now.at_s, SKEW_S):
+        is_charged = (set_w or 0.0) > 0
+        is_unexplained = is_charged and now.sun_w + _need_w(now) - loads_w(now) < -NOISE_W
+        if self._lasts("unnamed", is_unexplained, now.at_s, SKEW_S):
             self._unnamed_s = now.at_s
 
     def notes(self, at_s: int) -> tuple[str, ...]:
@@ -51,7 +52,9 @@ class OtherBatteries:
 
     def limited(self, wanted: SetPoints, now: Telemetry) -> SetPoints:
         """Return set points at which no energy flows from one battery into another."""
-        power_w = wanted.battery_w or 0.0
+        power_w = wanted.battery_w
+        if not power_w:
+            return wanted
         need_w = _need_w(now)
         would_supply = 0 <= now.at_s - self._supplied_s < NAMED_PAUSE_S or self.notes(now.at_s)
         if would_supply and power_w > max(-need_w, 0.0):

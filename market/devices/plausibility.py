@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from market.agents.ports import DeviceError, Telemetry
@@ -33,6 +34,11 @@ READINGS: Final = 3
 OLD_S: Final = 600
 """Nothing is steered by a meter reading that is older than this, in real seconds."""
 
+_Range = tuple[str, str, float, float, str]
+"""A reading's label, its field in `Telemetry`, its lowest and highest value, and its unit."""
+
+_device_powers_w: Final = attrgetter(*(each.power_field for each in KINDS))
+
 
 class Doubts:
     """Tracks how long each suspicious condition in the readings has lasted."""
@@ -40,6 +46,11 @@ class Doubts:
     def __init__(self, pace: float) -> None:
         self._pace = pace
         self._doubts: dict[str, tuple[int, int]] = {}
+
+    @property
+    def are_open(self) -> bool:
+        """Whether any condition held at its last reading."""
+        return bool(self._doubts)
 
     def lasts(self, doubt: str, holds: bool, at_s: int, for_s: int) -> bool:
         """Return whether a suspicious condition has held at every reading for `for_s` real seconds."""
@@ -62,13 +73,18 @@ class Plausibility:
         self._lasts = Doubts(pace).lasts
         self._level: tuple[int, float] | None = None
         self._unseen_wh = 0.0
+        self._household: Household | None = None
+        self._ranges: tuple[_Range, ...] = ()
 
     def check(self, now: Telemetry, household: Household) -> None:
         """Check telemetry for plausibility; raise `DeviceError`, which names the reading and likely cause."""
-        _check_ranges(now, household)
+        if household is not self._household:
+            self._ranges = _ranges(household)
+            self._household = household
+        _check_ranges(now, self._ranges)
         self._check_level(now, household)
         powers_w = [now.grid_w, now.sun_w, now.other_batteries_w or 0.0]
-        powers_w += [each.power_w(now) or 0.0 for each in KINDS]
+        powers_w += [each or 0.0 for each in _device_powers_w(now)]
         largest_w = max(map(abs, powers_w))
         if self._lasts("unit", 0 < largest_w < LOOKS_LIKE_KW, now.at_s, 5 * SKEW_S):
             raise DeviceError(
@@ -76,9 +92,8 @@ class Plausibility:
                 f" (grid: {now.grid_w:g} W); they look like kW given as W, so correct their unit"
             )
         used_w = now.grid_w + now.sun_w - sum(powers_w[2:])
-        # A meter without devices, such as a transformer's, may measure solar power that is not reported.
-        is_complete = household.is_flexible and (household.battery is None or now.battery_w is not None)
-        if self._lasts("balance", is_complete and used_w < -NOISE_W - 0.1 * largest_w, now.at_s, SKEW_S):
+        is_negative = used_w < -NOISE_W - 0.1 * largest_w
+        if self._lasts("balance", is_negative and _is_complete(now, household), now.at_s, SKEW_S):
             raise DeviceError(
                 f"the readings do not add up: with grid {now.grid_w:,.0f} W, sun {now.sun_w:,.0f} W and"
                 f" battery {now.battery_w or 0:,.0f} W the home would use {used_w:,.0f} W; check the sign and"
@@ -119,21 +134,31 @@ def too_old(now: Telemetry) -> str:
     return f"{old}; check the meter, or choose a sensor that reports each minute" if age_s > OLD_S else ""
 
 
-def _check_ranges(now: Telemetry, household: Household) -> None:
-    most_w, battery = 3_000 * household.connection_kw, household.battery
+def _is_complete(now: Telemetry, household: Household) -> bool:
+    # A meter without devices, such as a transformer's, may measure solar power that is not reported.
+    return household.is_flexible and (household.battery is None or now.battery_w is not None)
+
+
+def _ranges(household: Household) -> tuple[_Range, ...]:
+    most_w = 3_000 * household.connection_kw
+    battery = household.battery
     battery_w = 1_500 * battery.power_kw + NOISE_W if battery else most_w
     stored_wh = 1_100 * battery.capacity_kwh if battery else MAX_STORED_WH
-    ranges = (
-        ("grid power", now.grid_w, -most_w, most_w, "W"),
-        ("solar power", now.sun_w, -NOISE_W, most_w, "W"),
-        (BATTERY.power_label, now.battery_w, -battery_w, battery_w, "W"),
-        ("the other batteries' power", now.other_batteries_w, -most_w, most_w, "W"),
-        ("the battery's level", now.stored_wh, 0.0, stored_wh, "Wh"),
-        *((kind.power_label, kind.power_w(now), -NOISE_W, most_w, "W") for kind in LOADS),
-        ("the indoor temperature", now.indoor_c, 1.0, 45.0, "°C"),
-        ("the outdoor temperature", now.outdoor_c, -60.0, 60.0, "°C"),
+    return (
+        ("grid power", "grid_w", -most_w, most_w, "W"),
+        ("solar power", "sun_w", -NOISE_W, most_w, "W"),
+        (BATTERY.power_label, "battery_w", -battery_w, battery_w, "W"),
+        ("the other batteries' power", "other_batteries_w", -most_w, most_w, "W"),
+        ("the battery's level", "stored_wh", 0.0, stored_wh, "Wh"),
+        *((kind.power_label, kind.power_field, -NOISE_W, most_w, "W") for kind in LOADS),
+        ("the indoor temperature", "indoor_c", 1.0, 45.0, "°C"),
+        ("the outdoor temperature", "outdoor_c", -60.0, 60.0, "°C"),
     )
-    for what, value, low, high, unit in ranges:
+
+
+def _check_ranges(now: Telemetry, ranges: tuple[_Range, ...]) -> None:
+    for what, field, low, high, unit in ranges:
+        value = getattr(now, field)
         if value is not None and not low <= value <= high:
             is_thousandfold = unit != "°C" and abs(value) > 20 * high and low <= value / 1_000 <= high
             remedy = f"it looks like {unit} given as k{unit}, so correct its unit" if is_thousandfold else ""

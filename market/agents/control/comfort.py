@@ -186,7 +186,9 @@ class ComfortWatch:
         self._recent = [(at_s, old_c) for at_s, old_c in self._recent if seen.at_s - at_s <= REACTION_S]
         if not self._recent and seen.normal_c is not None:
             self._recent = [(seen.at_s, seen.normal_c)]
-        target_c = min([wanted_c, *(old_c + LIFT_K for _, old_c in self._recent)])
+        target_c = wanted_c
+        for _, old_c in self._recent:
+            target_c = min(target_c, old_c + LIFT_K)
         self._recent = [(at_s, old_c) for at_s, old_c in self._recent if old_c < target_c]
         self._recent.append((seen.at_s, target_c))
         return target_c

@@ -330,17 +330,22 @@ def _battery(
     def wanted_w(at: Levels) -> float:
         if stored_wh < at.fill_wh:
             return (at.fill_wh - stored_wh) / battery.efficiency / hours
-        return min(at.keep_wh - stored_wh, 0.0) * battery.efficiency / hours
+        if stored_wh < at.keep_wh:
+            return 0.0
+        return (at.keep_wh - stored_wh) * battery.efficiency / hours
 
-    def best_w(drawing: Levels, sending: Levels) -> float:
-        """Return the battery power that meets the firm trade, unless importing or exporting pays more."""
-        power_w = _clip(targets.firm_w - rest_w, wanted_w(drawing), wanted_w(sending))
-        return _clip(power_w, lowest_w, highest_w)
+    # The battery meets the firm trade, unless importing or exporting pays more.
+    firm_w = targets.firm_w - rest_w
+    buying_w = wanted_w(levels.buying)
+    feeding_in_w = wanted_w(levels.feeding_in)
 
-    own_w = best_w(levels.buying, levels.feeding_in)
+    def best_w(drawing_w: float, sending_w: float) -> float:
+        return _clip(_clip(firm_w, drawing_w, sending_w), lowest_w, highest_w)
+
+    own_w = best_w(buying_w, feeding_in_w)
     left_w = targets.peak_w - rest_w - (car.most_w - min(telemetry.car_w or 0.0, car.own_w) if car else 0.0)
-    most_w = min(best_w(levels.taking, levels.feeding_in), left_w)
-    least_w = min(best_w(levels.buying, levels.giving), own_w)
+    most_w = min(best_w(wanted_w(levels.taking), feeding_in_w), left_w)
+    least_w = min(best_w(buying_w, wanted_w(levels.giving)), own_w)
     held_w = _holding_w(targets, telemetry, rest_w)
     least_w = max(least_w, held_w)
     most_w = max(most_w, own_w, held_w)
@@ -353,7 +358,7 @@ def _battery(
             )
             for level_wh, charge_to_w, discharge_to_w in levels.steps
         )
-        expected_w = _clip(min(expected_w, left_w), wanted_w(levels.buying), wanted_w(levels.feeding_in))
+        expected_w = _clip(min(expected_w, left_w), buying_w, feeding_in_w)
         unsignalled_w = max(_clip(expected_w, lowest_w, highest_w), held_w)
     return _Choice(least_w, max(own_w, held_w), most_w, unsignalled_w)
 
@@ -427,4 +432,7 @@ def _usual_w(levels: BatteryTargets, telemetry: Telemetry, rest_w: float) -> flo
 
 def _clip(value: float, low: float, high: float) -> float:
     """Return the nearest value in a range; `low` wins if the range is empty."""
-    return max(min(value, high), low)
+    # A tick calls this some twenty times for each battery, and `min` and `max` take four times as long.
+    if value > high:
+        value = high
+    return low if value < low else value

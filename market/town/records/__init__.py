@@ -3,6 +3,7 @@
 These records exist nowhere else: back them up.
 """
 
+import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -28,6 +29,9 @@ from wattloom import databases
 
 MIGRATIONS: Final = Path(__file__).parent / "migrations"
 
+DECODED_FOR_S: Final = 600
+"""Lifetime of the cache of decoded homes, s, so that it keeps no former settings or homes for long."""
+
 _HOUSEHOLD: Final = select(households.c.household).where(households.c.home == bindparam("home"))
 _CUSTOMER: Final = select(customers).where(customers.c.home == bindparam("home"))
 _HOUSEHOLDS: Final = select(households).where(households.c.home.in_(bindparam("homes", expanding=True)))
@@ -41,6 +45,8 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
 
     def __init__(self, url: str, *, must_exist: bool = False) -> None:
         super().__init__(databases.Database(url, migrations=MIGRATIONS))
+        self._decoded: dict[bytes, Household] = {}
+        self._decoded_until_s = 0.0
         if must_exist and self._database.is_empty():
             self.close()
             reason = "is missing or empty, although the market has homes; put it back, or restore a backup"
@@ -85,9 +91,22 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
         return decode_household(rows[0].household) if rows else None
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
-        """Return the homes with the given names."""
-        rows = self._rows_of(homes, _HOUSEHOLDS, {})
-        return {home: decode_household(household) for home, household in rows}
+        """Return the homes with the given names.
+
+        An unchanged home is usually the same object as before, so that a tick need not check it again.
+        """
+        if time.monotonic() > self._decoded_until_s:
+            self._decoded = {}
+            self._decoded_until_s = time.monotonic() + DECODED_FOR_S
+        decoded = self._decoded
+        found = {}
+        for home, stored in self._rows_of(homes, _HOUSEHOLDS, {}):
+            if stored not in decoded:
+                decoded[stored] = decode_household(stored)
+            found[home] = decoded[stored]
+        if len(found) < len(homes):  # another process may have erased one
+            self._decoded = {}
+        return found
 
     def put_households(
         self, homes: Iterable[Household], *, customers: Mapping[str, Customer] | None = None
@@ -123,3 +142,4 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
             for table in metadata.tables.values():
                 if "home" in table.c and table.name != "change_log":
                     connection.execute(delete(table).where(table.c.home == home))
+        self._decoded = {}
