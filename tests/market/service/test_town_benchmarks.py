@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from benchmarks import live_town, mixed_town, town
+from benchmarks import live_probe, live_town, mixed_town, town
 from benchmarks.live_devices import PUBLISH_EVERY_S, House
 from market.agents.ports import SetPoints
 from market.devices.guard import Guard
@@ -39,6 +39,24 @@ def test_the_guard_accepts_a_house_for_two_hours(battery_w):
         assert guard.read(at_s).notes == ()
         guard.apply(SetPoints(until_s=at_s + 180, battery_w=battery_w, car_w=6_000, heat_pump_c=21.5))
     assert house.expired == 0
+
+
+def test_the_probe_reports_a_late_plan_and_a_home_that_stays_unsteered(monkeypatch):
+    clock = Mock(wraps=time, **{"time.return_value": 800})
+    monkeypatch.setattr(live_probe, "time", clock)
+    monkeypatch.setattr(live_probe, "EstimateWatch", lambda: Mock(figures=dict))
+    agent = Mock(plan=Mock(from_s=0), targets=Mock(start_s=0, end_s=900), telemetry=Mock(at_s=800))
+    probe = live_probe.Probe()
+    probe._linked = [agent]
+    probe._steer(Mock(), agent)
+    for now_s, from_s in ((810, 0), (941, 0), (942, 900), (1_000, 900)):
+        clock.time.return_value = now_s
+        agent.plan.from_s = from_s
+        probe._sample_plans()
+    figures = probe._figures()
+    assert figures["first_plans_s"] == 10
+    assert figures["longest_plan_delay_s"] == 42
+    assert figures["longest_unsteered_s"] == 200
 
 
 @pytest.mark.soak
