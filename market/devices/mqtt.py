@@ -146,7 +146,7 @@ class MqttDevices:
                 if name in _STATES and each.value is not None:
                     states[name] = each.value
                 if name in _WITH_AGE:
-                    ages_s[name] = round(now_s - each.sent_s)
+                    ages_s[name] = round(now_s - each.sent_s) if each.sent_s < now_s else 0
             elif name in _STATES:
                 stale.append(name)
         if self._broker.is_limited(self._home):
