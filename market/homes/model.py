@@ -5,9 +5,11 @@
 
 import warnings
 from collections.abc import Mapping, Sequence
+from typing import cast
 
 import cvxpy as cp
 import numpy as np
+from cvxpy.atoms.atom import Atom
 
 from market.homes.checks import FloatArray, SolveFailed
 from market.homes.devices.device import Data, DeviceModel, spread
@@ -18,6 +20,8 @@ from market.homes.own_sun import OwnSun
 
 CLARABEL_TIGHT = {"tol_gap_abs": 1e-11, "tol_gap_rel": 1e-11, "tol_feas": 1e-11}
 """Clarabel's default of 1e-8 is too coarse to check another solver to 1e-6."""
+
+_NUMBER = int | float | np.ndarray
 
 
 class HomeModel:
@@ -133,21 +137,30 @@ class HomeModel:
         clearing = self.trade_kwh == cp.sum(pair_kwh, axis=0)
         return cp.Problem(cp.Minimize(self.objective + trading), [*self.constraints, clearing]), q, pair_kwh
 
-    def schedule(self, home: Home | None = None) -> Schedule:
-        """Return the solved variables as a `Schedule`; pass `home` if another home built the model."""
+    def schedule(self, home: Home | None = None, leaves: Mapping[int, FloatArray] | None = None) -> Schedule:
+        """Return the solved variables as a `Schedule`.
+
+        If another home built the model, pass `home`, and as `leaves` its variables and parameters by ID.
+        """
+
+        def read(expression: cp.Expression) -> FloatArray:
+            if leaves is None:
+                return value_of(expression)
+            return np.array(_evaluate(expression, leaves), dtype=np.float64)
+
         home = home or self.home
         tariff, slots = home.tariff, home.slots
-        grid_kwh = value_of(self.grid_kwh)
-        fed_in_kwh = value_of(self.fed_in_kwh)
-        trade_kwh = value_of(self.trade_kwh)
-        device_costs = value_of(self.device_costs)
-        peak_kw = max(0.0, float(tariff.peak_draw(grid_kwh, trade_kwh).max())) / home.setting.slot_h
+        grid_kwh = read(self.grid_kwh)
+        fed_in_kwh = read(self.fed_in_kwh)
+        trade_kwh = read(self.trade_kwh)
+        device_costs = read(self.device_costs)
+        peak_kw = max(0.0, float(tariff.peak_draw(grid_kwh, trade_kwh).max())) / (home.slot_s / 3600)
         peak_cost = tariff.peak_price_per_kw * max(0.0, peak_kw - tariff.peak_so_far_kw)
         energy_costs = tariff.energy_prices(slots) * grid_kwh + tariff.neighbour_charges(slots) * np.maximum(
             trade_kwh, 0.0
         )
         incomes = tariff.feed_in_prices(slots) * fed_in_kwh
-        service_incomes = {name: value_of(income) for name, income in self.service_incomes.items()}
+        service_incomes = {name: read(income) for name, income in self.service_incomes.items()}
         service_costs = -sum(service_incomes.values(), start=np.zeros(slots))
         slot_costs = energy_costs - incomes + device_costs + service_costs
         return Schedule(
@@ -155,7 +168,7 @@ class HomeModel:
             trade_kwh=trade_kwh,
             grid_kwh=grid_kwh,
             fed_in_kwh=fed_in_kwh,
-            reduced_kwh=value_of(self.reduced_kwh),
+            reduced_kwh=read(self.reduced_kwh),
             peak_kw=peak_kw,
             objective=float(slot_costs.sum()) + peak_cost,
             energy_cost=float(energy_costs.sum()),
@@ -166,9 +179,9 @@ class HomeModel:
             service_income=-float(service_costs.sum()),
             slot_costs=slot_costs,
             service_incomes=service_incomes,
-            net_demand_kwh={name: value_of(part.net_demand_kwh) for name, part in self.parts.items()},
+            net_demand_kwh={name: read(part.net_demand_kwh) for name, part in self.parts.items()},
             devices={
-                name: {label: value_of(entry) for label, entry in part.series.items()}
+                name: {label: read(entry) for label, entry in part.series.items()}
                 for name, part in self.parts.items()
             },
         )
@@ -213,7 +226,7 @@ def sun_of(home: Home) -> FloatArray:
 
 def is_number(value: object) -> bool:
     """Tell whether a value is a number or array, and so becomes a parameter of a compiled problem."""
-    return isinstance(value, int | float | np.ndarray) and not isinstance(value, bool)
+    return isinstance(value, _NUMBER) and not isinstance(value, bool)
 
 
 def _as_constants(data: Data) -> Data:
@@ -262,6 +275,17 @@ def _reduced_draw(own: Data, grid_kwh: cp.Variable) -> tuple[cp.Expression, list
 def value_of(expression: cp.Expression) -> FloatArray:
     """Return the value of a solved expression."""
     return np.array(expression.value, dtype=np.float64)
+
+
+def _evaluate(expression: cp.Expression, leaves: Mapping[int, FloatArray]) -> object:
+    """Evaluate an expression without storing values in it, which is quicker and lets threads share it."""
+    if not expression.args:
+        value = leaves.get(getattr(expression, "id", -1))
+        return expression.value if value is None else value
+    if 0 in expression.shape:
+        return np.zeros(0)
+    arguments = [_evaluate(each, leaves) for each in expression.args]
+    return cast("Atom", expression).numeric(arguments)
 
 
 def solve_with_clarabel(problem: cp.Problem, *, subject: str) -> float:

@@ -8,7 +8,6 @@ from copy import copy
 from dataclasses import dataclass, field
 from functools import lru_cache
 from itertools import pairwise
-from threading import Lock
 from typing import Generic, TypeVar
 
 import cvxpy as cp
@@ -88,7 +87,6 @@ class CompiledModel:
         self._stated = HomeModel(
             home, [{**data, **own} for data, own in zip(given, self._parameters, strict=True)]
         )
-        self._lock = Lock()
         self._hold(given)  # cvxpy wants to see values, but compiles for any
         problem = self._stated.problem()
         compiled = problem.get_problem_data(cp.PIQP, enforce_dpp=True)[0]["param_prob"]
@@ -123,11 +121,11 @@ class CompiledModel:
 
     def schedule(self, home: Home, data: Sequence[Data], z: FloatArray) -> Schedule:
         """Convert the solution vector `z` of a home's programme into its `Schedule`."""
-        with self._lock:
-            self._hold(data)
-            for variable, at in self._variables:
-                variable.save_value(z[at].reshape(variable.shape))
-            return self._stated.schedule(home)
+        leaves = {variable.id: z[at].reshape(variable.shape) for variable, at in self._variables}
+        for parameters, known in zip(self._parameters, data, strict=True):
+            for name, parameter in parameters.items():
+                leaves[parameter.id] = np.asarray(known[name], dtype=np.float64)
+        return self._stated.schedule(home, leaves)
 
     def _hold(self, data: Sequence[Data]) -> None:
         for parameters, known in zip(self._parameters, data, strict=True):
@@ -175,7 +173,8 @@ class CompiledModel:
 
 def compiled_model(home: Home, data: Sequence[Data]) -> CompiledModel:
     """Return the compiled problem of homes like this one, whose data is `data`; compile it on first use."""
-    form = (home.slots, home.slot_s, home.setting.feed_in, home.tariff.peak_at_meter)
+    feeds_in = home.tariff.feed_in_price_per_kwh is not None
+    form = (home.slots, home.slot_s, feeds_in, home.tariff.peak_at_meter)
     devices = tuple((device.name, type(device)) for device in home.devices)
     return _compiled(Alike((form, devices, tuple(map(_form, data))), home))
 
@@ -187,7 +186,9 @@ def _compiled(homes: Alike[Home]) -> CompiledModel:
 
 def _form(data: Data) -> Hashable:
     """Return the part of this data that homes must share to use one compiled problem."""
-    return tuple((name, np.shape(value) if is_number(value) else value) for name, value in data.items())
+    return tuple(
+        (name, getattr(value, "shape", ()) if is_number(value) else value) for name, value in data.items()
+    )
 
 
 def _parameters(data: Data) -> dict[str, cp.Parameter]:

@@ -469,8 +469,9 @@ def _car(car: HomeCar, planned: SolvedPlan, prices: HorizonPrices, *, slot_h: fl
     levels_wh = np.array([planned.start.car_wh, *planned.car_wh])
     # A plan counts no more than the car's need, so a car that has taken more is not one that has left.
     levels_wh[0] = levels_wh[:2].min()
-    has_left = np.diff(levels_wh) < 0
-    taken_wh = np.where(has_left, levels_wh[1:], np.diff(levels_wh))
+    rises_wh = np.diff(levels_wh)
+    has_left = rises_wh < 0
+    taken_wh = np.where(has_left, levels_wh[1:], rises_wh)
     bought_wh = np.clip(planned.beyond_wh, 0, taken_wh)[1:] * (np.cumsum(has_left[1:]) == 0)
     later_per_kwh, most_w = prices.buy[1:], 1_000 * car.power_kw
 

@@ -1,7 +1,7 @@
 """Find the actions in a plan, each with its reason: a limit that binds, or else the energy's source."""
 
 from collections.abc import Iterator
-from itertools import groupby
+from itertools import pairwise
 
 import numpy as np
 import numpy.typing as npt
@@ -62,6 +62,7 @@ def actions_of(
         planner = PLANNERS[name]
         at_limit = planner.is_at_limit(day)
         causes = np.where(at_limit, -1, np.where(kwh > 0, main_source, 0))
+        own_kwh = np.clip(taken - spare_kwh, 0.0, np.abs(kwh))
         for run in _runs(kwh * 3600 / starts.step, causes):
             energy_kwh = float(kwh[run].sum())
             if abs(energy_kwh) < LEAST_KWH:
@@ -70,8 +71,7 @@ def actions_of(
             if at_limit[run.start]:
                 reason = planner.limit_reason
             elif energy_kwh < 0:
-                own_kwh = np.clip(taken - spare_kwh, 0.0, np.abs(kwh))[run].sum()
-                is_sold = trades_kwh[run].sum() < 0 and own_kwh < -energy_kwh / 2
+                is_sold = trades_kwh[run].sum() < 0 and own_kwh[run].sum() < -energy_kwh / 2
                 reason = ActionReason.NEIGHBOURS if is_sold else ActionReason.PRICE
             else:
                 reason = list(sources)[main_source[run.start]]
@@ -90,9 +90,8 @@ def actions_of(
 def _runs(power_kw: FloatArray, causes: npt.NDArray[np.int64]) -> Iterator[slice]:
     """Yield each run of slots in which a device keeps its direction and the cause of running."""
     directions = np.sign(power_kw) * (np.abs(power_kw) >= LEAST_KW)
-    first = 0
-    for (direction, _), slots in groupby(zip(directions.tolist(), causes.tolist(), strict=True)):
-        end = first + len(list(slots))
-        if direction:
+    changes = (directions[1:] != directions[:-1]) | (causes[1:] != causes[:-1])
+    firsts = np.flatnonzero(changes) + 1
+    for first, end in pairwise([0, *firsts.tolist(), directions.size]):
+        if directions[first]:
             yield slice(first, end)
-        first = end

@@ -139,7 +139,7 @@ def _car_can_wait_wh(home: Home, plan: Schedule) -> int:
     if charger is None:
         return 0
     charge_kwh = plan.net_demand_kwh[charger.name]
-    spare_kwh = np.cumsum(np.r_[0.0, (charger.most_kwh - charge_kwh)[1:]])
+    spare_kwh = np.cumsum(np.append(0.0, (charger.most_kwh - charge_kwh)[1:]))
     until_due_kwh = spare_kwh[next(iter(np.flatnonzero(charger.due_kwh)), -1)]
     return max(int(WH_PER_KWH * min(until_due_kwh / 2, charge_kwh[0])), 0)
 

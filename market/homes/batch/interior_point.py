@@ -93,7 +93,6 @@ def start(pattern: Pattern, values: BatchValues, at: Point, work: Work) -> None:
 @inner
 def approach(pattern: Pattern, values: BatchValues, at: Point, work: Work, goal: float) -> bool:
     """Iterate until the mean of s y (the duality measure) is at most `goal`; return whether it succeeded."""
-    k = at.s.shape[0]
     for _ in range(ITERATIONS):
         gradient(work.r, pattern, values, at.u, at.y, ALONE)
         inequality_residual(work.rc, pattern, values, at.u, ALONE)

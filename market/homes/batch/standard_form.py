@@ -5,6 +5,8 @@ sides; bounds become inequalities.
 """
 
 from dataclasses import dataclass
+from functools import lru_cache
+from typing import NamedTuple, cast
 
 import numpy as np
 import numpy.typing as npt
@@ -12,7 +14,7 @@ import scipy.sparse as sp
 from scipy.sparse.linalg import splu
 
 from market.homes.checks import FloatArray
-from market.homes.program import QuadraticProgram
+from market.homes.program import MAX_FORMS, Alike, QuadraticProgram
 
 IntArray = npt.NDArray[np.int64]
 
@@ -130,18 +132,20 @@ def _fixed_values(program: QuadraticProgram, at_most: Entries, equal: Entries) -
     factor = np.concatenate([program.G.data, program.A.data, -program.A.data])
     counts = factor != 0.0
     row, column, factor = row[counts], column[counts], factor[counts]
-    lower = program.lower.copy()
-    upper = program.upper.copy()
+    bounds = np.concatenate([program.lower, program.upper])
+    lower, upper = bounds.reshape(2, -1)
+    least_at = column + lower.size * (factor < 0)
     tolerance = FORCING_TOLERANCE * (1.0 + np.abs(limit))
     while True:
-        lows, highs = lower[column], upper[column]
-        least = np.where(factor > 0, lows, highs)
+        least = bounds[least_at]
         activity = np.bincount(row, factor * least, limit.size)
-        open_rows = np.bincount(row, lows < highs, limit.size) > 0
-        forcing = open_rows & (np.abs(activity - limit) <= tolerance)
-        if not forcing.any():
+        is_at_limit = np.abs(activity - limit) <= tolerance
+        entries = np.flatnonzero(is_at_limit[row])
+        is_open = (lower < upper)[column[entries]]
+        if not is_open.any():
             return np.where(lower == upper, lower, np.nan)
-        held = forcing[row]
+        forcing = np.bincount(row[entries], is_open, limit.size) > 0
+        held = entries[forcing[row[entries]]]
         lower[column[held]] = upper[column[held]] = least[held]
 
 
@@ -160,6 +164,7 @@ class StandardForm:
     P, A, C : their values, entry by entry
     fixed, free : (n,), the values of fixed variables, zero elsewhere; whether a variable is not fixed
     trade : (T,), which variables are the trade
+    structure : the key that homes must share to be solved in one batch
     """
 
     sizes: tuple[int, int, int]
@@ -173,22 +178,45 @@ class StandardForm:
     fixed: FloatArray
     free: npt.NDArray[np.bool_]
     trade: IntArray
+    structure: bytes
 
-    @property
-    def structure(self) -> bytes:
-        """The key that homes must share to be solved in one batch."""
-        indices = [part.tobytes() for entries in self.entries for part in (entries.row, entries.column)]
-        return b"|".join([repr(self.sizes).encode(), self.trade.tobytes(), *indices])
+
+class _Layout(NamedTuple):
+    """What programmes of one sparsity share: see `StandardForm`; and the variables with a finite bound."""
+
+    entries: tuple[Entries, Entries, Entries]
+    structure: bytes
+    G: Entries
+    below: IntArray
+    above: IntArray
+
+
+def _structure_key(program: QuadraticProgram, trade: IntArray) -> bytes:
+    """Return the positions of a programme's trade, finite bounds and entries."""
+    parts = [trade, np.isfinite(program.lower), np.isfinite(program.upper)]
+    for matrix in (program.P, program.A, program.G):
+        parts += [matrix.indptr, matrix.indices]
+    sizes = np.array([part.size for part in parts])
+    return b"".join(part.tobytes() for part in (sizes, *parts))
+
+
+@lru_cache(MAX_FORMS)
+def _layout_of(programs: Alike[QuadraticProgram]) -> _Layout:
+    program = programs.example
+    below = np.flatnonzero(np.isfinite(program.lower))
+    above = np.flatnonzero(np.isfinite(program.upper))
+    P, A, G = map(_entries, (program.P, program.A, program.G))
+    bound_rows = program.h.size + np.arange(below.size + above.size)
+    C = Entries(np.concatenate([G.row, bound_rows]), np.concatenate([G.column, below, above]))
+    return _Layout((P, A, C), cast("bytes", programs.form), G, below, above)
 
 
 def standardise(program: QuadraticProgram, trade: slice | IntArray) -> StandardForm:
     """Return the standard form of a home's programme, whose trade stands in the columns `trade`."""
-    n, k = program.c.size, program.h.size
-    below = np.flatnonzero(np.isfinite(program.lower))
-    above = np.flatnonzero(np.isfinite(program.upper))
-    P, A, G = map(_entries, (program.P, program.A, program.G))
-    bounds = below.size + above.size
-    C = Entries(np.concatenate([G.row, np.arange(k, k + bounds)]), np.concatenate([G.column, below, above]))
+    n = program.c.size
+    trade = np.arange(n)[trade]
+    key = _structure_key(program, trade)
+    (P, A, C), structure, G, below, above = _layout_of(Alike(key, program))
     C_values = np.concatenate([program.G.data, np.full(below.size, -1.0), np.ones(above.size)])
     d = np.concatenate([program.h, -program.lower[below], program.upper[above]])
     value = _fixed_values(program, G, A)
@@ -207,7 +235,8 @@ def standardise(program: QuadraticProgram, trade: slice | IntArray) -> StandardF
         d=np.where(used, d - held, 1.0),
         fixed=fixed,
         free=free,
-        trade=np.arange(n)[trade],
+        trade=trade,
+        structure=structure,
     )
 
 

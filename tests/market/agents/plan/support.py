@@ -26,7 +26,15 @@ def outlook(day):
     return Outlook(range(noon, noon + 86_400, 3600), ZONE, np.full(24, 5.0))
 
 
-def plan(*, sun_kwh=NOTHING, trades_wh=NOTHING, prices=CHEAP_FROM_TWO_TO_SIX, state=None, **devices):
+def plan(
+    *,
+    sun_kwh=NOTHING,
+    trades_wh=NOTHING,
+    prices=CHEAP_FROM_TWO_TO_SIX,
+    state=None,
+    with_actions=True,
+    **devices,
+):
     [planned] = plan_on(
         [Household(home="ann", meter="AT1", **devices)],
         [SlotTariff(prices, 0.0, 0.05)],
@@ -35,6 +43,7 @@ def plan(*, sun_kwh=NOTHING, trades_wh=NOTHING, prices=CHEAP_FROM_TWO_TO_SIX, st
         sun_kwh=1.0 * sun_kwh[None],
         trades_wh=trades_wh[None],
         states=[state or DeviceState()],
+        with_actions=with_actions,
     )
     return planned
 

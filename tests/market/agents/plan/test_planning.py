@@ -1,5 +1,6 @@
 """One home plans from noon to noon; a slot's number is the hours since noon."""
 
+from concurrent.futures import ThreadPoolExecutor
 from datetime import date, time
 
 import numpy as np
@@ -49,6 +50,25 @@ def test_a_car_goes_on_from_what_it_has_taken_and_no_more_when_energy_is_paid_fo
 def test_a_car_leaves_later_at_weekends_by_a_clock_that_has_changed():
     at_home = [np.count_nonzero(HomeCar().departures(outlook(date(2026, 3, day)))) for day in (26, 27, 28)]
     assert at_home == [14, 17, 16]
+
+
+def test_a_car_is_away_in_the_slots_in_which_it_returns_and_leaves():
+    car = HomeCar(returns=time(17, 10), leaves=time(6, 50))
+    assert np.flatnonzero(car.departures(outlook(MONDAY))).tolist() == list(range(6, 18))
+
+
+def test_a_plan_without_actions_is_otherwise_the_same():
+    explained = plan(car=HomeCar())
+    explained.actions.clear()
+    assert plan(car=HomeCar(), with_actions=False) == explained
+
+
+def test_a_plan_depends_neither_on_earlier_plans_nor_on_other_threads():
+    cars = [HomeCar(need_kwh=need_kwh, min_power_kw=3.0) for need_kwh in range(4, 12)]
+    in_turn = [plan(car=car) for car in cars]
+    with ThreadPoolExecutor(2) as pool:
+        backwards = list(pool.map(lambda car: plan(car=car), reversed(cars)))
+    assert backwards[::-1] == in_turn
 
 
 @pytest.mark.parametrize("currency", [1, 400])

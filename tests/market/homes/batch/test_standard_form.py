@@ -1,7 +1,9 @@
+from dataclasses import replace
+
 import numpy as np
 import pytest
 
-from market.homes.batch.standard_form import _entries, _fixed_values
+from market.homes.batch.standard_form import Elimination, _entries, _fixed_values, standardise
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.solver import HomeSolver
 from tests.market.homes.samples import SUN, home, hvac
@@ -32,3 +34,15 @@ def test_fixed_variables_come_back_in_the_answer():
     still = home(MustRun(np.ones(24)), trade_limit_kwh=0.5)
     trade = HomeSolver(still).solve_exchange(np.full(24, -1.0), np.zeros(24), 0.01)
     assert trade == pytest.approx(np.full(24, 0.5), abs=1e-12)
+
+
+def test_programmes_that_differ_only_in_a_missing_bound_have_different_structures():
+    solver = HomeSolver(home(MustRun(np.ones(24))))
+    unbounded = replace(solver.program, upper=solver.program.upper + np.inf)
+    assert solver.standard.structure != standardise(unbounded, solver.trade).structure
+
+
+def test_a_stage_ends_before_the_first_column_that_it_updates():
+    # Column 0 updates column 2, and columns 1 and 2 update column 4.
+    elimination = Elimination(np.arange(5), start=np.array([0, 1, 2, 3, 3, 3]), below=np.array([2, 4, 4]))
+    assert elimination.stages().tolist() == [0, 2, 4, 5]
