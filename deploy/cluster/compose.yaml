@@ -12,8 +12,12 @@ x-dask: &dask
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   tmpfs: [/tmp]
-  volumes: [".:/srv/wattloom:ro"]
-  environment: {DASK_CONFIG: dask.yaml, XDG_CACHE_HOME: /tmp/cache}
+  working_dir: /etc/cluster
+  volumes: [".:/etc/cluster:ro", "home:/srv/wattloom"]  # the home folder keeps the compiled solver
+  environment: {DASK_CONFIG: dask.yaml}
+
+volumes:
+  home: {}
 
 services:
   scheduler:

@@ -18,7 +18,7 @@ distributed:
   nanny:
     pre-spawn-environ:
       NUMBA_NUM_THREADS: 1
-      MALLOC_TRIM_THRESHOLD_: null  # with Dask's value, the solver's arrays are slow to allocate
+      MALLOC_TRIM_THRESHOLD_: null  # keep freed memory, which the next solve needs again
   # By default, each idle process spends a few percent of a core on watching itself.
   admin:
     tick: {interval: 1s, cycle: 10s, limit: 30s}

@@ -28,7 +28,7 @@ from market.households.readings import Reading, Source
 from wattloom.processes import check_stop
 
 HOMES_PER_TASK: Final = 64
-"""The most homes that are simulated together. A task then frees its worker for a slot's plans in seconds."""
+"""The most homes that are simulated together. A slot's plans may have to wait for one such task."""
 
 _LARGEST_HOME: Final = Household(home="largest", meter="", connection_kw=CONNECTION_KW[1])
 

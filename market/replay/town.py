@@ -212,6 +212,8 @@ def _reopen(path: Path, measured: MeasuredDays) -> Town:
     records.close()
     if not meters or not meters <= {each.home_id for each in measured.homes}:
         raise SettingsError(f"{path}: is a market of other homes; name a new folder with --to")
+    if not town.is_simulated:
+        raise SettingsError(f"{path}: is a real market; name a new folder with --to")
     return town
 
 

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
 
@@ -90,12 +91,14 @@ class _Request:
     circumstances : see `Agent.circumstances`; empty if the request must be made again
     limits : a hash of the home's share of the grid's limits; 0 without any
     since_s : the monotonic time since which the home waits for a plan; None once it has one
+    followed : the last plan that was made with telemetry; one that is made during a gap has no devices
     """
 
     circumstances: tuple[object, ...]
     limits: int
     promises: list[AgentPromise]
     since_s: float | None
+    followed: Plan | None
 
 
 _Requests = dict[Agent, _Request]
@@ -205,7 +208,8 @@ class Planner:
                 or not self._holds(agent, last)
             ):
                 since_s = time.monotonic() if last is None or last.since_s is None else last.since_s
-                due[agent] = _Request((), limits, own, since_s)
+                followed = agent.plan if last is None else last.followed
+                due[agent] = _Request((), limits, own, since_s, followed)
         self._requests.update(due)
         return due
 
@@ -229,7 +233,7 @@ class Planner:
         else:
             jobs = [job for inputs in batches_of(slot) for job in prepare_jobs(inputs)]
         for job in jobs:
-            _set_interim_targets(job)
+            _set_interim_targets(job, requests)
         for agent, request in requests.items():
             request.circumstances = agent.circumstances(start_s)  # with the appliances' new starts
             if not jobs:
@@ -242,7 +246,10 @@ class Planner:
         jobs = [job]
         try:
             if not slot.faults:
-                promises = await weigh_promises(slot.agents, slot.promises, slot.starts.start, self._executor)
+                unchanged = partial(self._unchanged, requests)
+                promises = await weigh_promises(
+                    slot.agents, slot.promises, slot.starts.start, self._executor, unchanged=unchanged
+                )
                 if promises != slot.promises:
                     jobs = await self._executor.between_ticks(self._prepare_again, job, requests, promises)
             for weighed in jobs:
@@ -268,18 +275,22 @@ class Planner:
         exchange = slot.exchange._replace(envelopes=slot.envelopes).of(rows)
         return self._prepare(current, slot.starts.start, exchange, slot.faults)
 
-    def _save(self, job: PlanJob, requests: _Requests, plans: Sequence[Plan]) -> None:
-        """Save the plans whose requests still hold, also against changes since the last tick."""
-        batch.reload_households(job.slot.agents)
-        read_runs(job.slot.agents, self._read_s)
-        current = {
-            agent: plan
-            for agent, plan in complete_plans(job.slot, plans).items()
-            if agent.devices is not None and self._holds(agent, requests[agent])
+    def _unchanged(self, requests: _Requests, agents: Sequence[Agent]) -> set[Agent]:
+        """Return the agents whose requests still hold, also against changes since the last tick."""
+        batch.reload_households(agents)
+        read_runs(agents, self._read_s)
+        return {
+            agent for agent in agents if agent.devices is not None and self._holds(agent, requests[agent])
         }
-        batch.save_plans(current)
-        for agent in current:
+
+    def _save(self, job: PlanJob, requests: _Requests, plans: Sequence[Plan]) -> None:
+        unchanged = self._unchanged(requests, job.slot.agents)
+        completed = complete_plans(job.slot, plans)
+        batch.save_plans({agent: plan for agent, plan in completed.items() if agent in unchanged})
+        for agent in unchanged:
             requests[agent].since_s = None
+            if agent.telemetry is not None:
+                requests[agent].followed = agent.plan
 
 
 async def _read_grid(agents: Sequence[Agent], start_s: int) -> tuple[Envelopes, list[list[AgentPromise]]]:
@@ -314,10 +325,17 @@ def _urgency(agent: Agent, request: _Request) -> tuple[bool, int]:
     return not is_urgent, 0 if agent.plan is None else agent.plan.from_s
 
 
-def _set_interim_targets(job: PlanJob) -> None:
+def _set_interim_targets(job: PlanJob, requests: _Requests) -> None:
     """Put this slot's targets and promises into the agents' last plans. The store keeps those unchanged."""
-    work = job.work
-    all_targets = interim_targets(work) if isinstance(work, PlanTask) else [plan.course for plan in work]
-    for agent, targets, promises in zip(job.slot.agents, all_targets, job.slot.promises, strict=True):
+    followed = [requests[agent].followed for agent in job.slot.agents]
+    if isinstance(job.work, PlanTask):
+        all_targets = interim_targets(job.work, followed)
+    else:
+        all_targets = [plan.course for plan in job.work]
+    for agent, last, targets in zip(job.slot.agents, followed, all_targets, strict=True):
         if agent.plan is not None:
-            agent.plan = replace(agent.plan, course=targets, pledges=promises)
+            is_cooling = (
+                last or agent.plan
+            ).is_cooling  # the mode for which the thermostat's target is meant
+            promises = requests[agent].promises
+            agent.plan = replace(agent.plan, course=targets, pledges=promises, is_cooling=is_cooling)

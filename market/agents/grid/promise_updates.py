@@ -6,7 +6,7 @@ plan knows.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -82,9 +82,17 @@ async def read_promises(agents: Sequence[Agent], start_s: int) -> list[list[Agen
 
 
 async def weigh_promises(
-    agents: Sequence[Agent], known: Sequence[list[AgentPromise]], start_s: int, executor: Executor
+    agents: Sequence[Agent],
+    known: Sequence[list[AgentPromise]],
+    start_s: int,
+    executor: Executor,
+    *,
+    unchanged: Callable[[Sequence[Agent]], Collection[Agent]] = set,
 ) -> list[list[AgentPromise]]:
-    """Weigh the promises that are due, submit their new powers, and return all promises of each agent."""
+    """Weigh the promises that are due, submit their new powers, and return all promises of each agent.
+
+    Weighing can take minutes, so a power is submitted only for the agents that `unchanged` then returns.
+    """
     found = [list(promises) for promises in known]
     services = agents[0].ledger.services
     if services is None:
@@ -110,11 +118,11 @@ async def weigh_promises(
         except (WattloomError, TimeoutError) as error:
             log.warning("an event is not weighed", programme=event.programme_id, reason=str(error))
             continue
-        submitted = await asyncio.gather(
-            *(_submit(services, *both) for both in zip(due, weighed, strict=True))
-        )
-        for (row, at), promise in zip(places.items(), submitted, strict=True):
-            found[row][at] = promise
+        current = await executor.between_ticks(unchanged, due)
+        valid = {row: promise for row, promise in zip(places, weighed, strict=True) if agents[row] in current}
+        submitted = await asyncio.gather(*(_submit(services, agents[row], valid[row]) for row in valid))
+        for row, promise in zip(valid, submitted, strict=True):
+            found[row][places[row]] = promise
     return found
 
 

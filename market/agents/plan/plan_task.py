@@ -35,7 +35,7 @@ class PlanTask:
     Attributes
     ----------
     habits : empty if the community's usual flow is unknown
-    last_plans : None for a home that has no plan, or whose last planning has failed
+    last_plans : None for a home that has no plan
     are_shown : False if nobody reads the plans, so that only those are solved that steer devices
     """
 
@@ -75,7 +75,7 @@ def solve_plans(task: PlanTask) -> list[Plan]:
     return each_apart(range(len(task.tariffs)), lambda rows: _plans_together(task.of(list(rows))), failed)
 
 
-def interim_targets(task: PlanTask) -> list[SlotTargets | None]:
+def interim_targets(task: PlanTask, last_plans: Sequence[Plan | None]) -> list[SlotTargets | None]:
     """Return the targets that follow from the last plans, under the present prices, limits and promises.
 
     This needs no solver. A home without a recent plan gets None, which releases its devices.
@@ -84,8 +84,9 @@ def interim_targets(task: PlanTask) -> list[SlotTargets | None]:
     unbound_wh = task.exchange.aims_wh - task.exchange.trades_wh
     followed = {
         row: _followed(task, row, plan, unbound_wh=unbound_wh[row])
-        for row, plan in enumerate(task.last_plans)
-        if plan is not None and plan.net_wh and 0 <= task.starts.start - plan.from_s < max_age_s
+        for row, plan in enumerate(last_plans)
+        if plan is not None and plan.course is not None and plan.net_wh
+        if 0 <= task.starts.start - plan.from_s < max_age_s
     }
     found: list[SlotTargets | None] = each_apart(
         list(followed),
@@ -93,7 +94,7 @@ def interim_targets(task: PlanTask) -> list[SlotTargets | None]:
         lambda _row, _cause: None,
     )
     by_row = dict(zip(followed, found, strict=True))
-    return [by_row.get(row) for row in range(len(task.last_plans))]
+    return [by_row.get(row) for row in range(len(last_plans))]
 
 
 def no_plan(cause: str) -> AgentFault:
@@ -151,6 +152,7 @@ def _solve(task: PlanTask) -> list[SolvedPlan]:
         envelopes=task.envelopes,
         obligations=task.obligations,
         uses_batches=task.uses_batches,
+        with_actions=task.are_shown,
     )
 
 

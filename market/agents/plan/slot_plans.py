@@ -178,7 +178,7 @@ def _task_of(slot: PlanningInputs, *, are_shown: bool) -> PlanTask:
 
 def _last_plan(agent: Agent) -> Plan | None:
     """Return the part of an agent's plan that a task needs. Its faults would name the home and its broker."""
-    if agent.plan is None or any(fault.kind == "plan" for fault in agent.plan.faults):
+    if agent.plan is None:
         return None
     return replace(agent.plan, course=None, faults=[], pledges=[], house=None)
 

@@ -198,4 +198,6 @@ def _describe(error: BaseException) -> str:
     """Return the first cause of an error, because Dask reports a refused certificate as a timeout."""
     while isinstance(error.__cause__, Exception):
         error = error.__cause__
+    if isinstance(error, ssl.SSLError) or "SSLError" in str(error):
+        return f"TLS has failed; check that all certificates are valid and from the same CA ({error})"
     return " ".join(str(error).split())[:300] or "the scheduler or a worker does not answer"

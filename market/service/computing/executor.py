@@ -25,11 +25,11 @@ SMALL_MARKET: Final = 250
 """A market with at most this many hosted homes that have devices starts no process."""
 
 TIMEOUTS_S: Final[dict[TaskKind, float]] = {
-    "plans": 90,
+    "plans": 120,
     "promises": 120,
     "session": 120,
-    "estimate": 180,
-    "joint_plan": 900,
+    "estimate": 600,
+    "joint_plan": 1_800,
 }
 """The time after which a task counts as hanging. It includes compiling the solver in a new worker."""
 

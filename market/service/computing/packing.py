@@ -56,6 +56,7 @@ class _AnonymousPickler(pickle.Pickler):
                 former_meters=(),
                 own_agent="",
                 appliances=(),
+                consents=tuple(replace(consent, since_s=None) for consent in value.consents),
                 since=None,
                 until=None,
                 trades_from=None,

@@ -204,12 +204,11 @@ async def _commit_readings(market: Market, homes: _Selection, statements: Sequen
         statement.party_id for statement, reading in pairs if min(reading.quality) == Quality.MEASURED
     }
     await _withdraw(market, [each for each in statements if each.party_id not in measured], homes.before)
-    market.records.put_statements(statements)
+    await asyncio.to_thread(market.records.put_statements, statements)
     vouched = {each.digest for each in homes.before.values() if each.quality is Vouching.MEASURED}
     unsigned = measured - homes.signed.keys()
-    await _vouch(
-        market, [each for each in statements if each.party_id in unsigned and each.digest not in vouched]
-    )
+    new = (each for each in statements if each.party_id in unsigned and each.digest not in vouched)
+    await _vouch(market, await asyncio.to_thread(list, new))  # hashing a town's statements takes seconds
     return measured
 
 

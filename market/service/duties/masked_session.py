@@ -153,7 +153,7 @@ async def answer_for_hosted(market: Market, session_id: str, homes: ManyHomes, s
     )
     planned = await host.run(session_id, homes, **start.plans_kwh)
     by_home = planned.by_home(each.home_id for each in homes.homes)
-    market.records.put_day_plans(start.terms.slot_start_s, *by_home)
+    await asyncio.to_thread(market.records.put_day_plans, start.terms.slot_start_s, *by_home)
 
 
 def passing_deadlines(market: Market) -> Deadline:

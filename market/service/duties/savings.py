@@ -21,7 +21,7 @@ from market.service.market import Market
 from market.tariffs.tariff import TariffError
 from market.town.agenda import Duty
 from network.client import Refused
-from wattloom.health import Part, State
+from wattloom.health import Part, State, is_foreseen, reason_of
 from wattloom.logs import log
 from wattloom.supervision import Task
 
@@ -32,7 +32,7 @@ RESUMED_DAYS: Final = 7
 ESTIMATING: Final = Task(
     Part.MARKET,
     "estimating",
-    "Hosted homes: the savings of the last days leave out what steering has cost. Bills are not affected.",
+    "Hosted homes: the savings of the last days are not shown yet. Bills are not affected.",
     "Remove the cause that the check names. The service then makes up for the estimates.",
     does="estimates each day's savings",
     fails_as=State.WARNING,
@@ -82,8 +82,16 @@ def _days_without_totals(market: Market) -> list[date]:
 async def _finish_day(market: Market, day: date, due: set[date]) -> None:
     try:
         await estimate_savings(market, await asyncio.to_thread(_homes_without_estimate, market, day), day)
-    except TariffError as error:
-        log.warning("a day has no estimate of savings", day=str(day), reason=str(error))
+    except Exception as error:
+        if is_foreseen(error) and not isinstance(error, TariffError):
+            raise  # such as a database that is away, so the day is tried again
+        # This would fail again, and hold up all later days. The day's totals count its homes as gaps.
+        log.warning(
+            "a day has no estimate of savings",
+            day=str(day),
+            reason=reason_of(error),
+            exc_info=not is_foreseen(error),
+        )
     async with market.billing:
         try:
             await _save_totals(market, day)

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from chaincode.services.records import Call
 from market.agents.grid.envelopes import Envelopes
 from market.agents.ledger import StandaloneLedger
+from market.agents.ports import DeviceError
 from market.agents.simulated import SimulatedDevices
 from market.devices.guard import Guard
 from market.executor import Executor
@@ -196,3 +197,24 @@ async def test_a_plan_that_cannot_be_stored_fails_the_check_and_is_made_again(st
     assert (await street.tick(18.01)).car_w == 0
     await street.finish_plans()
     assert street.records.plans()["ann"].from_s == at(18)
+
+
+async def test_after_a_gap_in_its_telemetry_a_home_follows_the_plan_from_before_the_gap(street, monkeypatch):
+    await street.start(CAR_ONLY, 18)
+    with monkeypatch.context() as patch:
+        patch.setattr(street.agent.devices.link, "read", Mock(side_effect=DeviceError("silent")))
+        assert await street.tick(18.01) is None
+        await street.finish_plans()
+    street.executor.is_open.clear()
+    assert (await street.tick(18.02)).car_w == 0
+
+
+@pytest.mark.parametrize("changes", [False, True])
+async def test_a_promise_is_submitted_only_if_the_settings_it_was_weighed_for_still_hold(street, changes):
+    await street.start(BATTERY_ONLY, 12)
+    grid = street.ledger.services = grid_of(RESERVE, range(21, 24), most_w=500)
+    await street.tick(12.01)
+    if changes:
+        street.records.change_household("ann", battery=replace(ANN.battery, reserve_share=1.0))
+    await street.finish_plans()
+    assert bool(grid.promise_of.power_w) is not changes
