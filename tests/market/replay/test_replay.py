@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.commands.market.example import open_example
+from market.households.household import Household
 from market.households.readings import Source
 from market.read_model.views import Views
 from market.replay.run import replay
@@ -64,7 +65,7 @@ def test_homes_save_as_much_by_admm_on_the_ledger_as_when_they_agree_before(tmp_
     assert saved["admm"] == pytest.approx(saved["second-order"], rel=0.1)
 
 
-def test_a_replay_leaves_a_market_of_other_homes_alone(tmp_path, data):
+def test_a_replay_leaves_a_real_market_alone(tmp_path, data):
     settings = TEMPLATE.substitute(
         organisation="town",
         chain_id="town",
@@ -75,6 +76,9 @@ def test_a_replay_leaves_a_market_of_other_homes_alone(tmp_path, data):
     )
     Town.create(tmp_path / "town", settings, now_s=0)
     with pytest.raises(SettingsError, match="a market of other homes"):
+        live(tmp_path / "town", data, days=1)
+    Town(tmp_path / "town").add_homes([Household(home="ann", meter="h0")], now_s=0)
+    with pytest.raises(SettingsError, match="a real market"):
         live(tmp_path / "town", data, days=1)
 
 
