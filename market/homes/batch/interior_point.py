@@ -91,7 +91,9 @@ def start(pattern: Pattern, values: BatchValues, at: Point, work: Work) -> None:
 
 
 @inner
-def approach(pattern: Pattern, values: BatchValues, at: Point, work: Work, goal: float) -> bool:
+def approach(
+    pattern: Pattern, values: BatchValues, at: Point, work: Work, goal: float, least_rho: float
+) -> bool:
     """Iterate until the mean of s y (the duality measure) is at most `goal`; return whether it succeeded."""
     for _ in range(ITERATIONS):
         gradient(work.r, pattern, values, at.u, at.y, ALONE)
@@ -99,7 +101,7 @@ def approach(pattern: Pattern, values: BatchValues, at: Point, work: Work, goal:
         mean = _prepare(at, work)
         if not mean > goal:
             return not np.isnan(mean)
-        rho = min(MAX_RHO, max(LEAST_RHO, 1e-2 * mean))
+        rho = min(MAX_RHO, max(least_rho, 1e-2 * mean))
         factor(work.factors, pattern, values, work.w, rho, rho, ALONE)
         _direction(pattern, values, work)
         _correct(at, work, mean)

@@ -21,7 +21,7 @@ import numpy as np
 import numpy.typing as npt
 
 from market.homes.batch.compiled import ALONE, compiled, inner
-from market.homes.batch.interior_point import Point, Work, approach, new_point, new_work, start
+from market.homes.batch.interior_point import LEAST_RHO, Point, Work, approach, new_point, new_work, start
 from market.homes.batch.linear_algebra import factor, gradient, inequality_residual, of_group, solve
 from market.homes.batch.pattern import BatchValues, Pattern
 from market.homes.checks import FloatArray
@@ -157,6 +157,10 @@ class Optima(NamedTuple):
 CLOSE_GAP, CLOSE_RESIDUAL = 1e-8, 1e-6
 """Tolerances of an inexact answer: the mean of slack times multiplier, and the largest residual."""
 
+STABLE_RHO = 1e-8
+"""The least proximal term of a second try. With `LEAST_RHO`, rounding spoils the last steps of about one plan
+in 200, and the other solvers take up to fifty times as long."""
+
 
 @compiled
 def optimise(
@@ -189,11 +193,14 @@ def optimise(
 @inner
 def _close(pattern: Pattern, values: BatchValues, u: FloatArray, at: Point, work: Work) -> bool:
     """Write an interior point into `u`; tell whether it is close to the optimum."""
-    start(pattern, values, at, work)
-    is_near = approach(pattern, values, at, work, CLOSE_GAP)
-    for i in range(u.shape[0]):
-        u[i, 0] = at.u[i, 0]
-    return is_near and max(_largest(work.r), _largest(work.rc)) <= CLOSE_RESIDUAL
+    for least_rho in (LEAST_RHO, STABLE_RHO):
+        start(pattern, values, at, work)
+        is_near = approach(pattern, values, at, work, CLOSE_GAP, least_rho)
+        for i in range(u.shape[0]):
+            u[i, 0] = at.u[i, 0]
+        if is_near and max(_largest(work.r), _largest(work.rc)) <= CLOSE_RESIDUAL:
+            return True
+    return False
 
 
 @inner
@@ -205,7 +212,7 @@ def _halfway(pattern: Pattern, values: BatchValues, optima: Optima, home: int, a
             values.diagonal, values.off, values.C, values.products, optima.unpriced[home], values.d
         )
         start(pattern, unpriced, halfway, work)
-        optima.begun[home] = approach(pattern, unpriced, halfway, work, HALFWAY)
+        optima.begun[home] = approach(pattern, unpriced, halfway, work, HALFWAY, LEAST_RHO)
     for i in range(at.u.shape[0]):
         at.u[i, 0] = halfway.u[i, 0]
     for i in range(at.s.shape[0]):
@@ -225,7 +232,7 @@ def _onwards(
 ) -> bool:
     """Approach the optimum by the interior-point method, then call `finish`; return whether it is proven."""
     for goal in NEAR:
-        if not approach(pattern, values, at, work, goal):
+        if not approach(pattern, values, at, work, goal, LEAST_RHO):
             return False
         for i in range(u.shape[0]):
             u[i, 0] = at.u[i, 0]
