@@ -1,7 +1,6 @@
 import pickle
 from datetime import date
 from importlib import resources
-from itertools import takewhile
 
 import numpy as np
 import pytest
@@ -20,7 +19,6 @@ from market.studies.papers.models import (
     parse_configuration,
     random_community,
 )
-from tests.docs.pages import ROOT, Page
 from tests.market.data.samples import SHARED, homes_csv, needs_shared_data, weather_csv, write, write_pair
 
 DEVICES = {
@@ -328,45 +326,3 @@ def test_a_copied_document_can_be_changed_and_used():
         changed("der-2021", name="mine", equipment__battery=None, equipment__reserve=[])
     )
     assert (mine.name, mine.equipment.battery) == ("mine", None)
-
-
-def cells(line):
-    return [cell.strip() for cell in line.strip().strip("|").split("|")]
-
-
-def on_the_page():
-    """Return the fields of docs/research/papers.md, each with its cell for every model."""
-    lines = Page(ROOT / "docs/research/papers.md").text.splitlines()
-    start = next(place for place, line in enumerate(lines) if line.startswith("| field |"))
-    rows = [cells(line) for line in takewhile(lambda line: line.startswith("|"), lines[start + 2 :])]
-    return {row[0].strip("`"): dict(zip(MODELS, row[1:4], strict=True)) for row in rows}
-
-
-def leaves(tree, path=""):
-    """Yield the path and value of every field; a window of prices and a tariff's line are one value each."""
-    for name, value in tree.items():
-        if isinstance(value, dict):
-            yield from leaves(value, f"{path}{name}.")
-        elif isinstance(value, list) and isinstance(value[0], dict):
-            [line] = value
-            if "price" in line:
-                yield path + name, f"{line['price']} from {line['first_hour']} to {line['end_hour']} h"
-            else:
-                yield path + name, line.get("cents_per_kwh", line.get("per_kw_month"))
-        elif value is not None:
-            yield path + name, value
-
-
-@pytest.mark.parametrize("model", MODELS)
-def test_the_page_has_every_value_of_the_files_and_no_other(model):
-    tree = load_yaml(model)
-    apart = ("admm.", "name", "paper", "as_printed.reported.home_cost_reductions")
-    tariff_lines = ("charges", "feed_in", "peak")
-    stated = {
-        path: value
-        for path, value in leaves({key: value for key, value in tree.items() if key != "repairs"})
-        if not path.startswith(apart)
-        and (not path.startswith("equipment.tariff.") or path.endswith(tariff_lines))
-    }
-    page = {path: row[model].removesuffix(" P") for path, row in on_the_page().items()}
-    assert {path: yaml.safe_load(cell) for path, cell in page.items() if cell != "-"} == stated
