@@ -318,7 +318,8 @@ async def _match_homes(market: Market) -> None:
 
     await asyncio.to_thread(copy_homes, market.town, [each for each in households if each.home in present])
     await in_turns(changes())
-    returned = {note.parent.name for note in market.town.keys.glob(f"*/{RETURNING}")}
+    notes = await asyncio.to_thread(list, market.town.keys.glob(f"*/{RETURNING}"))
+    returned = {note.parent.name for note in notes}
     returned &= present.keys() - shut_out
     await in_turns(_finish_return(market, each) for each in households if each.home in returned)
     await _allow_own_credit(market, len(present))
