@@ -1,6 +1,6 @@
 """Fits the calculator of `wattloom loadtest size`, and writes its tables into the capacity guide.
 
-    python -m benchmarks.capacity small.json large.json orders.json --hosted towns.jsonl
+    python -m benchmarks.capacity small.json large.json orders.json --hosted towns.jsonl --live live.json
 
 Costs that no file has measured stay as they are. So the report of `wattloom loadtest run orders`, or of
 `wattloom loadtest matrix`, fits the costs of orders alone.
@@ -19,6 +19,7 @@ from loadtest.generator.traffic import Traffic
 from loadtest.report import sizing, tables
 from loadtest.report.records import read_report
 from loadtest.report.town_sizing import HostedCosts, check_town, find_limits, size_town
+from wattloom import DAY_S
 
 GUIDE: Final = PERFORMANCE.parents[1] / "how-to" / "operator" / "capacity.md"
 HOMES: Final = (100, 1_000, 10_000)
@@ -37,22 +38,24 @@ def size_tables(costs: sizing.Costs) -> dict[str, tables.Table]:
     }
 
 
-def hosted_costs(file: Path) -> HostedCosts:
-    """Return the costs of the largest town in the output of `benchmarks.town`; memory takes two sizes."""
-    lines = map(json.loads, file.read_text(encoding="utf-8").splitlines())
+def hosted_costs(replays: Path, live_run: Path) -> HostedCosts:
+    """Return a home's costs from the output of `benchmarks.town`, and of a larger `benchmarks.live_town`."""
+    lines = map(json.loads, replays.read_text(encoding="utf-8").splitlines())
     towns = {each["homes"]: each for each in lines if each["release"] == "this" and "failed" not in each}
-    if len(towns) < 2:
-        raise typer.BadParameter(f"{file}: needs towns of two sizes")
-    small = towns[min(towns)]
-    large = towns[max(towns)]
-    home_mb = max(0, large["peak_mb"] - small["peak_mb"]) / (large["homes"] - small["homes"])
-    tables_bytes = large["last_day_table_bytes_per_home"]  # the file's free pages would hide some growth
-    daily = ("cpu_s", "records_bytes", "views_bytes")
+    live = json.loads(live_run.read_bytes())
+    if not towns or max(towns) >= live["homes"]:
+        raise typer.BadParameter(f"{replays}: needs a town that is smaller than the live one")
+    replay = towns[max(towns)]
+    home_mb = max(0, live["peak_mb"] - replay["peak_mb"]) / (live["homes"] - replay["homes"])
+    steering_cores = live["service_cpu_s"] / (60 * live["minutes"] * live["homes"])
+    tables_bytes = replay["last_day_table_bytes_per_home"]  # the file's free pages would hide some growth
     return HostedCosts(
-        memory_mb=round(small["peak_mb"] - home_mb * small["homes"]),
+        cpu_s=round(replay["cpu_s_per_home_and_day"] + steering_cores * DAY_S, 2),
+        memory_mb=round(replay["peak_mb"] - home_mb * replay["homes"]),
         home_memory_mb=round(home_mb, 3),
         ledger_bytes=sum(tables_bytes.get(each, 0) for each in ("blocks", "state", "dropped")) + PAYING_BYTES,
-        **{name: large[f"{name}_per_home_and_day"] for name in daily},
+        records_bytes=replay["records_bytes_per_home_and_day"],
+        views_bytes=replay["views_bytes_per_home_and_day"],
     )
 
 
@@ -61,12 +64,15 @@ def main(
         list[Path] | None, typer.Argument(help="Reports of `wattloom loadtest run town` and `orders`.")
     ] = None,
     hosted: Annotated[Path | None, typer.Option(help="Output of `python -m benchmarks.town`.")] = None,
+    live: Annotated[Path | None, typer.Option(help="Output of `python -m benchmarks.live_town`.")] = None,
 ) -> None:
     """Write the costs and the guide's tables, and print the costs as JSON."""
     read = [read_report(each) for each in reports or ()]
     costs = sizing.costs_of(read)
-    if hosted:
-        costs = replace(costs, hosted=hosted_costs(hosted))
+    if hosted and live:
+        costs = replace(costs, hosted=hosted_costs(hosted, live))
+    elif hosted or live:
+        raise typer.BadParameter("give both --hosted and --live")
     sizing.OUR_COSTS.write_bytes(text := msgspec.json.format(msgspec.json.encode(costs)) + b"\n")
     notes = {"towns": f"\nFitted on {costs.town.ledger}.\n", "orders": f"\nFitted on {costs.ledger}.\n"}
     for name, table in size_tables(costs).items():

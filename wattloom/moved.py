@@ -380,6 +380,7 @@ MOVED: dict[str, str] = {
     "market.agents.planning:Planned": "market.agents.plan.planning:SolvedPlan",
     "market.agents.reasons:Reason": "market.agents.plan.reasons:ActionReason",
     "market.agents.slot_plans:Slot": "market.agents.plan.slot_plans:PlanningInputs",
+    "market.agents.batch:PLAIN_TOGETHER": "market.agents.plan.slot_plans",
     "market.agents.store:Basis": "market.agents.store:PlanBasis",
     "market.agents.store:Fault": "market.agents.store:AgentFault",
     "market.grid.baselines:Profile": "market.grid.baselines:DayProfile",

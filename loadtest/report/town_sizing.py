@@ -1,7 +1,7 @@
 """Estimates the resources of a town's servers from their idle cost and their cost per activity.
 
 A run of the scenario `town` gives both, from its steps with one activity alone and from its session. What
-hosted homes cost in a whole day comes from a replay. A larger town checks the model.
+hosted homes cost in a whole day comes from a replay and a live run. A larger town checks the model.
 """
 
 import math
@@ -100,12 +100,12 @@ class TownCosts(Struct, frozen=True, kw_only=True):
 
 
 class HostedCosts(Struct, frozen=True, kw_only=True):
-    """The resources that one hosted home uses per day, measured by `python -m benchmarks.town`.
+    """The resources that one hosted home uses per day, measured by `benchmarks.town` and `live_town`.
 
     Attributes
     ----------
-    cpu_s : of the service with its solo ledger: slots, session and bill
-    memory_mb, home_memory_mb : the peak of both, and what a home adds
+    cpu_s : of the service with its solo ledger and its workers: ticks, slots, session and bill
+    memory_mb, home_memory_mb : the peak of all these, and what a home adds
     ledger_bytes, records_bytes, views_bytes : growth of the ledger, the utility's records, and the read model
     """
 
