@@ -14,11 +14,11 @@ import msgspec
 import typer
 from msgspec.structs import replace
 
-from benchmarks.page import PERFORMANCE, machine, markdown, write_block
+from benchmarks.page import PERFORMANCE, markdown, write_block
 from loadtest.generator.traffic import Traffic
 from loadtest.report import sizing, tables
 from loadtest.report.records import read_report
-from loadtest.report.town_sizing import HostedCosts, check_town, find_limits, size_town
+from loadtest.report.town_sizing import HostedCosts, find_limits, size_town
 from wattloom import DAY_S
 
 GUIDE: Final = PERFORMANCE.parents[1] / "how-to" / "operator" / "capacity.md"
@@ -77,12 +77,6 @@ def main(
     notes = {"towns": f"\nFitted on {costs.town.ledger}.\n", "orders": f"\nFitted on {costs.ledger}.\n"}
     for name, table in size_tables(costs).items():
         write_block(GUIDE, name, markdown(*table) + notes.get(name, ""))
-    towns = [town for report in read for town in report.towns]
-    large = max(towns, key=lambda town: town.traffic.homes, default=None)
-    if large is not None and large.traffic.homes > costs.town.homes:
-        found = markdown(*tables.deviations(check_town(large, costs.town)))
-        said = f"A {large}, predicted from {costs.town.homes:,} homes. Measured on {machine()}."
-        write_block(GUIDE, "check", f"{found}\n{said}\n")
     typer.echo(text, nl=False)
 
 
