@@ -15,6 +15,7 @@ from market.agents.private.receipts import MeterReceipts
 from market.agents.private.trader import STEP_S, PrivateTrader, Turns
 from market.billing.invoicing.numbering import GAP
 from market.holds.declarations import Countersignature, TradeSide, countersign
+from market.holds.errors import NodeRefused
 from market.holds.folder import HoldFolder
 from market.holds.home import Payment
 from market.negotiation.routing import Backbone
@@ -23,6 +24,7 @@ from market.service.market import Market
 from market.service.wallet_copies import copy_wallet, read_copies, restore_wallets
 from market.town.folder import Town
 from network.client import Refused
+from network.transactions import TransactionExpired
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State, reason_of
 from wattloom.logs import log
@@ -197,7 +199,12 @@ class HostedTraders:
             )
         if looks:
             self._wind_up(home)
-        await self._traders[home].step()
+        try:
+            await self._traders[home].step()
+        except (NodeRefused, Refused) as refusal:
+            # A simulation's clock may jump while a transaction is on its way. The trader then tries again.
+            if not (market.town.is_simulated and refusal.code == TransactionExpired.code):
+                raise
 
     def _wind_up(self, home: str) -> None:
         """Close the trading code and the public offers of a home that has left or runs its own agent.
