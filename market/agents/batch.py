@@ -287,6 +287,7 @@ async def _plan_batches(slot: PlanningInputs, executor: Executor, save: SavePlan
             solved = await job.solve_on(executor)
             plans = await executor.between_ticks(complete_plans, job.slot, solved)
             await executor.between_ticks(save, plans)
+        await asyncio.sleep(0)  # a batch that needs no solver may not have let other tasks run
 
     await executor.for_each(batches_of(slot), plan)
 

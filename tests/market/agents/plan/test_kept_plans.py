@@ -190,5 +190,5 @@ async def test_other_tasks_run_between_chunks_whose_size_changes_no_plan(ledger,
     while not planning.done():
         seen.append(len(apart.plans()))
         await asyncio.sleep(0)
-    assert 2 in seen
+    assert {2, 3} <= set(seen)
     assert apart.plans() == together.plans()
