@@ -113,8 +113,11 @@ def approach(
 @inner
 def _prepare(at: Point, work: Work) -> float:
     """Add the slacks to `rc`, write the weights and the predictor's shift, and return the mean of s y."""
-    s, y = at.s.ravel(), at.y.ravel()
-    rc, w, shift = work.rc.ravel(), work.w.ravel(), work.shift.ravel()
+    s = at.s.ravel()
+    y = at.y.ravel()
+    rc = work.rc.ravel()
+    w = work.w.ravel()
+    shift = work.shift.ravel()
     for i in range(s.size):
         rc[i] += s[i]
         w[i] = y[i] / s[i]
@@ -160,7 +163,9 @@ def _expand(
     step: Point, pattern: Pattern, C: FloatArray, rc: FloatArray, w: FloatArray, shift: FloatArray
 ) -> None:
     """Write the rest of the step: ds = -rc - C dz, dy = -w ds - shift."""
-    u, s, y = step.u.ravel(), step.s.ravel(), step.y.ravel()
+    u = step.u.ravel()
+    s = step.s.ravel()
+    y = step.y.ravel()
     entries = C.ravel()
     for i in range(s.size):
         s[i] = -rc[i, 0]
