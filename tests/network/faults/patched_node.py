@@ -81,7 +81,11 @@ def main() -> None:
         product.NodeApplication = propose(asked.proposals)
     folder = NodeFolder(asked.folder)
     write_config(folder)
-    product.run_node(folder, rules=next((book for name, book in SOFTWARE.items() if vars(asked)[name]), None))
+    rules = next((book for name, book in SOFTWARE.items() if vars(asked)[name]), None)
+    if rules is not None:
+        # The product also hashes its plug-ins at the start. Otherwise the first Describe call would time out.
+        _ = rules.plugins, rules.packages
+    product.run_node(folder, rules=rules)
 
 
 if __name__ == "__main__":

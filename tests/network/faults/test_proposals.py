@@ -18,7 +18,7 @@ from network.transactions import (
     decode,
 )
 from tests.network.faults.examination import Examiner
-from tests.network.faults.load import Load
+from tests.network.faults.load import VALID_FOR_S, Load
 from tests.network.faults.patched_node import THIS
 from tests.network.waiting import wait_for
 
@@ -33,16 +33,22 @@ def examiner(network):
 @pytest.fixture
 def network(make_network):
     """A network whose engine takes larger blocks than the application, so that it is the one that refuses."""
-    return make_network(block_max_bytes=2 * MAX_BLOCK_BYTES)
+    network = make_network(block_max_bytes=2 * MAX_BLOCK_BYTES)
+    for node in network.nodes:
+        # On a busy machine, the largest proposal may not arrive within the usual second.
+        node.environment["CMT_CONSENSUS_TIMEOUT_PROPOSE"] = "10s"
+    return network
 
 
 def bad_proposals(community):
     """Return the transactions of each bad proposal by the code that it must be refused with."""
 
-    def opening(name, **options):
-        return community.sign(name, "accounts:open", Party(party_id=community.party(name)), **options).raw
+    # The transactions must outlast the test, because an expired one hides the fault of its proposal.
+    def opening(name, valid_for_s=VALID_FOR_S, **options):
+        party = Party(party_id=community.party(name))
+        return community.sign(name, "accounts:open", party, valid_for_s=valid_for_s, **options).raw
 
-    good = opening("good", valid_for_s=500)
+    good = opening("good")
     forged = good[:-1] + bytes([good[-1] ^ 1])
     return {
         MalformedTransaction.code: [good, b"no transaction"],

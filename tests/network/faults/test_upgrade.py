@@ -65,7 +65,7 @@ def not_ready(network):
 def test_an_upgrade_leaves_behind_who_is_not_ready_until_it_has_the_software(network, laggard):
     others, nodes = network.others(laggard), network.nodes
     member = network.community.member("ann")
-    wait_for(lambda: not_ready(network) == ([laggard.name], 1), "the other nodes answer after their start")
+    assert not_ready(network) == ([laggard.name], 1)
     begin = network.height() + NOTICE_BLOCKS
     plan_upgrade(network, begin)
     planned = wait_for(lambda: network_readiness(network.folder).planned, "the gateway asked knows of it")
