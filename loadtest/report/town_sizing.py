@@ -84,12 +84,14 @@ class TownCosts(Struct, frozen=True, kw_only=True):
     Attributes
     ----------
     homes : of the run that it was fitted to
+    largest_homes : of the largest run, which tells how memory grows; 0 if that is not known
     rounds, blocks : of a session
     chain_bytes, disk_bytes, peer_bytes : as in `Usage`
     """
 
     ledger: str
     homes: int
+    largest_homes: int = 0
     rounds: int
     blocks: int
     verification_us: float
@@ -160,6 +162,7 @@ def fit_town(runs: Sequence[TownRun]) -> TownCosts:
     return TownCosts(
         ledger=small.setup.ledger,
         homes=small.traffic.homes,
+        largest_homes=large.traffic.homes,
         rounds=large.rounds,
         blocks=large.session.usage.blocks,
         verification_us=small.session.verification_us,
@@ -245,10 +248,11 @@ def needs_of(traffic: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[Se
     }
     found = {}
     for server, own in costs.servers.items():
-        hosting_cores, memory_mb = 0.0, own.memory_mb + homes * own.home_memory_mb
+        hosting_cores = 0.0
+        memory_mb = own.memory_mb + homes * own.home_memory_mb
         if server is Server.SERVICE:
             hosting_cores = homes * hosted.cpu_s / DAY_S
-            memory_mb = max(memory_mb, hosted.memory_mb + homes * hosted.home_memory_mb)
+            memory_mb = _service_memory_mb(homes, costs, hosted)
         found[server] = Needs(
             cores=hosting_cores + max(own.cpu_of(traffic.busiest()), own.cpu_of(during)),
             mean_cores=hosting_cores + own.cpu_of(mean),
@@ -256,6 +260,19 @@ def needs_of(traffic: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[Se
             disk_gb_a_year=round(365 * day_bytes[server] / 1e9, 1),
         )
     return found
+
+
+def _service_memory_mb(homes: int, costs: TownCosts, hosted: HostedCosts) -> float:
+    """Return the memory of the service and its worker processes.
+
+    The workers start at a size between the two measured towns. Their memory is a single step, so the
+    difference between those towns must not be extrapolated as a cost of each home.
+    """
+    service = costs.servers[Server.SERVICE]
+    measured_homes = costs.largest_homes if costs.largest_homes and homes > costs.homes else homes
+    measured_mb = service.memory_mb + measured_homes * service.home_memory_mb
+    adjusted_mb = measured_mb + (homes - measured_homes) * hosted.home_memory_mb
+    return max(adjusted_mb, hosted.memory_mb + homes * hosted.home_memory_mb)
 
 
 def find_limits(shares: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[str, int]:

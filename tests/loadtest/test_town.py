@@ -74,6 +74,15 @@ def test_sizes_are_those_of_a_calculation_by_hand():
     assert portal.disk_gb_a_year == 0.7
 
 
+@pytest.mark.parametrize(("homes", "memory_mb"), [(100, 400), (300, 1_090), (1_000, 1_300), (3_000, 1_900)])
+def test_the_memory_of_worker_processes_is_counted_once(homes, memory_mb):
+    costs = fit_town([town(100), town(1_000)])
+    # The service has used 400 MB in the small town, and 1,300 MB with its workers in the large one.
+    costs.servers[Server.SERVICE] = replace(costs.servers[Server.SERVICE], memory_mb=300, home_memory_mb=1)
+    size = size_town(Traffic(homes=homes), costs, HOSTED)
+    assert size.servers[Server.SERVICE].memory_mb == memory_mb
+
+
 def test_a_town_is_split_at_its_narrowest_limit():
     costs, shares = fit_town([town(100)]), Traffic(homes=1, at_home_percent=50)
     assert next(iter(find_limits(shares, costs, HOSTED).items())) == ("half a core of the validator", 1_900)
