@@ -6,6 +6,6 @@ each round one `factor(weights)`, some `solve(rhs)`, and `sensitivity()`.
 
 `standard_form` brings a programme into one form, `pattern` finds its structure, `linear_algebra` factors
 and solves, `interior_point` approaches an optimum, `optimise` proves it, `batches` has the classes for
-callers, and `compiled` compiles and caches. The first use compiles for about ten seconds, once per version
+callers, and `compiled` compiles and caches. The first use compiles for up to a minute, once per version
 and user.
 """

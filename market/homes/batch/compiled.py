@@ -93,7 +93,7 @@ def _folder() -> Path:
     """Return the cache folder, and log a warning if it is new."""
     folder = cache_of_sources()
     if not folder.exists():
-        log.warning(f"compiling the home solver, which takes about ten seconds once; it is kept in {folder}")
+        log.warning(f"compiling the home solver, which takes up to a minute once; it is kept in {folder}")
     return folder
 
 
