@@ -178,6 +178,18 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, 
         assert (saving["bought_wh"], saving["sold_wh"]) == (0, 0), "the demo has ordered nothing for her"
 
 
+@pytest.mark.timeout(1_200)
+@pytest.mark.usefixtures("engine_program")
+def test_the_demo_of_two_utilities_bills_a_day_on_four_validators(tmp_path_factory):
+    scratch = tmp_path_factory.mktemp("t")
+    options = ["--homes", "4", "--past-days", "1", "--engine", "cometbft"]
+    with running_demo(scratch, options, last_words="network start", stop=signal.SIGINT) as demo:
+        assert [child.name() for child in demo.process.children(recursive=True)].count("cometbft") == 4
+        east_url = re.search(r"east has its portal at (\S+),", demo.said)[1]
+        for url, family in ((demo.url, "anna"), (east_url, "ben")):
+            assert signed_in(url, family, PASSWORD)("/money/day/2026-06-01.json")["quality"] == "signed"
+
+
 @pytest.mark.timeout(2_400)
 @pytest.mark.usefixtures("engine_program")
 @pytest.mark.parametrize(("options", "homes", "past_days"), JOINT_SIZES)
