@@ -187,7 +187,7 @@ def test_the_demo_of_two_utilities_bills_a_day_on_four_validators(tmp_path_facto
         assert [child.name() for child in demo.process.children(recursive=True)].count("cometbft") == 4
         east_url = re.search(r"east has its portal at (\S+),", demo.said)[1]
         for url, family in ((demo.url, "anna"), (east_url, "ben")):
-            assert signed_in(url, family, PASSWORD)("/money/day/2026-06-01.json")["quality"] == "signed"
+            assert signed_in(url, family, PASSWORD)("/money/day/2026-05-12.json")["quality"] == "signed"
 
 
 @pytest.mark.timeout(2_400)
