@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from locust import User
 from locust.exception import RescheduleTask
+from locust.user.task import LOCUST_STATE_STOPPING, LOCUST_STATE_WAITING
 
 from chaincode.api.execution import INTERNAL
 from loadtest.generator.plugin import pace, tally
@@ -44,6 +45,15 @@ class MeasuredUser(User):
         if pace.is_on:
             self.wait_time = self._wait_for_arrival  # type: ignore[method-assign]
             User.wait(self)
+
+    def stop(self, force: bool = False) -> bool:
+        """Stop the user, at once if it is between two tasks; return whether it has already ended."""
+        is_waiting = self._state == LOCUST_STATE_WAITING
+        if is_waiting:
+            # Locust's kill arrives in the event loop's next turn. A user that wakes before then would send
+            # one more request, which the server executes and nobody counts.
+            self._state = LOCUST_STATE_STOPPING
+        return bool(super().stop(force=force or is_waiting))
 
     def on_stop(self) -> None:
         """Count the last action."""

@@ -85,6 +85,14 @@ def test_locust_counts_what_the_ledger_executes(servers, tmp_path):
     assert sum(row["num_failures"] for row in found.values()) == 0
 
 
+def test_a_user_that_is_stopped_at_any_moment_finishes_its_task_and_counts_every_request():
+    output = subprocess.check_output([sys.executable, UNLUCKY.with_name("stopping.py")])
+    sent, counted = zip(*json.loads(output), strict=True)
+    assert counted == sent
+    assert all(count % 2 == 0 for count in sent), "each task sends two requests"
+    assert min(sent) < max(sent), "the moments include the pause between two tasks"
+
+
 @pytest.mark.long
 def test_refusals_stand_apart_from_failures_which_end_a_run_with_an_error(servers):
     rows = [("refused", "accounts:transfer INSUFFICIENT_FUNDS", False), ("ledger", "accounts:transfer", True)]
