@@ -1,5 +1,7 @@
 import asyncio
 import threading
+import time
+from queue import Queue
 
 import pytest
 from sqlalchemy.exc import OperationalError
@@ -50,6 +52,42 @@ def test_a_thread_whose_step_fails_goes_on_without_waiting_its_whole_period():
     tasks.repeat_in_thread(TASK, step, every_s=10**6)
     again.wait()
     assert (found[0].state, found[0].affects, found[0].remedy) == (State.FAILING, "All homes.", "Mend it.")
+
+
+def test_stopping_waits_for_a_running_step_and_ends_its_thread(monkeypatch):
+    monkeypatch.setattr(supervision, "LAST_STEP_S", 60)
+    tasks = Supervisor()
+    threads = Queue()
+
+    def step():
+        threads.put(threading.current_thread())
+        time.sleep(0.1)
+
+    tasks.repeat_in_thread(TASK, step, every_s=10**6)
+    thread = threads.get()
+    tasks.stop_threads()
+    assert not thread.is_alive()
+
+
+def test_a_step_that_hangs_neither_prevents_the_stop_nor_logs_its_later_failure(monkeypatch):
+    monkeypatch.setattr(supervision, "LAST_STEP_S", 0.01)
+    tasks = Supervisor()
+    threads = Queue()
+    folder_deleted = threading.Event()
+
+    def step():
+        threads.put(threading.current_thread())
+        folder_deleted.wait()
+        raise FileNotFoundError("client.key")
+
+    tasks.repeat_in_thread(TASK, step, every_s=0)
+    thread = threads.get()
+    with capture_logs() as lines:
+        tasks.stop_threads()
+        folder_deleted.set()
+        thread.join()
+    assert lines == []
+    assert threads.empty()
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,9 @@ from wattloom.processes import check_stop
 FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 15.0
 """The first and the longest delay before a failed task is restarted, s; the delay doubles each time."""
 
+LAST_STEP_S = 3.0
+"""How long `stop_threads` waits for running steps, s; one may be waiting for a server that has gone."""
+
 TRACEBACK_FRAMES: Final = -12
 
 
@@ -34,6 +37,8 @@ class Supervisor:
 
     def __init__(self) -> None:
         self._checks: dict[str, Check] = {}
+        self._threads: list[threading.Thread] = []
+        self._stopped = threading.Event()
 
     def checks(self) -> list[Check]:
         """Return the current health check of each task."""
@@ -73,7 +78,8 @@ class Supervisor:
             yield
         except Exception as error:  # noqa: BLE001 - whatever it is, the task goes on
             check_stop()  # a clean-up that fails hides the cancellation
-            self.fails(task, error)
+            if not self._stopped.is_set():  # after the stop, a step's files and servers may be gone
+                self.fails(task, error)
         else:
             self.works(task)
 
@@ -105,17 +111,26 @@ class Supervisor:
             await asyncio.sleep(next(pauses) if self.is_failing(task) else every_s)
 
     def repeat_in_thread(self, task: Task, step: Callable[[], object], *, every_s: float) -> None:
-        """Like `repeat`, but run a blocking `step` in a daemon thread until the process exits."""
+        """Like `repeat`, but run a blocking `step` in a daemon thread until `stop_threads` is called."""
 
         def repeat() -> None:
             pauses = _pauses(every_s)
-            while True:
+            while not self._stopped.is_set():
                 with self.attempt(task):
                     step()
                     pauses = _pauses(every_s)
-                _sleep(next(pauses) if self.is_failing(task) else every_s)
+                _sleep(next(pauses) if self.is_failing(task) else every_s, self._stopped)
 
-        threading.Thread(target=repeat, name=task.name, daemon=True).start()
+        thread = threading.Thread(target=repeat, name=task.name, daemon=True)
+        thread.start()
+        self._threads.append(thread)
+
+    def stop_threads(self) -> None:
+        """End the tasks of `repeat_in_thread`, and wait up to `LAST_STEP_S` for their running steps."""
+        self._stopped.set()
+        deadline_s = time.monotonic() + LAST_STEP_S
+        for thread in self._threads:
+            thread.join(max(deadline_s - time.monotonic(), 0))
 
 
 @asynccontextmanager
@@ -137,8 +152,9 @@ def _pauses(longest_s: float) -> Iterator[float]:
         pause_s = min(2 * pause_s, longest_s)
 
 
-def _sleep(seconds: float) -> None:
+def _sleep(seconds: float, stopped: threading.Event) -> None:
     """Sleep by the wall clock, in short steps: the machine may sleep too, or its clock be set."""
     began_s = time.time()
     while (left_s := seconds - abs(time.time() - began_s)) > 0:
-        threading.Event().wait(min(left_s, 1.0))
+        if stopped.wait(min(left_s, 1.0)):
+            return

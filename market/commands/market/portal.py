@@ -292,4 +292,7 @@ def _server(
         serving_metrics(metrics_port, registry, pages.health.checks, organisation=town.settings.organisation),
         beating(town, "portal", pages.tasks),
     ):
-        yield serve(app, last_s, host=host, port=port, proxies=proxies or THIS_MACHINE)
+        try:
+            yield serve(app, last_s, host=host, port=port, proxies=proxies or THIS_MACHINE)
+        finally:
+            pages.tasks.stop_threads()  # the demo deletes the market's folder next

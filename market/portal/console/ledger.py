@@ -75,7 +75,7 @@ def learn_nodes(portal: Portal) -> None:
 
 
 def keep_indexing(portal: Portal) -> None:
-    """Start a background task that runs `index_blocks` until the process ends."""
+    """Start a background task that runs `index_blocks` until the portal stops."""
     learn_once = cache(learn_nodes)
 
     def step() -> None:

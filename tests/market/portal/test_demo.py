@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
@@ -19,6 +20,7 @@ import pytest
 
 from market.commands.market import example
 from market.commands.market.demo import _open
+from market.commands.market.portal import portal_beside
 from market.households.devices import DeviceState
 from market.office.customers import customers_of
 from market.town.agenda import WAITS
@@ -298,6 +300,16 @@ def test_a_new_demo_has_a_week_that_ends_with_invoices_and_keeps_it_when_resumed
     assert resumed.first == made.first
     assert past_days == 7
     assert "keeps its 7" in capsys.readouterr().err
+
+
+def test_a_portal_that_has_stopped_no_longer_indexes_blocks_in_the_demos_folder(tmp_path, monkeypatch):
+    monkeypatch.setattr("wattloom.supervision.LAST_STEP_S", TIMEOUT_S)
+    made, _ = opened(tmp_path / "town")
+    earlier_threads = set(threading.enumerate())
+    with portal_beside(made.town, free_address()) as server:
+        wait_for(lambda: server.started, "the portal listens")
+        threads = {thread.name: thread for thread in set(threading.enumerate()) - earlier_threads}
+    assert not threads["explorer"].is_alive()
 
 
 def test_the_neighbour_in_a_new_demo_has_a_house_that_is_cooled_on_sunny_days(tmp_path):
