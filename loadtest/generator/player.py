@@ -13,6 +13,7 @@ from locust.runners import Runner, WorkerRunner
 from loadtest.generator.pace import AT_ONCE, Pace
 from loadtest.generator.process import Load
 from loadtest.generator.tally import Tally
+from loadtest.generator.workers import aborted
 
 LEAD_S = 0.05
 """Delay before the schedule starts, s, so that users can fetch their first due times."""
@@ -33,7 +34,8 @@ class Player:
 
     def wait_for_users(self, runner: Runner) -> None:
         """Return once each user of this process is ready for its first action."""
-        while self._pace.users < runner.user_count:
+        # Locust no longer counts a user that has failed to begin, so the rest would look complete.
+        while aborted.is_set() or self._pace.users < runner.user_count:
             gevent.sleep(0.05)
 
     def play(self, load: Load) -> None:

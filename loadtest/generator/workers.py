@@ -6,6 +6,7 @@ from functools import cache
 from typing import NoReturn
 
 import gevent
+from gevent.event import Event
 from locust.argument_parser import get_parser
 from locust.env import Environment
 from locust.runners import MasterRunner, WorkerRunner
@@ -15,6 +16,9 @@ FAILED = "wattloom_failed"
 
 SENDING_S = 0.5
 """The time for a last message to leave the process, s. Locust's master allows the same."""
+
+aborted = Event()
+"""Set once `abort` has begun to end this process. Other greenlets may still run while it exits."""
 
 
 def options_with(environment: Environment, name: str) -> Namespace:
@@ -45,6 +49,7 @@ def worker_ids(master: MasterRunner) -> list[str]:
 
 def abort(environment: Environment, reason: str) -> NoReturn:
     """Exit with a message. A worker first tells its master, so that the whole test fails."""
+    aborted.set()
     runner = environment.runner
     if isinstance(runner, WorkerRunner):
         runner.send_message(FAILED, {"reason": f"worker {runner.client_id}: {reason}"})

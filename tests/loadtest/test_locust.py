@@ -137,6 +137,12 @@ def test_users_who_cannot_begin_end_the_run_with_the_reason(servers, tmp_path):
         pass
 
 
+def test_a_process_that_exits_slowly_does_not_report_its_failed_users_as_ready(tmp_path):
+    starting = running_locust(UNLUCKY.with_name("unprepared.py"), [], users=1, log=tmp_path / "log")
+    with pytest.raises(RunFailed, match="cannot begin: ConnectionError: no server"), starting:
+        pass
+
+
 @pytest.mark.long
 def test_a_run_fails_if_a_worker_has_no_user_for_its_share_of_the_rate(servers):
     command = locust(servers, USERS / "transfers.py", "--users=1", "--processes=2", "--rate=20")
