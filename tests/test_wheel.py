@@ -39,6 +39,7 @@ EXTRAS = {
     "market/commands/market/portal.py": "portal",
     "market/portal/": "portal",
     "market/service/computing/cluster.py": "cluster",
+    "market/service/computing/tls_errors.py": "cluster",
     "market/": "market",
     "wattloom/databases.py": "identity",
 }

@@ -33,7 +33,7 @@ error.
 """
 
 EXTRAS = {
-    **dict.fromkeys(("dask", "distributed"), "cluster"),
+    **dict.fromkeys(("dask", "distributed", "tornado"), "cluster"),
     **dict.fromkeys(("alembic", "pkcs11", "psycopg", "pymerkle", "sqlalchemy"), "identity"),
     **dict.fromkeys(("gevent", "hdrh", "locust", "psutil", "requests"), "loadtest"),
     **dict.fromkeys(("a2wsgi", "flask", "uvicorn", "webauthn", "werkzeug"), "portal"),

@@ -9,9 +9,11 @@ distributed:
       scheduler: {cert: node.pem, key: node.key}
       worker: {cert: node.pem, key: node.key}
   scheduler:
+    preload: [market.service.computing.tls_errors]  # else a broken connection can break another one
     http: {routes: []}  # these pages have no sign-in
     worker-ttl: 60s     # the tasks of a silent worker then go to another one
   worker:
+    preload: [market.service.computing.tls_errors]
     http: {routes: []}
     profile: {enabled: false}
     memory: {target: false, spill: false, monitor-interval: 2s}  # never write homes' data to disk

@@ -10,6 +10,7 @@ from typing import Any, Final, NoReturn
 import dask.config
 from distributed import Client, Security
 
+from market.service.computing import tls_errors
 from market.service.computing.packing import WorkersFailed, release, run_packed
 from market.town.settings import ClusterSettings, SettingsError
 from wattloom.health import Part, State
@@ -47,6 +48,7 @@ class Cluster:
         self._connection: _Connection | None = None
         self._watching: asyncio.Task[NoReturn] | None = None
         self._was_tried = asyncio.Event()
+        tls_errors.dask_setup()
         logging.getLogger("distributed").setLevel(logging.CRITICAL)  # the check reports each fault once
         dask.config.set({"distributed.admin.large-graph-warning-threshold": "1GB"})  # for the joint plan
 

@@ -14,6 +14,7 @@ from market.households.readings import Source
 from market.replay.run import replaying
 from market.replay.town import open_town
 from market.service.computing import cluster as connections
+from market.service.computing import tls_errors
 from market.service.computing.executor import TIMEOUTS_S, MarketExecutor
 from market.service.duties.bills import bills_on_ledger
 from market.town.folder import Town
@@ -89,6 +90,8 @@ async def test_bills_are_the_same_on_a_cluster_that_loses_a_worker_and_then_its_
         midnight_s = market.slots_of(replayed.first).start
         market.executor.start(registry)
         await until(lambda: market.executor.width == 2)
+        for log in ("scheduler.log", "worker.log"):
+            assert f"Run preload setup: {tls_errors.__name__}" in (cluster.folder / log).read_text()
         await simulation.run_until(midnight_s + 3 * 3600, lambda *_: None)
         victims.append(first_worker)
         await simulation.run_until(midnight_s + 9 * 3600, lambda *_: None)
