@@ -35,17 +35,6 @@ def tutorial(name):
     return (ROOT / "docs" / "tutorials" / f"{name}.md").read_text("utf-8")
 
 
-def sections(text):
-    """Return a tutorial's numbered sections by their numbers."""
-    return {found[1]: found[0] for found in re.finditer(r"^## (\d)\. .*?(?=^## |\Z)", text, re.M | re.S)}
-
-
-def swiss_tutorial():
-    """Return the steps that the Swiss page asks for: its own sections, and the Austrian ones for the rest."""
-    austrian = sections(tutorial("austria").replace("eeg", "vzev"))
-    return "".join((austrian | sections(tutorial("switzerland"))).values())
-
-
 def require_healthy(folder):
     complaints = [each for each in town_checks(Town(Path(folder))) if each.state != "ok"]
     assert not [each for each in complaints if each.name != "disk"], complaints
@@ -98,7 +87,7 @@ def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_g
 @pytest.mark.long
 @pytest.mark.timeout(1_200)
 def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_statement(tmp_path):
-    invoiced = follow(swiss_tutorial(), tmp_path, "vzev", "en-GB", AFTER_EASTER)
+    invoiced = follow(tutorial("switzerland"), tmp_path, "vzev", "en-GB", AFTER_EASTER)
     cents = dict.fromkeys(HOMES, Decimal(600))
     with zipfile.ZipFile(tmp_path / "vzev-samples" / "sdat.zip") as archive:
         days = [ElementTree.fromstring(archive.read(name)) for name in archive.namelist()]
