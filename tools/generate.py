@@ -48,6 +48,7 @@ def write_reference(out: Path) -> None:
     from reference.files import home_settings_page, network_file_page, tariff_fields_page
     from reference.gateway import gateway_page, identity_page
     from reference.models import quantities_page
+    from reference.routes import routes_page
     from reference.settings import settings_page
 
     pages = {
@@ -58,6 +59,7 @@ def write_reference(out: Path) -> None:
         "identity.md": identity_page(ROOT),
         "model-quantities.md": quantities_page(),
         "network-file.md": network_file_page(),
+        "portal.md": routes_page(),
         "settings.md": settings_page(),
         "tariff-fields.md": tariff_fields_page(),
     }
@@ -100,6 +102,7 @@ GENERATORS = (
                 "identity",
                 "model-quantities",
                 "network-file",
+                "portal",
                 "settings",
                 "tariff-fields",
             )

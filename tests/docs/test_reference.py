@@ -70,3 +70,13 @@ def test_the_settings_page_has_each_setting_with_its_default_and_its_value_in_ne
 )
 def test_a_page_of_settings_gives_each_type_and_default(name, row):
     assert row in (ROOT / "docs" / "reference" / f"{name}.md").read_text("utf-8")
+
+
+def test_the_page_of_routes_lists_json_downloads_and_the_forms_of_the_agent():
+    page = (ROOT / "docs" / "reference" / "portal.md").read_text("utf-8")
+    portal, agent = page.split("## An agent at home")
+    for route in ("GET /homes.json", "GET /money/day/DAY.csv", "GET /money/proof/PERIOD"):
+        assert f"| `{route}` |" in portal
+    assert "| `POST /today/override` |" in agent
+    assert "| `GET /evcc/grid`, `GET /evcc/feedin` |" in agent
+    assert "|  |" not in page, "a route has no docstring"

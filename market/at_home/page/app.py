@@ -123,7 +123,11 @@ def start() -> ResponseReturnValue:
 @bp.get("/today", endpoint="show")
 @bp.get("/today.json", endpoint="as_json")
 def today() -> PageResponse[AgentDay]:
-    """Show the home's day, its devices and its agent."""
+    """Show the home's day, its devices and its agent.
+
+    The JSON has the figures of the portal's Today, and `agent`, `bill` and `rebates`. Without a market,
+    `alone` holds the estimated savings.
+    """
     source = _source()
     household = _household()
     figures = with_period(agent_day(source, household), household, source.store, source.calendar)
@@ -132,7 +136,10 @@ def today() -> PageResponse[AgentDay]:
 
 @bp.post("/today/car")
 def wish() -> ResponseReturnValue:
-    """Have the car charge now, or be ready by a time, or go back to its usual plan."""
+    """Have the car charge now, or be ready by a time, or go back to its usual plan.
+
+    The form has `wish` (`now`, `ready-by` or `none`), `energy_kwh`, and `time` for `ready-by`.
+    """
     source = _source()
     figures = agent_day(source, _household())
     if figures.car is None or not figures.has_consent:
@@ -149,7 +156,11 @@ def wish() -> ResponseReturnValue:
 
 @bp.post("/today/override")
 def override() -> ResponseReturnValue:
-    """Charge or hold the battery, pause the agent, or return to the plan."""
+    """Charge or hold the battery, pause the agent, or return to the plan.
+
+    The form has `button` (`charge`, `hold`, `pause` or `none`) and `until`, such as `07:00`. A warning is
+    answered with 409, unless the form has `confirmed=yes`.
+    """
     source = _source()
     figures = agent_day(source, _household())
     if not (figures.why.has_devices and figures.has_consent):
@@ -175,7 +186,10 @@ def override() -> ResponseReturnValue:
 
 @bp.post("/today/house")
 def house() -> ResponseReturnValue:
-    """Have the agent learn the house, or plan with the average house again."""
+    """Have the agent learn the house, or plan with the average house again.
+
+    The form has `learn` (`yes` or `no`). Without a heat pump, the answer is 404.
+    """
     figures = agent_day(_source(), _household())
     if figures.house is None:
         abort(404)
@@ -191,7 +205,11 @@ def house() -> ResponseReturnValue:
 
 @bp.post("/today/skip")
 def skip() -> ResponseReturnValue:
-    """Skip one of the grid operator's events."""
+    """Skip one of the grid operator's events.
+
+    The form's `event` is `PROGRAMME/START`, as listed in `why.pledges` of `today.json`, with the start in
+    Unix seconds. The answer is 404 for any other event, and 422 if the ledger has not accepted the request.
+    """
     figures = agent_day(_source(), _household())
     try:
         _source().skip(named_pledge(figures.why.pledges).event.ref)
@@ -213,6 +231,12 @@ def private_trades() -> PageResponse[DeskFigures]:
 @bp.get("/evcc/<any(grid, feedin):kind>")
 def evcc(kind: str) -> Response:
     """Return the expected price per kWh of import or export, until the end of tomorrow.
+
+    The answer has the format of evcc's tariff forecast, such as
+    `[{"start": "2026-01-01T00:00:00Z", "end": "2026-01-01T00:15:00Z", "value": 0.25}]`. Prices are in the
+    home's currency. They are without VAT in a market, and include it under the home's own tariff. They come
+    from the day's joint plan, include the charges on shared energy, and are never worse than the tariff.
+    Without a joint plan they equal the tariff.
 
     Without prices the list is empty: evcc gives a tariff up for good if its first request fails.
     """

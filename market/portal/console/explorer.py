@@ -74,7 +74,11 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/console/explorer", endpoint="show")
 @bp.get("/console/explorer.json", endpoint="as_json")
 def search() -> PageResponse[Found]:
-    """Search by `q`: an id, home, party, day, or block's height or hash. `day` and `refused` narrow it."""
+    """Search by `q`: an id, home, party, day, or block's height or hash. `day` and `refused` narrow it.
+
+    The answer has up to 50 transactions, and with `refused=1` only refused ones. To get the next 50, pass
+    the value of `older` as the parameter `before`.
+    """
     text = request.args.get("q", "")
     if RECORD.match(text) and not request.path.endswith(".json"):
         return PageResponse(

@@ -68,7 +68,7 @@ def _require_home() -> ResponseReturnValue | None:
 @bp.get("/money/shared", endpoint="show")
 @bp.get("/money/shared.json", endpoint="as_json")
 def shared() -> PageResponse[SharedPage]:
-    """Show a member's energy and saving, in a market that bills by the official split."""
+    """Show a member's energy and saving in a `month`, in a market that bills by the official split."""
     return show("shared.html", _figures())
 
 

@@ -33,7 +33,10 @@ SHOWN: Final = 100
 @bp.get("/office/changes", endpoint="show")
 @bp.get("/office/changes.json", endpoint="as_json")
 def changes() -> PageResponse[ChangesList]:
-    """Show the newest log entries; `home` limits them to one home, and `before` to lower entry numbers."""
+    """Show the newest log entries; `home` limits them to one home, and `before` to lower entry numbers.
+
+    The answer has up to 100 entries, the IBANs that await approval, and the pending notices.
+    """
     portal = the_portal()
     home = request.args.get("home", "").strip() or None
     if home is not None and not (home.isprintable() and is_known(portal.records, home)):

@@ -84,7 +84,10 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/invoices", endpoint="show")
 @bp.get("/office/invoices.json", endpoint="as_json")
 def invoices() -> PageResponse[InvoicesPage]:
-    """Show the run of invoices, and a `page` of those that fit the words in `q`."""
+    """Show the run of invoices, and a `page` of those that fit the words in `q`.
+
+    The answer has the progress or preview of a run, the last run, and up to 50 invoices.
+    """
     town = the_portal().town
     found = find_invoices(the_portal().town, the_portal().records, _query())
     pages = max(-(-len(found) // PAGE), 1)

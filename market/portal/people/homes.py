@@ -70,7 +70,11 @@ class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/homes", endpoint="show")
 @bp.get("/homes.json", endpoint="as_json")
 def homes() -> PageResponse[HomesPage]:
-    """List the homes whose name, address or meter ID matches `q`, optionally by `state` and `page`."""
+    """List the homes whose name, address or meter ID matches `q`, optionally by `state` and `page`.
+
+    Each home has its state, such as `active`, its last reading and its open amount. A page has 50 homes.
+    Without `page`, the JSON has all of them.
+    """
     portal = the_portal()
     asked = request.args
     found = find_homes(

@@ -29,7 +29,7 @@ def start() -> ResponseReturnValue:
 def today() -> PageResponse[TodayPage]:
     """Show the Today page, with the chart of a `period`: `day`, `week` or `month`.
 
-    A busy portal may serve a copy up to a minute old, except with `no-cache`.
+    A busy portal may serve a copy up to a minute old, except with `Cache-Control: no-cache`.
     """
     portal = the_portal()
     account = the_account()
