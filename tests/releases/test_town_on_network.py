@@ -8,14 +8,18 @@ from pathlib import Path
 import pytest
 
 from chaincode.api import Page
+from chaincode.api.context import MarketClock
 from chaincode.api.versions import NEWEST_RULES
+from chaincode.governance.clock import MoveClock
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from identity.certificates import Authority
+from market.town.agenda import DONE, WAITS, Duty
 from market.town.folder import SETTINGS, Town
 from market.town.membership import GATEWAY_CA, membership
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
+from network.consortium.governance import administrator_client
 from network.consortium.layout import NetworkFolder
 from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
 from network.ledger_options import LedgerOptions
@@ -27,22 +31,24 @@ MEMBERS = ["town", "east", "south", "west"]
 TRADED = datetime(2024, 7, 3, tzinfo=JUNE.tzinfo)
 """The release has held this day's session, and has opened days until 9 July."""
 
-START = TRADED + timedelta(days=5, hours=12)
+PLANNED = TRADED + timedelta(days=7)
+"""The first day that is opened under the new rules."""
 
-pytestmark = pytest.mark.soak  # CI runs this town on its solo ledger, and a network's vote without a town
+START = PLANNED - timedelta(hours=12)
+BILLED = PLANNED + timedelta(days=1, hours=8)
+"""The times of that day's session and of its bills. The clock runs in real time, and the test moves it."""
 
-FORMS = [pytest.param(2_400, False, id="first-day"), pytest.param(1_200, True, id="planned-day")]
-"""The clock's speed, and whether the day must have a session's plan: a busy machine misses its deadlines."""
+SERVE = ("market serve town", "runs; its ledger is at")
 
 
-def move_to_network(speed):
+def move_to_network():
     """Make the town's state the genesis of four validators, and let the town use them."""
     town = Town(Path("town"))
     spec = NetworkSpec(
         chain_id=town.settings.chain_id,
         organisations=[*MEMBERS],
         parameters=Parameters(heartbeat_s=1),
-        market_clock=ClockSpec(start=START, speed=speed),
+        market_clock=ClockSpec(start=START, speed=1),
     )
     solo, authority = read_solo(town.ledger()), Authority.load(town.keys / "ca")
     network_from_solo(solo, Path("net"), spec=with_free_ports(spec), authorities=[authority])
@@ -68,10 +74,29 @@ def bills_of(client, start_s):
     return client.evaluate("metering:list_bills", asked, Page[HomeBill]).items
 
 
-def first_billed_by_meter(client, needs_plan):
+def period_of(client, start_s):
     periods = client.evaluate("metering:list_periods", PageOfPeriods(organisation="town"), Page[Period]).items
-    new = (each for each in periods if each.by_meter and (each.plan_nano_per_wh or not needs_plan))
-    return next((each for each in new if len(bills_of(client, each.slot_start_s)) == 3), None)
+    return next(each for each in periods if each.slot_start_s == start_s)
+
+
+def serve_until(duty, subject_s):
+    """Run the service until its journal says that it has done a duty about a day."""
+
+    def find_entry():
+        entry = records.last_of(duty)
+        return entry if entry and entry.subject_s == subject_s and entry.outcome != WAITS else None
+
+    with closing(Town(Path("town")).records()) as records, serving(*SERVE):
+        entry = wait_for(find_entry, f"the duty {duty.name}", patience_s=600)
+    assert entry.outcome == DONE, entry.note
+
+
+def move_clock(to_s):
+    """Move the ledger's clock; it stops at each timer on the way."""
+    with administrator_client(NetworkFolder.open(Path("net")), "town") as admin:
+        request = MoveClock(to_s=to_s)
+        while admin.submit("governance:move_clock", request, MarketClock).result.start_s < to_s:
+            pass
 
 
 def check_offline(period):
@@ -81,33 +106,35 @@ def check_offline(period):
     return ask("bill check proof.json --genesis net/genesis.json")
 
 
-@pytest.mark.parametrize(("speed", "needs_plan"), FORMS)
+@pytest.mark.timeout(1_200)
 @pytest.mark.usefixtures("engine_program")
 def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_validators(
-    tmp_path, monkeypatch, speed, needs_plan
+    tmp_path, monkeypatch
 ):
     monkeypatch.chdir(unpack("861bf0a/stored.tar.xz", tmp_path, "town") / "town")
     (write_days(Path("measured"), days=32, start=TRADED) / "homes.csv").rename("town/readings/july.csv")
-    move_to_network(speed)
+    move_to_network()
+    planned_s = int(PLANNED.timestamp())
     try:
         run("network up net --ready-within 300")
         with LedgerOptions(town=Path("town"), member="auditor").client() as client:
             assert client.describe().rules_version == 1
             vote_for_newest_rules(client)
-            with serving("market serve town", "runs; its ledger is at"):
-                period = wait_for(
-                    lambda: first_billed_by_meter(client, needs_plan), "a day is billed", patience_s=600
-                )
+            serve_until(Duty.SESSION, planned_s)
+            move_clock(int(BILLED.timestamp()))
+            serve_until(Duty.BILL, planned_s)
+            period = period_of(client, planned_s)
             bills, [old, *_] = (
                 bills_of(client, period.slot_start_s),
                 bills_of(client, int(TRADED.timestamp())),
             )
-        day = datetime.fromtimestamp(period.slot_start_s, TRADED.tzinfo).date()
-        new, traded, june = (check_offline(each) for each in (day, TRADED.date(), "2024-06"))
+        new, traded, june = (check_offline(each) for each in (PLANNED.date(), TRADED.date(), "2024-06"))
     finally:
         run("network down net")
 
     assert period.by_meter is True
+    assert period.plan_nano_per_wh
+    assert len(bills) == 3
     assert period.has_community_price is True
     assert old.sums == 1
     with closing(Town(Path("town")).records()) as records:
