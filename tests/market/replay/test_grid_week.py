@@ -28,15 +28,19 @@ from market.households.readings import Source
 from market.read_model.records import MovementKind
 from market.read_model.views import Views
 from market.replay.grid import GridScript, HomeOptIn, ScriptedPromise, ScriptStep
-from market.replay.network import network_of, running_network
+from market.replay.network import JumpingClock, network_of, running_network
 from market.replay.own_agents import move_home
-from market.replay.run import replay
+from market.replay.result import result_of
+from market.replay.run import replay, replaying
 from market.replay.town import open_town
 from market.service.views import open_views
 from market.town.clock import ReplayClock
 from market.town.folder import GRID_OPERATOR
-from market.town.ledger import running_ledger
+from market.town.ledger import endpoint_of, running_ledger
+from network.consortium.governance import administrator
+from network.consortium.layout import NetworkFolder
 from tests.market.replay.days import JUNE, TARIFF
+from tests.network.waiting import TIMEOUT_S
 
 HOUR_S = 3_600
 FIRST = JUNE + timedelta(days=8)
@@ -95,7 +99,7 @@ class Script(GridScript):
             await super()._do(market, step)
 
 
-def script(*, calls_ahead_h):
+def script():
     rates = {"price_nano_per_wh": PRICE, "penalty_nano_per_wh": PENALTY, "gate_s": 3 * HOUR_S}
     terms = {
         "evening": Terms(service=Service.DEMAND_RESPONSE, **rates),
@@ -120,7 +124,7 @@ def script(*, calls_ahead_h):
     for number in (1, 2):
         _, day, _, called = EVENTS[number]
         call = CallReserve(event=ref(number), start_s=at(day, called.start), is_test=number == 2)
-        steps.append(ScriptStep(at(day, called.start - calls_ahead_h), call))
+        steps.append(ScriptStep(at(day, called.start - 1), call))
     return Script(FUNDS_NANO, steps)
 
 
@@ -246,9 +250,24 @@ def open_week(folder, *, network_speed=None):
     return replayed
 
 
-def live_week(replayed, *, calls_ahead_h):
-    grid = script(calls_ahead_h=calls_ahead_h)
-    result = asyncio.run(replay(replayed, speed=0, on_duty=lambda *_: None, grid=grid))
+async def replay_on_solo(replayed, grid):
+    return await replay(replayed, speed=0, on_duty=lambda *_: None, grid=grid)
+
+
+async def replay_on_validators(replayed, grid):
+    """Replay on a clock that jumps when the market waits; before the events it jumps over several slots."""
+    town, network = replayed.town, NetworkFolder.open(network_of(replayed.town.path))
+    async with endpoint_of(town).client(administrator(network, "town")) as admin:
+        clock = JumpingClock(network.market_clock(), admin, slot_s=HOUR_S)
+        clock.hurries_until_s = at(3, 12)
+        async with replaying(replayed, grid=grid, shared_clock=clock) as simulation:
+            await simulation.run_until(replayed.end_s, lambda *_: None)
+            return await result_of(simulation.market, replayed.first, replayed.days)
+
+
+def live_week(replayed, replay_with):
+    grid = script()
+    result = asyncio.run(replay_with(replayed, grid))
     assert grid.refused == []
     assert result.billed == 7
 
@@ -304,16 +323,17 @@ def check_limit(meters):
 @pytest.mark.long
 def test_a_week_on_solo_pays_the_right_homes_the_right_amounts(tmp_path):
     replayed = open_week(tmp_path)
-    live_week(replayed, calls_ahead_h=1)
+    live_week(replayed, replay_on_solo)
     check_limit(check_money(replayed.town))
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(3_600)
+@pytest.mark.long
+@pytest.mark.timeout(1_200)
+@pytest.mark.usefixtures("engine_program")
 def test_a_week_on_four_validators_pays_the_right_homes_the_right_amounts(tmp_path):
-    replayed = open_week(tmp_path, network_speed=900)
-    with running_network(network_of(replayed.town.path), print):
-        live_week(replayed, calls_ahead_h=3)  # an hour takes four seconds
+    replayed = open_week(tmp_path, network_speed=1)
+    with running_network(network_of(replayed.town.path), print, ready_s=TIMEOUT_S):
+        live_week(replayed, replay_on_validators)
         check_money(replayed.town)
 
 
