@@ -43,8 +43,8 @@ PAGES = [
     [
         pytest.param("light", PHONE, id="light-phone"),
         pytest.param("dark", DESKTOP, id="dark-desktop"),
-        pytest.param("dark", PHONE, id="dark-phone", marks=pytest.mark.soak),
-        pytest.param("light", DESKTOP, id="light-desktop", marks=pytest.mark.soak),
+        pytest.param("dark", PHONE, id="dark-phone"),
+        pytest.param("light", DESKTOP, id="light-desktop"),
     ],
 )
 def test_no_page_has_a_barrier_or_is_too_wide(chromium, address, screen, scheme):  # noqa: F811

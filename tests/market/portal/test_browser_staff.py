@@ -134,8 +134,8 @@ def test_an_administrator_signs_in_through_keycloak_and_makes_a_token(stack, chr
     ("scheme", "screen", "paths"),
     [
         pytest.param("light", PHONE, PAGES, id="light-phone"),
-        pytest.param("dark", DESKTOP, PAGES + MORE_PAGES, id="dark-desktop", marks=pytest.mark.soak),
-        pytest.param("light", PHONE, MORE_PAGES, id="more-light-phone", marks=pytest.mark.soak),
+        pytest.param("dark", DESKTOP, PAGES + MORE_PAGES, id="dark-desktop"),
+        pytest.param("light", PHONE, MORE_PAGES, id="more-light-phone"),
     ],
 )
 def test_no_page_of_the_console_has_a_barrier_or_is_too_wide(stack, chromium, office, scheme, screen, paths):
