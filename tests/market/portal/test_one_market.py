@@ -21,16 +21,18 @@ from tests.network.waiting import TIMEOUT_S, wait_for
 from tests.one_market import DAY, EAST, NORTH, ORDER_ASK, ORDER_HOUR, PRIVATE_HOUR, PRIVATE_PRICE, Day
 from tests.two_utilities import cents
 
+SHORTFALL = Day(slots_per_hour=4, order_kwh=1, private_kwh=2)
+"""On this day the seller has only half of what it sold in private."""
+
+AN_HOUR = pytest.mark.timeout(3_600)
 FORMS = [
-    pytest.param(Day(slots_per_hour=1, order_kwh=2, private_kwh=1), None, id="hours"),
+    pytest.param(Day(slots_per_hour=1, order_kwh=2, private_kwh=1), None, True, id="hours", marks=AN_HOUR),
+    pytest.param(SHORTFALL, "east-1", True, id="quarter-hours", marks=pytest.mark.timeout(1_200)),
     pytest.param(
-        Day(slots_per_hour=4, order_kwh=1, private_kwh=2),
-        "east-1",
-        id="quarter-hours",
-        marks=pytest.mark.soak,
+        SHORTFALL, "east-1", False, id="quarter-hours-one-by-one", marks=[pytest.mark.soak, AN_HOUR]
     ),
 ]
-"""The day, and a validator to stop. In the full form the seller has only half of what it sold in private."""
+"""The day, a validator to stop, and whether the clock jumps over the slots in which nothing is traded."""
 
 
 def at(hour, days=0):
@@ -127,10 +129,11 @@ def balance_cents(page, partner):
     return 100 * Fraction(re.search(r"\d+\.\d+", shown)[0])
 
 
-@pytest.mark.timeout(3_600)
 @pytest.mark.usefixtures("engine_program")
-@pytest.mark.parametrize(("day", "stopped"), FORMS)
-def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculation(tmp_path, day, stopped):
+@pytest.mark.parametrize(("day", "stopped", "jumps"), FORMS)
+def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculation(
+    tmp_path, day, stopped, jumps
+):
     (data := tmp_path / "homes.csv").write_text(day.meter_file())
     tariffs = {name: tmp_path / f"{name}.yaml" for name in ("north", "east")}
     for file, prices in zip(tariffs.values(), (NORTH, EAST), strict=True):
@@ -139,8 +142,8 @@ def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculat
         together, wait = market.together, market.wait
 
         def live_until(until_s, only=None):
-            """Let time pass; the short form jumps first, and the markets catch up, which needs few blocks."""
-            if not stopped:
+            """Let time pass; if the clock jumps first, the markets catch up, which needs few blocks."""
+            if jumps:
                 wait(together.clock.wait_until(until_s))
             wait(together.run_until(until_s, only=only))
 
