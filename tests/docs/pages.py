@@ -22,18 +22,13 @@ class Block(NamedTuple):
 
 @dataclass(frozen=True)
 class Page:
-    """One Markdown file; `left_out` is the heading of a section to skip."""
+    """One Markdown file."""
 
     path: Path
-    left_out: str = ""
 
     @property
     def text(self) -> str:
-        text = self.path.read_text("utf-8")
-        if not self.left_out:
-            return text
-        before, rest = text.split(f"\n## {self.left_out}\n")
-        return before + rest[rest.index("\n## ") :]
+        return self.path.read_text("utf-8")
 
     @property
     def name(self) -> str:

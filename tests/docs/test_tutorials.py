@@ -64,18 +64,11 @@ def home_assistant(tmp_path, monkeypatch):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(LIMIT_S + 360)
-@pytest.mark.usefixtures("home_assistant")
-def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_stops(tmp_path):
-    run_as_written(AT_HOME, tmp_path, left_out="6. Your first rebate")
-
-
-@pytest.mark.soak  # it waits for two days of the demo
-@pytest.mark.timeout(LIMIT_S + 360)
+@pytest.mark.timeout(1_200)
 def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_a_rebate(
     tmp_path, home_assistant
 ):
-    run_as_written(AT_HOME, tmp_path)
+    run_as_written(AT_HOME, tmp_path, limit_s=1_080)  # it waits for two days of the demo
     bills = status_of(HomeFolder(tmp_path / "my-home")).bills
     with home_assistant.api.commands() as ask:
         since = {"start_time": "2026-01-01T00:00:00Z", "period": "hour", "types": ["sum"]}

@@ -43,7 +43,7 @@ export WATTLOOM_LEDGER=127.0.0.1:7460
 
 
 def walk(
-    page: Page, folder: Path, prelude: str = "", shell: Sequence[str] = ("bash",)
+    page: Page, folder: Path, prelude: str = "", shell: Sequence[str] = ("bash",), limit_s: int = LIMIT_S
 ) -> list[tuple[Block, str]]:
     """Run a page's blocks and return what is to be compared: each `output` block and what was really said."""
     blocks = page.blocks()
@@ -65,7 +65,7 @@ def walk(
                 env=environment,
                 capture_output=True,
                 text=True,
-                timeout=LIMIT_S,
+                timeout=limit_s,
             )
     finally:
         for genesis in folder.glob("*/genesis.json"):
@@ -106,8 +106,8 @@ def _with_free_ports(script: str) -> str:
     return NETWORK_PORTS.sub(lambda port: str(base + int(port[1])), script)
 
 
-def run_as_written(path, folder, prelude="", left_out="", shell=("bash",)):
-    for block, said in walk(Page(path, left_out), folder, prelude, shell):
+def run_as_written(path, folder, prelude="", shell=("bash",), limit_s=LIMIT_S):
+    for block, said in walk(Page(path), folder, prelude, shell, limit_s):
         position = 0
         for line in block.text.splitlines():
             position = said.find(line, position)
