@@ -8,9 +8,7 @@ from pathlib import Path
 import pytest
 
 from chaincode.api import Page
-from chaincode.api.context import MarketClock
 from chaincode.api.versions import NEWEST_RULES
-from chaincode.governance.clock import MoveClock
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from identity.certificates import Authority
@@ -19,11 +17,11 @@ from market.town.folder import SETTINGS, Town
 from market.town.membership import GATEWAY_CA, membership
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
-from network.consortium.governance import administrator_client
 from network.consortium.layout import NetworkFolder
 from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
 from network.ledger_options import LedgerOptions
 from tests.market.replay.days import JUNE, write_days
+from tests.network.clock import move_clock
 from tests.network.waiting import wait_for
 from tests.releases.shell import ask, attempt, run, serving, unpack
 
@@ -91,14 +89,6 @@ def serve_until(duty, subject_s):
     assert entry.outcome == DONE, entry.note
 
 
-def move_clock(to_s):
-    """Move the ledger's clock; it stops at each timer on the way."""
-    with administrator_client(NetworkFolder.open(Path("net")), "town") as admin:
-        request = MoveClock(to_s=to_s)
-        while admin.submit("governance:move_clock", request, MarketClock).result.start_s < to_s:
-            pass
-
-
 def check_offline(period):
     """Return what the proof of the second home's bills shows."""
     Path("proof.json").unlink(missing_ok=True)
@@ -121,7 +111,7 @@ def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_va
             assert client.describe().rules_version == 1
             vote_for_newest_rules(client)
             serve_until(Duty.SESSION, planned_s)
-            move_clock(int(BILLED.timestamp()))
+            move_clock(Path("net"), int(BILLED.timestamp()))
             serve_until(Duty.BILL, planned_s)
             period = period_of(client, planned_s)
             bills, [old, *_] = (

@@ -38,6 +38,7 @@ from market.homes.community_solver import compile_solvers
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay import town as replay_town
+from market.replay.network import network_of
 from market.town.agenda import events_of
 from market.town.folder import GATEWAY_CA
 from market.town.membership import Membership
@@ -47,6 +48,7 @@ from network.solo.start import create_ledger
 from tests.market.at_home import simulated_link
 from tests.market.devices.rig import eventually
 from tests.market.replay.days import write_days
+from tests.network.clock import move_clock
 from wattloom import cli
 from wattloom.ports import LOOPBACK, free_ports
 from wattloom.processes import tied_to_this_thread
@@ -199,6 +201,14 @@ class FastTown:
         finally:
             self.ledger.start()
             self._start_portal()
+
+    def skip_to(self, to_s):
+        """Move a network's clock, and restart the service; return when it has made up for the slots."""
+        move_clock(network_of(self.town.path), to_s, speed=self.clock.speed)
+        self._end(self.service)
+        self.service.start()
+        with closing(self.town.records()) as records:
+            self.service.until(lambda: records.last_entry().at_s >= to_s, "the slots that were skipped")
 
     def enrol_grid(self):
         _wattloom("grid", "enrol", self.town.path)
