@@ -79,18 +79,22 @@ def test_a_place_that_cannot_be_written_is_one_sentence_before_anything_is_run(r
     assert "iterations" not in result.output
 
 
-@pytest.mark.soak
-@needs_shared_data
-def test_a_measured_day_of_every_paper_is_reproduced_and_nobody_loses_at_the_clearing_price(
-    reproduce, tmp_path
+@pytest.mark.parametrize(
+    ("options", "count"),
+    [
+        pytest.param(["--homes", 3], 3, id="synthetic"),
+        pytest.param(["--data", SHARED], 6, id="measured", marks=[pytest.mark.soak, needs_shared_data]),
+    ],
+)
+def test_a_day_of_every_paper_is_reproduced_and_nobody_loses_at_the_clearing_price(
+    reproduce, tmp_path, options, count
 ):
-    """The short form without a mock is the scenario `studies` of `tests/releases/surface_printed.py`."""
-    result = reproduce("--quick", "--data", SHARED)
+    result = reproduce("--quick", *options)
     assert result.exit_code == 0, result.output
     document = json.loads((tmp_path / "build/reproduction/reproduction.json").read_text())
     communities = [found for paper in document["papers"].values() for found in paper["communities"]]
-    assert len(communities) == 6
+    assert len(communities) == count
     for found in communities:
-        losers = {way["way"]: way["losers"] for way in found["gains"]["ways"]}
+        losers = {each["name"]: each["losers"] for each in found["gains"]["settlements"]}
         assert losers["clearing price"] == losers["bargaining"] == 0
         assert found["ours"]["surplus_lost_percent"] < 0.1
