@@ -20,6 +20,8 @@ PRICE, READY = 800_000, 100_000
 """Nano per Wh."""
 
 
+# This takes 25 minutes, and a busy machine misses its deadlines. Long tests cover its parts: `test_run.py`
+# has the promise of such an agent, and `tests/market/replay/test_grid_week.py` has delivery and payment.
 @pytest.mark.soak
 @pytest.mark.timeout(3_600)
 def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
@@ -28,7 +30,7 @@ def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
         (agent.folder.path / COUNTED).mkdir()
         agent.program = (
             "-c",
-            f"import market.at_home.run as run; run.SIMULATED_HOLD_S = {HOLD_S}; import wattloom.__main__",
+            f"import market.at_home.process as it; it.SIMULATED_HOLD_S = {HOLD_S}; import wattloom.__main__",
         )
         agent.start()
         day = town.replayed.first + timedelta(days=4)

@@ -114,6 +114,9 @@ def recorded(rig):
     return cost - income
 
 
+# The devices' timeouts run in real time, so a busy machine fails this test. Long tests cover its parts:
+# `tests/market/at_home/test_run.py` kills each of the four programs, `test_faults_by_chance.py` checks the
+# reserve under random faults, and `tests/docs/test_tutorials.py` checks the bills and the statistics.
 @pytest.mark.soak
 def test_random_kills_break_no_limit_leave_no_device_forced_and_lift_no_bill(tmp_path):
     seed = int(os.environ.get("KILL_SEED", random.randrange(10**6)))

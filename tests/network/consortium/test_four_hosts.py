@@ -123,7 +123,7 @@ def stands_still(host):
     return time.time() - (node_of(host).state_path / "data.mdb").stat().st_mtime > STALLED_AFTER_S + 5
 
 
-@pytest.mark.soak  # `test_restore.py` does this on one host
+@pytest.mark.soak  # it needs root; `test_restore.py` does this on one host
 def test_a_town_runs_on_the_others_gateways_while_its_own_node_is_restored(four):
     north, east, _, _ = four
     north.run("market", "init", "town", "--network", "valley", "--organisation", "north")
