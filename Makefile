@@ -57,7 +57,7 @@ test-long: $(ALL_PACKAGES)  ## all other tests, which take hours; asks before it
 	@$(BIN)/python tools/install_test_programs.py --engine --optional $(if $(YES),--yes)
 	@$(BIN)/python -m tools.run_tests --long $(if $(RESUME),--resume) $(PYTEST_ARGS)
 
-soak: $(ALL_PACKAGES) engine services  ## the tests that need root or together take hours: large sizes, the real OpenADR server and Keycloak, systemd and the images
+soak: $(ALL_PACKAGES) engine services  ## the tests that CI never runs, which take hours: large sizes, and those that need root, a quiet machine, the real OpenADR server or Keycloak
 	@bash tools/install_openadr_server.sh
 	@bash tools/install_oidc_provider.sh keycloak
 	@bash tools/install_containers.sh
