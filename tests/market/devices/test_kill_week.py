@@ -114,7 +114,7 @@ def recorded(rig):
     return cost - income
 
 
-# The devices' timeouts run in real time, so a busy machine fails this test. Long tests cover its parts:
+# The devices' timeouts run in real time, so this depends on the machine's speed. Long tests cover its parts:
 # `tests/market/at_home/test_run.py` kills each of the four programs, `test_faults_by_chance.py` checks the
 # reserve under random faults, and `tests/docs/test_tutorials.py` checks the bills and the statistics.
 @pytest.mark.soak
