@@ -49,6 +49,7 @@ class WrittenEntities:
         self._wiring = wiring
         self._restored = wiring.restored.keys()
         self._unconfirmed: dict[str, _Unconfirmed] = {}
+        self._contradicted: set[str] = set()  # entities that answered their last write with a third value
         self._may_round_until: dict[str, float] = {}
         self._steps: dict[str, float] = {}  # of thermostats that were seen to round
         self._kept_targets: set[tuple[str, Value]] = set()  # which they were seen not to round
@@ -63,7 +64,7 @@ class WrittenEntities:
     @property
     def unconfirmed(self) -> set[str]:
         """The IDs of the entities that have yet to show what was written."""
-        return set(self._unconfirmed)
+        return self._unconfirmed.keys() | self._contradicted
 
     @property
     def in_other_mode(self) -> set[str]:
@@ -112,6 +113,7 @@ class WrittenEntities:
                 self.expected.get(entity_id),
             )
             self._unconfirmed[entity_id] = before._replace(earlier=earlier)
+            self._contradicted.discard(entity_id)
             self.expected[entity_id] = write.value
             if domain_of(entity_id) == "climate":
                 self._may_round_until[entity_id] = until + ROUNDS_WITHIN_S
@@ -127,6 +129,7 @@ class WrittenEntities:
         """Clear the expected values and the unconfirmed writes."""
         self.expected = {}
         self._unconfirmed = {}
+        self._contradicted = set()
         self._may_round_until = {}
 
     def _read(self, entity_id: str) -> EntityState:
@@ -165,9 +168,11 @@ class WrittenEntities:
                 del self._unconfirmed[entity_id]
                 return True
             if now is not None and not self._may_show(entity_id, now):
-                # The agent's write caused this value, so it is not a manual override.
+                # The agent's write or the release automation caused this value, not a person.
+                # After the automation's value, the agent's may still arrive, so a release must write again.
                 error = self._not_taken(entity_id)
                 self.expected[entity_id] = now
+                self._contradicted.add(entity_id)
                 raise error
             if time.monotonic() > until:
                 return False

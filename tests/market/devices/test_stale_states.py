@@ -124,6 +124,29 @@ def test_a_select_that_falls_back_to_normal_leaves_no_battery_forced(home_with):
     assert not home.make.is_forced
 
 
+def test_a_mode_that_arrives_just_after_the_automations_release_is_released_too(home_with, monkeypatch):
+    home = steering(home_with(Sonnen()), -2_000)
+    home.steer(-1_000, 60)
+    home.server.run_automations = False  # the test decides when its release arrives
+    home.server.kill()
+    home.server.start(stale_s=0)
+    on_the_way = []
+
+    def overtaken_by_the_automation(entity_id, value):
+        on_the_way.append((entity_id, value))
+        home.make.values["select.sonnen_mode"] = "timeofuse"
+
+    with monkeypatch.context() as slow:
+        slow.setattr(home.make, "take", overtaken_by_the_automation)
+        home.steer(2_000, 20)
+    assert ("select.sonnen_mode", "manual") in on_the_way
+    for write in on_the_way:
+        home.make.take(*write)
+    home.steer(None, 600)
+    assert not home.make.is_forced
+    assert "by hand" not in str(home.guard.status.notes)
+
+
 @pytest.mark.parametrize(
     "by_hand",
     [
