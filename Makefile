@@ -41,8 +41,8 @@ demo: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## one market d
 serve: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## start here: ten simulated homes trade, and you see one in the portal (MARKET=sharing a sharing community, DATA=FILE measured days, KEEP=FOLDER keeps them, PAST_DAYS=7 a longer past, ADDRESS=HOST:PORT another port, ENGINE=cometbft two utilities on four validators)
 	$(BIN)/wattloom market demo --kind $(MARKET) --past-days $(PAST_DAYS) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
 
-reproduce: $(RUN_PACKAGES)  ## the papers' figures, our numbers beside theirs (DATA=FOLDER real weeks, QUICK=1 one day, OUT=FOLDER)
-	$(BIN)/wattloom reproduce $(if $(DATA),--data "$(DATA)") $(if $(OUT),--out "$(OUT)") $(if $(QUICK),--quick)
+reproduce: $(TEST_PACKAGES)  ## the experiments of all five papers, our figures beside theirs (DATA=FOLDER measured homes, QUICK=1 small sizes, OUT=FOLDER; run `make engine` first to include validators)
+	$(BIN)/python -m benchmarks.papers $(if $(DATA),--data "$(DATA)") $(if $(OUT),--out "$(OUT)") $(if $(QUICK),--quick)
 
 engine: $(RUN_PACKAGES)  ## find CometBFT, or build it into the user's cache (needs Go or the package registries once)
 	@$(BIN)/python -c "from network.engine_binary import install_engine; print(install_engine(print))"
