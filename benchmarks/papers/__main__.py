@@ -8,10 +8,10 @@ import typer
 from benchmarks import page
 from benchmarks.papers.headlines import headlines_by_paper
 from benchmarks.papers.measuring import run_experiments
-from benchmarks.papers.report import COLUMNS, table_rows, write_report
+from benchmarks.papers.report import COLUMNS, TEMPLATE, table_rows, write_report
 from wattloom.logs import configure_on_first_line
 from wattloom.processes import end_children_with_this_process
-from wattloom.terminal import Commands, fail, show_table, warn
+from wattloom.terminal import Commands, fail, require_folder, show_table, warn
 
 app = Commands()
 
@@ -33,6 +33,8 @@ def main(
     Without CometBFT, the measurements on networks of validators are left out. The exit code is 1 if a
     measurement fails, but not if a paper's figure is missed.
     """
+    require_folder("--out", out_folder)
+    (out_folder / TEMPLATE.name).unlink(missing_ok=True)  # it would link to the details of another run
     results = run_experiments(data, out_folder, quick=quick)
     report = write_report(results, out_folder)
     by_paper = headlines_by_paper(results)

@@ -16,6 +16,9 @@ from market.studies.papers.findings import Findings
 
 Verdict = Literal["yes", "partly", "no", "not measured"]
 
+PAPER_CORES = 4
+"""Yang et al. (2021) give a validator's CPU time as a share of its whole processor."""
+
 
 class Headline(msgspec.Struct, frozen=True, kw_only=True):
     """One figure of a paper.
@@ -152,8 +155,8 @@ def _of_validators(runs: Sequence[Run]) -> list[Headline]:
             why_not=shared_cores,
         ),
         Headline(
-            what="CPU of a validator, % (ours is idle, in % of one core)",
-            published=PAPER_CPU_PERCENT,
+            what="CPU of a validator, % of one core (ours is idle)",
+            published=PAPER_CORES * PAPER_CPU_PERCENT,
             better="lower",
             ours=by_ledger(lambda run: 100 * run.idle.cores()),
             why_not="CometBFT looks for votes to pass on every 2 ms.",
@@ -166,11 +169,11 @@ def _of_validators(runs: Sequence[Run]) -> list[Headline]:
             why_not="A validator is a Python process beside CometBFT.",
         ),
         Headline(
-            what="bytes of a block (ours holds one transfer)",
+            what="disk use for each block, bytes (ours holds one transfer)",
             published=PAPER_BLOCK_BYTES,
             better="lower",
-            ours=by_ledger(lambda run: run.lone.usage.chain_bytes / max(run.lone.usage.blocks, 1)),
-            why_not="A block holds the signatures of all validators.",
+            ours=by_ledger(lambda run: run.lone.usage.disk_bytes / max(run.lone.usage.blocks, 1)),
+            why_not="CometBFT also stores each block's votes and results, and we keep indexes.",
         ),
     ]
 
@@ -179,18 +182,19 @@ USERS = {"consumers": "consumers", "generators": "generating users", "everybody"
 
 
 def _of_auction(runs: Sequence[RunResult]) -> list[Headline]:
-    """Return the costs in percent of what the grid would charge. The paper's "net income" is a cost of 0."""
+    """Return the costs in percent of what the grid would charge. The paper's income counts as a cost of 0."""
     run_by_percent = {round(100 * run.setup.share): run for run in runs}
     headlines = []
     for cost in paper_claims().reported:
         share_percent = round(100 * cost.share)
         run = run_by_percent.get(share_percent)
+        what = f"cost of {USERS[cost.who]} if {share_percent} % generate, % of the grid's charge"
         headline = Headline(
-            what=f"cost of {USERS[cost.who]} if {share_percent} % generate, % of the grid's charge",
+            what=f'{what} (the paper says "{cost.words}")' if cost.words else what,
             published=cost.percent or 0.0,
             better="lower",
             ours={"": getattr(run, cost.who).percent} if run else {},
-            why_not="The cost depends on the size of the homes, which the paper does not state.",
+            why_not="The cost depends on homes, quotes and a tariff that we had to assume.",
         )
         headlines.append(headline)
     return headlines
@@ -215,7 +219,7 @@ def _of_trades(rows_by_ledger: Mapping[str, Sequence[Mapping[str, Any]]]) -> lis
             published=100 - 35,
             better="lower",
             ours=by_ledger(lambda row: row["paid_ms"], prepared=False),
-            why_not="Our blocks take milliseconds, so holds and signatures outweigh the two saved blocks.",
+            why_not="Our blocks take milliseconds, so holds and signatures offset the two saved blocks.",
         ),
         Headline(
             what="time for many trades, % of the escrow's",

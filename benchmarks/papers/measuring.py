@@ -11,7 +11,7 @@ import msgspec
 from loadtest.generator.arrivals import Arrivals
 from loadtest.report.checks import check_targets
 from loadtest.report.page import write_report
-from loadtest.report.records import Run
+from loadtest.report.records import QUIET_CORES, Run
 from loadtest.runs.matrix import make_report
 from loadtest.runs.scenario import run_scenario, setup_of
 from loadtest.runs.trades import TRADES, compare_trades
@@ -144,7 +144,11 @@ def _measure_trades(validators: int, size: Size, results: Results) -> None:
     ledger = "solo" if validators == 1 else f"{validators} validators"
     name = f"{size.trades:,} trades each way, {ledger}"
     with _recording_failure(name, results), progress_of(name):
-        results.trades[ledger] = compare_trades(size.trades, validators)
+        rows = compare_trades(size.trades, validators)
+        results.trades[ledger] = rows
+        other_cores = max(row["other_cores"] for row in rows)
+        if other_cores > QUIET_CORES:
+            _note(results, f"During the trades ({ledger}), other work took up to {other_cores} cores.")
 
 
 def _measure_transfers(folder: Path, size: Size, results: Results) -> None:

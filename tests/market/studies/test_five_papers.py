@@ -96,6 +96,9 @@ def reproduce(folder, monkeypatch):
     def experiment(configuration, community, **_):
         return findings(configuration.name, name=community.name)
 
+    def trades(_, validators):
+        return [row | {"other_cores": 0.0 if validators == 1 else 1.5} for row in TRADES]
+
     def transfers(setup, *_, **__):
         return replace(run(), setup=Setup(scenario="transfers", validators=setup.validators, users=9))
 
@@ -103,7 +106,7 @@ def reproduce(folder, monkeypatch):
     monkeypatch.setattr(measuring, "reproduce", SESSIONS)
     monkeypatch.setattr(measuring, "auction", small_auction)
     monkeypatch.setattr(measuring, "find_engine", lambda: None)
-    for name, effect in (("compare_trades", lambda *_: TRADES), ("run_scenario", transfers)):
+    for name, effect in (("compare_trades", trades), ("run_scenario", transfers)):
         monkeypatch.setattr(measuring, name, create_autospec(getattr(measuring, name), side_effect=effect))
 
     def invoke(exit_code):
@@ -128,6 +131,8 @@ def test_one_report_has_figures_and_plots_of_all_papers_and_its_links_lead_to_fi
     assert unmeasured_papers(numbers) == set()
     assert all(paper["plots"] for paper in numbers["papers"].values())
     assert list(numbers["trades"]) == ["solo", "4 validators"]
+    assert "During the trades (4 validators), other work took up to 1.5 cores." in page
+    assert "During the trades (solo)" not in page
     links = set(re.findall(r'href="([^"#]+)"', page))
     assert len(links) == 3
     assert all((folder / link).is_file() for link in links)
