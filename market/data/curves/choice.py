@@ -15,6 +15,9 @@ from market.data.meter_table.words import Name
 SAME_SUM = 0.02
 """Relative tolerance for rounding when the sum of the registers is compared with a total column."""
 
+SAME_ENERGY = 0.25
+"""Relative tolerance between a column of energy and one of power, which may hold momentary samples."""
+
 
 def choose_series(recording: Recording) -> None:
     """Drop redundant series of tables and record why; ask the user about ambiguous ones."""
@@ -105,6 +108,7 @@ class _Home:
         blank = [each for each in self._series if each.fault is None and np.isnan(each.values).all()]
         self._drop("has no values", lambda each: any(each is other for other in blank))
         self._drop_beside("a residual; the full energy has its own column", _is_rest_of)
+        self._compare_power_with_energy()
         self._drop_beside("a counter or power beside more exact values", _is_less_exact)
         if len({each.channel for each in self._series if _name(each).grid and not _name(each).unknown}) == 2:
             self._drop_beside(
@@ -126,6 +130,30 @@ class _Home:
                     f"{candidate.home}: {candidate.subject} has no values", home=candidate.home
                 )
         return self._series
+
+    def _compare_power_with_energy(self) -> None:
+        """Warn if a power series is about to be dropped for energy that measures something else."""
+        for power in self._series:
+            if _form(power) != 1 or power.fault is not None:
+                continue
+            energies = [
+                each
+                for each in self._series
+                if each.channel is power.channel
+                and _is_less_exact(power, each)
+                and _overlap(each, power) > 0.9
+            ]
+            steps_s = np.diff(np.unique(power.clock_s))
+            if not steps_s.size or sum(_overlap(power, each) for each in energies) <= 0.9:
+                continue
+            power_kwh = _sum_kilo([power]) * float(np.median(steps_s)) / 3600
+            energy_kwh = _sum_kilo(energies)
+            if abs(power_kwh - energy_kwh) > SAME_ENERGY * max(abs(power_kwh), abs(energy_kwh)):
+                self._recording.findings.warn(
+                    f"{power.home}: {power.subject} adds up to {power_kwh:.1f} kWh, but {energies[0].subject}"
+                    f" is read instead, with {energy_kwh:.1f} kWh; check which of them is the home's meter",
+                    home=power.home,
+                )
 
     def _drop(self, reason: str, is_dropped: Callable[[RawSeries], bool]) -> None:
         dropped = [each for each in self._series if is_dropped(each)]

@@ -19,7 +19,7 @@ DAYS = (date(2025, 1, 20), date(2025, 3, 29), date(2025, 6, 16), date(2025, 10, 
 class Form:
     """How a publisher writes: lines with the fields `id`, `s` and `e` for the times, `n` for the interval's
     number, `u` and `g` for use and generation, `U` and `G` for their counters, `d` and `t` for use by day
-    and at night, and `tariff`. `{u}` is in kWh times `factor`.
+    and at night, `kw` for the mean power of the use, and `tariff`. `{u}` is in kWh times `factor`.
     """
 
     layout: str
@@ -63,7 +63,7 @@ FORMS = [
     Form("Linz Netz", "Datum von;Datum bis;Energiemenge in kWh;Ersatzwert", FROM_TO + ";{u}; "),
     Form("Linz Netz, consumption", "Datum von;Datum bis;Verbrauch in kWh;Ersatzwert", FROM_TO + ";{u};"),
     Form("Netz Niederösterreich", "Messzeitpunkt;Verbrauch (kWh);Restnetzbezug (kWh);Eigendeckung (kWh);", "{e:DE};{u};{t};{d};"),
-    Form("Netz Oberösterreich", "Datum;kWh;kW;Status", "{s:DE};{u};1,5;VALID"),
+    Form("Netz Oberösterreich", "Datum;kWh;kW;Status", "{s:DE};{u};{kw};VALID"),
     Form("Netz Burgenland", "Zählpunktbezeichnung;Kennzahl;Zählernummer\n{id};1-1:1.9.0 P.01;7\nStartdatum;Startuhrzeit;Enddatum;Enduhrzeit;Verbrauch (in kWh);Status", "{s:%d.%m.%Y;%H:%M};{e:%d.%m.%Y;%H:%M};{u};Wahrer Wert"),
     Form("Kärnten Netz", "ZP-Nummer;{id};;\nBeginn;01.01.2025;;\nEnergierichtung;Einspeisung gemessen;;\nDatum;Zeit;kWh;Status", "{s:%d.%m.%Y;%H:%M:%S};{g};Der Wert ist gültig"),
     Form("Kärnten Netz, with OBIS codes", "Startdatum;Enddatum;Zählpunktbezeichnung;OBIS;OBIS Kurzbeschreibung;Wert;Einheit", FROM_TO + ";{id};;;{u};kWh"),
@@ -148,6 +148,7 @@ def lines_of(form, home):
                 "tariff": "Dag" if is_day else "Nacht",
             }
             | {name: number(kwh) for name, kwh in energy.items()}
+            | {"kw": number(energy.get("u", 0.0) * 60 / form.minutes)}
         )
     day = fields[: 1440 // form.minutes]
     head = form.head.format(

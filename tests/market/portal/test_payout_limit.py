@@ -470,7 +470,7 @@ def random_actions(building, pick):
     return actions
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 6))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 6))])
 def test_one_clerk_with_all_permissions_gets_no_more_than_the_limit_to_any_iban(building, seed):
     pick = random.Random(seed).choice
     if seed % 2:

@@ -23,7 +23,7 @@ from tests.market.data.standards.samples import (
 
 SEEDS = [
     range(30),
-    pytest.param(range(30, 400), marks=pytest.mark.soak),
+    pytest.param(range(30, 400), marks=pytest.mark.long),
 ]
 
 

@@ -129,7 +129,7 @@ def test_a_day_on_a_folder_in_use_is_refused_before_anything_is_written(tmp_path
     assert [path.name for path in tmp_path.iterdir()] == ["mine.txt"]
 
 
-@pytest.mark.soak
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_every_check_holds_on_many_communities(tmp_path, seed):
     community = small_community(homes=10, slots=24, seed=seed)
