@@ -46,7 +46,7 @@ FULL = Size(auction_days=7, auction_users="20,50,100,200", trades=1_000, validat
 QUICK = Size(auction_days=1, auction_users="20,50", trades=TRADES, validators=(5,), step_s=2)
 
 AUCTION_SHARES = "10,30,50,70,90"
-"""The whole sweeps of `wattloom simulate auction` would take an hour, and add no figure of the paper."""
+"""The other runs of `wattloom simulate auction` take far longer, and add no figure of the paper."""
 
 
 class Results(msgspec.Struct, kw_only=True):
@@ -75,7 +75,7 @@ def run_experiments(data: Path | None, folder: Path, *, quick: bool) -> Results:
     size = QUICK if quick else FULL
     if quick:
         results.notes.append(
-            "This is a quick run: one day, 50 users in the auction, 100 trades and five validators."
+            "This is a quick run: one day, 50 users in the auction, 100 trades and at most five validators."
         )
     has_engine = _has_engine(results)
     auction_data = _auction_data(data, results)
