@@ -24,7 +24,7 @@ def pytest_configure(config):
 
 
 class Plan:
-    """Selects the group's files, beginning with the first one's folder, and stops the run at the deadline."""
+    """Selects the group's files, beginning with the first one, and stops the run at the deadline."""
 
     def __init__(self, sender, files, done, until):
         self._sender = sender
@@ -37,18 +37,26 @@ class Plan:
         return None if collection_path in self._paths else True
 
     @pytest.hookimpl(trylast=True)
-    def pytest_collection_modifyitems(self, items):
+    def pytest_collection_modifyitems(self, config, items):
         self._sender.send(collected=[item.nodeid for item in items])
         waiting = [item for item in items if item.nodeid not in self._done]
         if not waiting or real_time() >= self._deadline_s:
             items.clear()
             return
         # A rotation keeps pytest's order, in which tests that share a fixture follow each other.
-        # It never begins within a folder, because a folder's conftest.py may put some tests last.
-        folders = [file.parent for file in self._files]
-        positions = {folder: folders.index(folder) for folder in set(folders)}
-        start = min(range(len(waiting)), key=lambda index: positions[waiting[index].path.parent])
+        positions = self._positions(config)
+        start = min(range(len(waiting)), key=lambda index: positions[waiting[index].path])
         items[:] = waiting[start:] + waiting[:start]
+
+    def _positions(self, config):
+        """Return each file's position. A folder whose conftest.py orders its tests counts as one file."""
+        folders = [file.parent for file in self._files]
+        positions = {}
+        for position, file in enumerate(self._files):
+            conftest = config.pluginmanager.get_plugin(str(file.with_name("conftest.py")))
+            has_own_order = hasattr(conftest, "pytest_collection_modifyitems")
+            positions[file] = folders.index(file.parent) if has_own_order else position
+        return positions
 
     def pytest_runtest_makereport(self, item):
         if real_time() >= self._deadline_s:

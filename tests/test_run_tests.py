@@ -95,15 +95,20 @@ def test_a_resumed_run_repeats_only_the_interrupted_test_and_keeps_earlier_failu
     assert list(results.failed) == ["test_it.py::test_b"]
 
 
-def test_the_tests_of_a_folder_keep_their_order_whichever_file_the_group_names_first(tmp_path, run):
+@pytest.mark.parametrize(
+    ("conftest", "order"),
+    [("", "bca"), ("def pytest_collection_modifyitems(items): pass", "abc")],
+    ids=["any-order", "own-order"],
+)
+@pytest.mark.usefixtures("run")
+def test_a_group_begins_with_its_first_file_unless_the_folder_orders_its_tests(tmp_path, conftest, order):
     (tmp_path / "pytest.ini").touch()
-    (tmp_path / "test_early.py").write_text("import os\ndef test_sets(): os.environ['EARLY'] = '1'")
-    (tmp_path / "test_late.py").write_text("import os\ndef test_reads(): assert os.environ['EARLY']")
-    group = Group("only", [str(tmp_path / "test_late.py"), str(tmp_path / "test_early.py")])
-    assert run_groups([group], [], tmp_path).passed == {
-        "test_early.py::test_sets",
-        "test_late.py::test_reads",
-    }
+    (tmp_path / "conftest.py").write_text(conftest)
+    files = [tmp_path / f"test_{letter}.py" for letter in "bca"]
+    for file in files:
+        file.write_text("def test_it(): pass")
+    results = run_groups([Group("only", list(map(str, files)))], [], tmp_path)
+    assert list(results.cpu_s_by_test) == [f"test_{letter}.py::test_it" for letter in order]
 
 
 def test_a_plain_pytest_selects_the_quick_tests():

@@ -81,7 +81,7 @@ def group_by_lane(lanes: Lanes) -> list[Group]:
 def changed_first(groups: Sequence[Group], changed_paths: Collection[str], commit: str) -> list[Group]:
     """Return the lane that always runs, then the tests of the changed folders, and then all others.
 
-    The commit decides with which lane each part begins, and with which folder each lane begins. Successive
+    The commit decides with which lane each part begins, and with which file each lane begins. Successive
     commits therefore leave out different tests.
     """
     turn = int(hashlib.sha256(commit.encode()).hexdigest(), 16)
