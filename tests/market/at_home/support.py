@@ -1,5 +1,10 @@
 """Helpers that several test files share."""
 
+from datetime import timedelta
+
+from market.data.curves.quality import Quality
+from market.grid.baselines import FEWEST_DAYS
+from market.households.readings import Reading, Source
 from market.town.agenda import Duty
 
 MAX_DAYS = 5
@@ -15,3 +20,11 @@ def entry_of(town, records, duty, day):
         return next((each for each in entries if (each.duty, each.subject_s) == (duty, start_s)), None)
 
     return town.service.until(find, f"the duty {duty.name} of {day}")
+
+
+def store_days_for_a_baseline(town, records, home):
+    """Give a home enough measured days before the town began, with 1 kWh in each hour."""
+    usual = Reading(net_wh=[1_000] * 24, quality=[Quality.MEASURED] * 24)
+    for back in range(FEWEST_DAYS):
+        day = town.replayed.first - timedelta(days=2 + back)
+        records.put_readings(town.town.settings.slots_of(day).start, {home: usual}, source=Source.METER)

@@ -2,7 +2,6 @@
 
 import json
 from contextlib import closing
-from datetime import timedelta
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
@@ -11,52 +10,60 @@ from market.households.household import HomeBattery
 from market.town.agenda import Duty
 from tests.market.at_home.harness import fast_town
 from tests.market.at_home.simulated_link import COUNTED
-from tests.market.at_home.support import entry_of
+from tests.market.at_home.support import entry_of, store_days_for_a_baseline
 
 HOUR_S, HOME = 3_600, "home0001"
-HOLD_S = 4
-"""The guard lets no set point empty a battery before it expires. The usual 30 seconds are 3 hours here."""
+SPEED = 90
+"""The agent starts at 13:00, so it has more than two real minutes to weigh its promises."""
+HOLD_S = 16
+"""The guard lets no set point empty a battery before it expires. The usual 30 seconds are 45 minutes here."""
 PRICE, READY = 800_000, 100_000
 """Nano per Wh."""
 
 
-# This takes 25 minutes, and a busy machine misses its deadlines. Long tests cover its parts: `test_run.py`
-# has the promise of such an agent, and `tests/market/replay/test_grid_week.py` has delivery and payment.
-@pytest.mark.soak
-@pytest.mark.timeout(3_600)
+@pytest.mark.long
+@pytest.mark.timeout(1_500)
+@pytest.mark.usefixtures("engine_program")
 def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
-    with fast_town(tmp_path, homes=3, days=6, speed=360) as town, closing(town.town.records()) as records:
+    with (
+        fast_town(tmp_path, homes=3, days=2, speed=SPEED, has_validators=True, is_behind=True) as town,
+        closing(town.town.records()) as records,
+    ):
         agent = town.pair(HOME, battery=HomeBattery(capacity_kwh=13, power_kw=5))
         (agent.folder.path / COUNTED).mkdir()
         agent.program = (
             "-c",
             f"import market.at_home.process as it; it.SIMULATED_HOLD_S = {HOLD_S}; import wattloom.__main__",
         )
-        agent.start()
-        day = town.replayed.first + timedelta(days=4)
+        day = town.replayed.first
         midnight_s = town.town.settings.slots_of(day).start
 
         def until_hour(hour):
             return agent.until_step(lambda step: step.at_s >= midnight_s + hour * HOUR_S)
 
+        store_days_for_a_baseline(town, records, HOME)
         town.enrol_grid()
         town.grid("fund 100 --reference first")
         town.grid("open evening --service demand-response --price 0.80")
         # Firm before the evening's event: on this clock, weighing takes a good part of a slot.
         town.grid("open standby --service reserve --price 0.80 --ready-price 0.10 --gate-minutes 180")
-        for hour in range(-108, -23, 12):  # baselines need three measured days
-            until_hour(hour)
-        entry_of(town, records, Duty.BILL, day - timedelta(days=2))
         for programme in ("evening", "standby"):
             town.grid(f"opt-in {programme} --kw 1.5 --as {HOME}")
-        until_hour(-10)
+        town.skip_to(midnight_s - 9 * HOUR_S)
         town.grid(f"announce standby {day}T21:00 --minutes 180")
         town.grid(f"announce evening {day}T18:00 --minutes 120")
 
-        with build_opener(ProxyHandler({})).open(until_hour(12).page_url) as page:
+        town.skip_to(midnight_s + 13 * HOUR_S)
+        agent.start()
+        for hour in (15, 17):
+            page_url = until_hour(hour).page_url
+        with build_opener(ProxyHandler({})).open(page_url) as page:
             assert "Draw less when asked" in page.read().decode()
-        until_hour(21.25)  # block times lag by a second, which is six minutes here
+        for hour in (19, 21.25):
+            until_hour(hour)
         town.grid("call standby --minutes 60")
+        until_hour(23.1)  # the meter has counted the last slot of the call
+        town.skip_to(midnight_s + 32 * HOUR_S)
         entry_of(town, records, Duty.BILL, day)
 
         for programme, start, ready_h in (("evening", "18:00", 0), ("standby", "21:00", 3)):

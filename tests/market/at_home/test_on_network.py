@@ -97,16 +97,15 @@ def stop(agents):
 @pytest.mark.long
 @pytest.mark.timeout(1_200)
 @pytest.mark.usefixtures("engine_program")
-def test_three_agents_in_processes_of_their_own_trade_beside_hosted_homes_on_four_validators(tmp_path):
-    at_home, hosted = AT_HOME[:3], [*AT_HOME[3:], HOSTED[0]]
+def test_five_agents_in_processes_of_their_own_trade_beside_hosted_homes_on_four_validators(tmp_path):
     with (
-        fast_town(tmp_path, homes=6, days=2, speed=SLOW_SPEED, has_validators=True, is_behind=True) as town,
+        fast_town(tmp_path, homes=8, days=2, speed=SLOW_SPEED, has_validators=True, is_behind=True) as town,
         closing(town.town.records()) as records,
     ):
         slots = town.town.settings.slots_of(town.replayed.first)
-        agents = pair(town, at_home)
+        agents = pair(town, AT_HOME)
         town.skip_to(slots.start - 12 * HOUR_S)  # the session
-        day = plan_a_day(town, records, agents, hosted)
+        day = plan_a_day(town, records, agents, HOSTED)
         stop(agents)
 
         town.skip_to(slots.start + 10 * HOUR_S)  # the service makes up for no more than a day
@@ -114,18 +113,4 @@ def test_three_agents_in_processes_of_their_own_trade_beside_hosted_homes_on_fou
         entry_of(town, records, Duty.BILL, day)
         for agent in agents:
             agent.start()
-        check_bills(town, records, agents, at_home + hosted, day)
-
-
-@pytest.mark.soak  # the test above, with more homes and on a fast clock that waits for nobody
-@pytest.mark.timeout(3_600)
-@pytest.mark.usefixtures("engine_program")
-def test_five_agents_in_processes_of_their_own_trade_beside_hosted_homes_on_four_validators(tmp_path):
-    with (
-        fast_town(tmp_path, homes=8, days=MAX_DAYS + 1, speed=SPEED, has_validators=True) as town,
-        closing(town.town.records()) as records,
-    ):
-        agents = pair(town, AT_HOME)
-        day = plan_a_day(town, records, agents, HOSTED)
-        entry_of(town, records, Duty.SESSION, day + timedelta(days=1))  # no single wait lasts two days
         check_bills(town, records, agents, AT_HOME + HOSTED, day)

@@ -1,23 +1,21 @@
 """`wattloom home run` as a process of its own; each test has one home of a running town.
 
-`test_events.py` and `tests/market/devices/test_kill_week.py` hold longer forms, over several days.
+`test_events.py` and `tests/market/devices/test_kill_week.py` hold longer forms.
 """
 
 import json
 from contextlib import closing
-from datetime import time, timedelta
+from datetime import time
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
 from market.agents.grid.promises import PromiseVerdict
-from market.data.curves.quality import Quality
-from market.grid.baselines import FEWEST_DAYS
 from market.households.devices import HomeCar
 from market.households.household import HomeBattery
-from market.households.readings import Reading, Source
 from tests.market.at_home.harness import fast_town, wattloom_home
+from tests.market.at_home.support import store_days_for_a_baseline
 from tests.market.devices.rig import TIMEOUT_S, eventually, running_rig
 
 pytestmark = pytest.mark.long
@@ -122,11 +120,8 @@ def test_an_agent_outlives_home_assistant_and_a_killed_one_leaves_no_device_forc
 
 def test_an_agent_weighs_an_event_by_its_baseline_and_the_ledger_has_its_promise(town):
     home, settings = "home0003", town.town.settings
-    usual = Reading(net_wh=[1_000] * 24, quality=[Quality.MEASURED] * 24)
     with closing(town.town.records()) as records:
-        for back in range(FEWEST_DAYS):
-            day = town.replayed.first - timedelta(days=2 + back)
-            records.put_readings(settings.slots_of(day).start, {home: usual}, source=Source.METER)
+        store_days_for_a_baseline(town, records, home)
         town.enrol_grid()
         town.grid("fund 100 --reference first")
         town.grid("open evening --service demand-response --price 0.80")
