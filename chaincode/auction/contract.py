@@ -7,6 +7,7 @@ requests, and drop the records of past days.
 
 from chaincode.api import Context, Contract, Page
 from chaincode.api import keys as api_keys
+from chaincode.api.records import LAST_TIME_S
 from chaincode.auction import (
     clearing,
     keys,
@@ -89,8 +90,9 @@ def list_coming(ctx: Context, request: ComingRef) -> Page[ComingSlot]:
     _require_concerned(ctx, market_id, request.party_id)
     retention.require_kept(ctx, market_id, request.slot_start_s)
     slot_s = markets.load_market(ctx, market_id).slot_s
+    end_s = min(request.slot_start_s + request.slots * slot_s, LAST_TIME_S + 1)
     found = []
-    for start_s in range(request.slot_start_s, request.slot_start_s + request.slots * slot_s, slot_s):
+    for start_s in range(request.slot_start_s, end_s, slot_s):
         first_request = next(ctx.state.range(Request, "request", market_id, api_keys.number(start_s)), None)
         exposure = slots.load_exposure(ctx, market_id, start_s, request.party_id)
         found.append(ComingSlot(slot_start_s=start_s, exposure=exposure, has_requests=bool(first_request)))

@@ -4,7 +4,7 @@ import json
 import re
 import struct
 from base64 import b64encode
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -136,13 +136,43 @@ class Writer:
         return pair if field.required else st.none() | pair
 
 
+def at_limits(function: Function, arguments: bytes) -> list[bytes]:
+    """Return copies of the arguments, each with one integer at the lower or upper limit of its type."""
+    try:
+        value = json.loads(arguments)
+    except (ValueError, RecursionError):
+        return []
+    return [_json(each) for each in _at_limits(inspect.type_info(function.argument), value)]
+
+
+def _at_limits(kind: inspect.Type, value: object) -> Iterator[object]:
+    match kind, value:
+        case inspect.Metadata(), _:
+            yield from _at_limits(kind.type, value)
+        case inspect.IntType(), _:
+            yield from _limits(kind)
+        case inspect.UnionType(), _:
+            for each in kind.types:
+                yield from _at_limits(each, value)
+        case inspect.ListType(), [first, *others]:
+            for changed in _at_limits(kind.item_type, first):
+                yield [changed, *others]
+        case inspect.StructType(), dict():
+            for field in kind.fields:
+                for changed in _at_limits(field.type, value.get(field.encode_name)):
+                    yield value | {field.encode_name: changed}
+
+
+def _limits(kind: inspect.IntType) -> tuple[int, int]:
+    return INT64[0] if kind.ge is None else kind.ge, INT64[1] if kind.le is None else kind.le
+
+
 def _mostly(usual: st.SearchStrategy, rare: st.SearchStrategy, *, often: int) -> st.SearchStrategy:
     return st.integers(0, often).flatmap(lambda luck: rare if luck == often // 2 + 1 else usual)
 
 
 def _integers(kind: inspect.IntType) -> Texts:
-    least = INT64[0] if kind.ge is None else kind.ge
-    most = INT64[1] if kind.le is None else kind.le
+    least, most = _limits(kind)
     liked = [each for each in (0, 1, 2, 20, 3600, least, most) if least <= each <= most]
     return _mostly(st.sampled_from(liked), st.integers(least, most), often=2).map(_json)
 

@@ -3,6 +3,7 @@
 import re
 from functools import cache
 
+import pytest
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
@@ -27,7 +28,7 @@ from chaincode.transactive.messages import Join, OpenSession
 from chaincode.transactive.terms import Terms
 from identity.certificates import Authority
 from tests.chaincode.escrow.world import key
-from tests.chaincode.foreign_calls import FEW_AND_MANY, LONGEST, Writer, explore
+from tests.chaincode.foreign_calls import FEW_AND_MANY, LONGEST, Writer, at_limits, explore
 from tests.chaincode.services.world import RESERVE
 from tests.identity.existence.samples import witness_key
 
@@ -209,3 +210,23 @@ def check_calls(data: st.DataObject) -> None:
 @FEW_AND_MANY
 def test_no_random_call_causes_an_internal_error(examples):
     explore(check_calls, examples=examples)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", sorted(name for name, each in FUNCTIONS.items() if each.argument))
+def test_no_integer_at_its_limit_causes_an_internal_error(name):
+    """A random call rarely has one extreme number among arguments that are otherwise right."""
+    function = FUNCTIONS[name]
+
+    def check(data):
+        who, usual = data.draw(callers(function)), data.draw(writer().arguments(function))
+        for arguments in at_limits(function, usual):
+            it = village()
+            outcome = call(it, who, name, arguments)
+            judge(outcome, (name, who, arguments[:2_000]))
+            if outcome.status is Status.OK and function.kind is Kind.TRANSACTION:
+                it.advance_to(it.time_s + 86_400)
+            for outcome in it.timer_outcomes:
+                judge(outcome, ("a timer after", name, arguments[:2_000]))
+
+    explore(check, examples=40)
