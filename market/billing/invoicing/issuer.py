@@ -154,6 +154,7 @@ class Issuer:
         self._incomplete: set[tuple[str, tuple[date, date]]] = set()
         self._small: dict[str, list[_Small]] = defaultdict(list)
         self._corrected: dict[str, list[MonthFigures]] = defaultdict(list)
+        self._open_nano: dict[str, dict[date, int]] = defaultdict(dict)  # of the months that this run issues
         self._credit_rule = credit_rule
         self._last_stored = self._number
         self._dated_on = dated_on
@@ -336,6 +337,8 @@ class Issuer:
     ) -> bool:
         sent = self.sent[home]
         unstored = [each for each in sent if each.number > self._last_stored]
+        # The ledger has not yet moved the amounts of this run's earlier documents either.
+        open_nano += sum(nano for month, nano in self._open_nano[home].items() if month <= draft.last)
         return self._credit_rule is not None and self._credit_rule.is_whole(
             draft, changes, sent=sent, unstored=unstored, open_nano=open_nano
         )
@@ -386,6 +389,7 @@ class Issuer:
         due_on = due_date(draft.utility, draft.customer, self._today, payment.due_cents)
         document = change(draft, payment=payment, due_on=due_on, differences=tuple(differences))
         self._add(document, months, [*changes, *deducted])
+        self._open_nano[home][months[0].first] = open_nano
         if payment.ledger_nano < 0 and (account := self._accounts.get(draft.party_id)):
             # So that a later month cannot pay it out again.
             self._accounts[draft.party_id] = account.give(min(-payment.ledger_nano, account.own_nano))

@@ -48,7 +48,8 @@ class CreditRule:
         ----------
         changes : what the document adds to the books
         sent, unstored : the home's invoices so far, and those of them that the current run has made
-        open_nano : what the ledger has billed for the document's days, and has not moved yet
+        open_nano : what the ledger has billed and not moved yet, for the days of this document and of the
+            earlier ones in `unstored`
         """
         kept_nano = sent[-1].payment.left_nano if sent else 0
         billed_nano = sum(each.ledger_nano for each in changes)

@@ -6,18 +6,11 @@ and no document may ask for more than the balance that it prints. A failure's ou
 """
 
 import ast
-import asyncio
 import random
 import sys
-import tempfile
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from hypothesis import HealthCheck, Phase, settings
-from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from tests.market.office.bank import account_model
 from tests.market.office.bank.account_events import EVENTS, Months
@@ -35,7 +28,6 @@ def test_the_model_imports_only_the_standard_library():
 
 @pytest.mark.long
 async def test_months_with_every_event_come_out_as_the_model_says(tmp_path):
-    """Even derandomized, Hypothesis draws otherwise when other modules are loaded. A seed does not."""
     months = Months(tmp_path, random.Random(SEED).choice)
     async with months.stack:
         await months.begin()
@@ -46,47 +38,25 @@ async def test_months_with_every_event_come_out_as_the_model_says(tmp_path):
     assert months.done.keys() == EVENTS.keys(), "choose a seed that draws each event"
 
 
-class RandomMonths(RuleBasedStateMachine):
-    """One rule draws all events, because what an event can happen to depends on those before."""
-
-    def __init__(self):
-        super().__init__()
-        self.stack, self.is_sound = ExitStack(), False
-        self.runner = self.stack.enter_context(asyncio.Runner())
-        self.months = Months(Path(self.stack.enter_context(tempfile.TemporaryDirectory())), self.pick)
-        self.stack.callback(lambda: self.runner.run(self.months.stack.aclose()))
-
-    def pick(self, options):
-        return options[self.data.draw(st.integers(0, len(options) - 1))]
-
-    def do(self, work, data):
-        self.data, self.is_sound = data, False
-        self.runner.run(work())
-        self.is_sound = True
-
-    @initialize(data=st.data())
-    def begin(self, data):
-        self.do(self.months.begin, data)
-
-    @rule(data=st.data())
-    def step(self, data):
-        self.do(self.months.step, data)
-
-    def teardown(self):
-        with self.stack:
-            if self.is_sound and sys.exception() is None:
-                self.months.pick = lambda options: options[0]
-                self.runner.run(self.months.end())
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(10))
+async def test_random_months_come_out_as_the_model_says(tmp_path, seed):
+    months = Months(tmp_path, random.Random(seed).choice)
+    async with months.stack:
+        await months.begin()
+        for _ in range(STEPS):
+            await months.step()
+        await months.end()
 
 
-@pytest.mark.soak
-def test_random_months_come_out_as_the_model_says():
-    chosen = settings(
-        max_examples=20,
-        stateful_step_count=100,
-        deadline=None,
-        phases=[Phase.reuse, Phase.generate],  # an example takes too long to shrink it
-        suppress_health_check=list(HealthCheck),
-    )
-    with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
-        thread.submit(run_state_machine_as_test, RandomMonths, settings=chosen).result()
+@pytest.mark.long
+async def test_two_paid_invoices_that_one_run_corrects_are_both_refunded_whole(tmp_path):
+    months = Months(tmp_path, lambda options: options[-1])
+    async with months.stack:
+        await months.begin()
+        await months.serve(35, away=34)
+        await months.statement(None, ["paid"])
+        await months.lower_readings_in_an_earlier_month("ann")
+    corrections = [each for each in months.model.documents if each.kind == "correction"]
+    assert [each.month.month for each in corrections] == [10, 11]
+    assert [each.due for each in corrections] == [each.cents for each in corrections]
