@@ -57,9 +57,7 @@ test-long: $(ALL_PACKAGES)  ## all other tests, which take hours; asks before it
 	@$(BIN)/python tools/install_test_programs.py --engine --optional $(if $(YES),--yes)
 	@$(BIN)/python -m tools.run_tests --long $(if $(RESUME),--resume) $(PYTEST_ARGS)
 
-soak: $(ALL_PACKAGES) engine services  ## the tests that CI never runs, which take hours: large sizes, and those that need root, a quiet machine, the real OpenADR server or Keycloak
-	@bash tools/install_openadr_server.sh
-	@bash tools/install_oidc_provider.sh keycloak
+soak: $(ALL_PACKAGES) engine services  ## the tests that need root, which CI never runs: separate hosts, systemd and the container images
 	@bash tools/install_containers.sh
 	$(BIN)/python -m pytest -m soak --timeout 7200 $(PYTEST_ARGS)
 

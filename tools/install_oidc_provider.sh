@@ -1,25 +1,40 @@
 #!/usr/bin/env bash
-# Installs the OpenID Connect providers that tests sign in through into the user's cache. Starts nothing.
-# Without an argument it installs the certified provider `oidc-provider`, for CI. With `keycloak` it installs
-# Keycloak, which needs Maven and Java 21 or newer, for `make soak`.
+# Installs the OpenID Connect providers that tests sign in through into the user's cache: the certified provider
+# `oidc-provider`, and Keycloak with a Java for it. Starts nothing.
 set -euo pipefail
-services="${XDG_CACHE_HOME:-$HOME/.cache}/wattloom/services"
 
-if [ "${1:-}" = keycloak ]; then
-  version=26.7.3
-  [ -f "$services/keycloak-quarkus-dist-$version.tar.gz" ] && exit 0
-  command -v mvn >/dev/null || { echo "mvn is missing, so the test against Keycloak is skipped" >&2; exit 0; }
-  mkdir -p "$services" && cd "$services"
-  mvn --quiet dependency:copy -DoutputDirectory=. -Dartifact="org.keycloak:keycloak-quarkus-dist:$version:tar.gz"
-else
-  version=8.8.1
-  root="$services/oidc-provider-$version"
-  [ -f "$root/installed" ] && exit 0
-  command -v npm >/dev/null || { echo "npm is missing, so the tests of single sign-on are skipped" >&2; exit 0; }
-  if [ "${1:-}" = --list ]; then
-    echo "an OpenID Connect provider, with npm into $services"
-    exit 0
-  fi
-  npm install --prefix "$root" --silent --ignore-scripts --no-audit --no-fund "oidc-provider@$version"
-  touch "$root/installed"
+services="${XDG_CACHE_HOME:-$HOME/.cache}/wattloom/services"
+provider_version=8.8.1
+provider="$services/oidc-provider-$provider_version"
+keycloak_version=26.7.3
+keycloak="$services/keycloak-$keycloak_version"
+
+# Succeeds if a folder is not installed yet, and the tools that install it are there.
+is_due() {
+  local folder=$1 tool
+  shift
+  [ -f "$folder/installed" ] && return 1
+  for tool in "$@"; do
+    command -v "$tool" >/dev/null || { echo "$tool is missing, so ${folder##*/} is not installed" >&2; return 1; }
+  done
+}
+
+if [ "${1:-}" = --list ]; then
+  is_due "$provider" npm && echo "an OpenID Connect provider, with npm into $services"
+  is_due "$keycloak" mvn micromamba && echo "Keycloak and a Java for it, with Maven and micromamba into $services"
+  exit 0
+fi
+
+if is_due "$provider" npm; then
+  npm install --prefix "$provider" --silent --ignore-scripts --no-audit --no-fund "oidc-provider@$provider_version"
+  touch "$provider/installed"
+fi
+
+if is_due "$keycloak" mvn micromamba; then
+  rm -rf "$keycloak"
+  micromamba create --quiet --yes --prefix "$keycloak/java" --channel conda-forge openjdk=21 >/dev/null
+  cd "$keycloak"
+  mvn --batch-mode --quiet dependency:copy -DoutputDirectory=. \
+    -Dartifact="org.keycloak:keycloak-quarkus-dist:$keycloak_version:tar.gz"
+  touch installed
 fi

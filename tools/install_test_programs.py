@@ -6,7 +6,12 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-SCRIPTS = ("install_services.sh", "install_home_assistant.sh", "install_oidc_provider.sh")
+SCRIPTS = (
+    "install_services.sh",
+    "install_home_assistant.sh",
+    "install_oidc_provider.sh",
+    "install_openadr_server.sh",
+)
 """With `--list`, each of these only prints a line for everything that it would install."""
 
 

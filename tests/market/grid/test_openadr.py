@@ -1,4 +1,4 @@
-"""Limits, events and calls from an OpenADR server: the real openleadr-vtn in `soak`, else its collections."""
+"""Limits, events and calls from an OpenADR server: the real openleadr-vtn, and its collections alone."""
 
 import base64
 import hmac
@@ -187,11 +187,11 @@ async def test_the_ledger_follows_the_server_and_reports_go_back_once(tmp_path):
     await follow_two_days(week.small_town(tmp_path / "town"), theirs, theirs)
 
 
-@pytest.mark.soak
-@pytest.mark.skipif(not VTN.exists(), reason="needs tools/install_openadr_server.sh")
+@pytest.mark.long
+@pytest.mark.skipif(not VTN.exists(), reason="needs tools/install_openadr_server.sh, which CI does not run")
 async def test_the_same_with_the_real_server(tmp_path, request):
     if "IN_NAMESPACE" not in os.environ:  # the server listens on every interface
-        again = [sys.executable, "-m", "pytest", "-m", "soak", request.node.nodeid]
+        again = [sys.executable, "-m", "pytest", request.node.nodeid]
         script = 'ip link set lo up && IN_NAMESPACE=1 PATH="$0:$PATH" exec "$@"'
         user = ["--map-user=1000", "--map-group=1000", "--keep-caps"]  # PostgreSQL refuses to be root's
         inside = ["unshare", "--net", *user, "sh", "-c", script, VTN.parents[1] / "postgres" / "bin"]

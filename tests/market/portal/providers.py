@@ -54,10 +54,10 @@ def running_provider(folder):
 @contextmanager
 def running_keycloak(folder, port, *, portal_url):
     """Run Keycloak on a port, with the user `clerk` in the groups `billing` and `it`."""
-    archive = SERVICES / "keycloak-quarkus-dist-26.7.3.tar.gz"
-    if not archive.exists():
-        missing("no Keycloak; run `bash tools/install_oidc_provider.sh keycloak`")
-    with tarfile.open(archive) as packed:
+    installed = SERVICES / "keycloak-26.7.3"
+    if not (installed / "installed").exists():
+        missing("no Keycloak; install Maven and micromamba, and run `make services`")
+    with tarfile.open(installed / "keycloak-quarkus-dist-26.7.3.tar.gz") as packed:
         packed.extractall(folder, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))
     home = folder / "keycloak-26.7.3"
     config = {"claim.name": "groups", "full.path": "false", "id.token.claim": "true"}
@@ -79,9 +79,12 @@ def running_keycloak(folder, port, *, portal_url):
     (home / "data/import/utility-realm.json").write_text(json.dumps(realm))
     command = [home / "bin/kc.sh", "start-dev", "--import-realm", "--cache=local", "--http-host=127.0.0.1"]
     command += [f"--http-port={port}", f"--http-management-port={free_address().rpartition(':')[2]}"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, start_new_session=True) as process:
+    environment = os.environ | {"JAVA_HOME": str(installed / "java/lib/jvm")}
+    with subprocess.Popen(
+        command, env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True
+    ) as process:
         try:
-            assert any("Listening on" in line for line in process.stdout), "set JAVA_HOME to Java 21 or newer"
+            assert any("Listening on" in line for line in process.stdout), "Keycloak has not started"
             yield
         finally:
             os.killpg(process.pid, signal.SIGKILL)

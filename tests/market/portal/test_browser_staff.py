@@ -107,7 +107,6 @@ def test_a_clerk_without_the_right_to_pay_is_refused_and_a_second_account_approv
     assert b">50.00</InstdAmt>" in file.read_bytes()
 
 
-@pytest.mark.soak
 def test_an_administrator_signs_in_through_keycloak_and_makes_a_token(stack, chromium, office, tmp_path):
     port = free_address().rpartition(":")[2]
     use_provider(office.town, f"http://127.0.0.1:{port}/realms/utility")
