@@ -293,7 +293,7 @@ def test_the_demo_writes_invoices_from_the_wheel_with_the_versions_that_pip_choo
         assert len({invoice["home"] for invoice in invoices}) == 2
 
 
-@pytest.mark.soak  # the market day above is its short form
+@pytest.mark.long
 def test_the_demo_runs_from_the_wheel_with_the_lowest_versions(lowest, tmp_path):
     # On a very busy machine homes miss the session's deadlines; the day then costs more, and the code is 1.
     shown = run([lowest.parent / "wattloom", "demo", "--homes", 2], tmp_path, (0, 1))

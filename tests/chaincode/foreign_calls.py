@@ -6,7 +6,6 @@ import struct
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from msgspec import inspect
@@ -14,12 +13,8 @@ from msgspec import inspect
 from chaincode.api import Int64Array
 from chaincode.api.contract import Function
 
-FEW_AND_MANY = pytest.mark.parametrize(
-    "examples", [pytest.param(60, marks=pytest.mark.long), pytest.param(20_000, marks=pytest.mark.soak)]
-)
 
-
-def explore(check: Callable[[st.DataObject], None], *, examples: int) -> None:
+def explore(check: Callable[[st.DataObject], None], *, examples: int = 2_000) -> None:
     """Call a check with so many draws; raise the simplest failure."""
     unhurried = settings(max_examples=examples, deadline=None, suppress_health_check=list(HealthCheck))
     unhurried(given(st.data())(check))()

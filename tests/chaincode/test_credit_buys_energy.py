@@ -129,9 +129,7 @@ class ColludersUnderRules2(Colluders):
     rules_version, gain_cap = 2, None
 
 
-@pytest.mark.parametrize(
-    "examples", [8, pytest.param(60, marks=pytest.mark.long), pytest.param(2_000, marks=pytest.mark.soak)]
-)
+@pytest.mark.parametrize("examples", [8, pytest.param(2_000, marks=pytest.mark.long)])
 def test_colluding_homes_cash_out_no_credit(examples):
     unhurried = settings(max_examples=examples, stateful_step_count=20, deadline=None)
     run_state_machine_as_test(Colluders, settings=unhurried)

@@ -28,7 +28,7 @@ from chaincode.transactive.messages import Join, OpenSession
 from chaincode.transactive.terms import Terms
 from identity.certificates import Authority
 from tests.chaincode.escrow.world import key
-from tests.chaincode.foreign_calls import FEW_AND_MANY, LONGEST, Writer, at_limits, explore
+from tests.chaincode.foreign_calls import LONGEST, Writer, at_limits, explore
 from tests.chaincode.services.world import RESERVE
 from tests.identity.existence.samples import witness_key
 
@@ -207,9 +207,9 @@ def check_calls(data: st.DataObject) -> None:
         judge(outcome, "a timer")
 
 
-@FEW_AND_MANY
-def test_no_random_call_causes_an_internal_error(examples):
-    explore(check_calls, examples=examples)
+@pytest.mark.long
+def test_no_random_call_causes_an_internal_error():
+    explore(check_calls)
 
 
 @pytest.mark.long

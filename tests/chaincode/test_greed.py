@@ -19,7 +19,7 @@ SETTLED_S = 8 * DAY_S
     ("seed", "days", "deeds"),
     [
         (1, 3, 300),
-        *(pytest.param(seed, 10, 2_000, marks=pytest.mark.soak) for seed in range(2, 8)),
+        *(pytest.param(seed, 10, 2_000, marks=pytest.mark.long) for seed in range(2, 8)),
     ],
 )
 def test_greedy_homes_cannot_harm_honest_homes_or_their_utility(seed, days, deeds):

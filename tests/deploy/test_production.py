@@ -10,7 +10,7 @@ from tests.docs.pages import ROOT
 from tests.docs.walkthrough import LIMIT_S, run_as_written
 
 
-@pytest.mark.soak  # its parts are in `test_units.py`, and in the guides to founding and backup
+@pytest.mark.long
 @pytest.mark.timeout(LIMIT_S + 60)
 def test_the_guide_founds_a_network_runs_a_town_loses_its_machine_and_restores_it(
     tmp_path, namespaces, engine_program

@@ -11,7 +11,7 @@ from loadtest.report.records import Kind, read_report
 from loadtest.report.sizing import our_costs
 from loadtest.runs.matrix import plan_matrix
 from loadtest.runs.scenario import USERS
-from loadtest.runs.trades import ALONE, compare_trades
+from loadtest.runs.trades import compare_trades
 from tests.docs.pages import ROOT
 
 
@@ -119,11 +119,7 @@ def test_the_user_of_the_guide_runs(tmp_path):
     assert list(run.full.counts.requests) == ["accounts:statement"]
 
 
-@pytest.mark.parametrize(
-    ("trades", "alone"),
-    [pytest.param(10, 2, marks=pytest.mark.long), pytest.param(50, ALONE, marks=pytest.mark.soak)],
-)
-def test_a_negotiated_trade_takes_one_transaction_for_the_escrows_three(monkeypatch, trades, alone):
-    monkeypatch.setattr("loadtest.runs.trades.ALONE", alone)
-    found = {row["way"]: round(row["txs"]) for row in compare_trades(trades, 1)}
+@pytest.mark.long
+def test_a_negotiated_trade_takes_one_transaction_for_the_escrows_three():
+    found = {row["way"]: round(row["txs"]) for row in compare_trades(50, 1)}
     assert (found["SPB"], found["baseline"]) == (1, 3)

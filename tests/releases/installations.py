@@ -11,8 +11,6 @@ from contextlib import closing
 from io import BytesIO
 from pathlib import Path
 
-import pytest
-
 from tests.market.at_home.harness import ROOT, Program, install_simulated_link
 from tests.needs import missing
 from tests.pythons import python_for_releases
@@ -34,11 +32,6 @@ for line in sys.argv[1:]:
     assert done.exit_code == 0, f"wattloom {line}: {done.output}"
 """
 """Runs several commands for the price of one start."""
-
-
-def last_in_ci(releases):
-    """Return releases as parameters of a test: CI runs the last one, and `make soak` the others."""
-    return [each if each == LAST_RELEASE else pytest.param(each, marks=pytest.mark.soak) for each in releases]
 
 
 def export(commit, folder):

@@ -39,7 +39,6 @@ from tests.releases.installations import (
     MarketServer,
     Server,
     SharedClock,
-    last_in_ci,
 )
 from wattloom.ports import free_address
 
@@ -195,7 +194,7 @@ def last_step(agent_folder):
     return json.loads((agent_folder / "status.json").read_text())
 
 
-@pytest.fixture(scope="module", params=last_in_ci(RULES_OF_RELEASE))
+@pytest.fixture(scope="module", params=list(RULES_OF_RELEASE))
 def seen(request, exported, tmp_path_factory):
     """Live through it all, and return what the programs have shown."""
     release = request.param

@@ -21,7 +21,7 @@ from tests.market.at_home.harness import ROOT
 from tests.market.replay.days import JUNE, write_days
 from tests.pythons import python_for_releases
 from tests.releases import looks
-from tests.releases.installations import Installation, MarketServer, SharedClock, last_in_ci
+from tests.releases.installations import Installation, MarketServer, SharedClock
 from tests.releases.shell import RELEASES, run, unpack
 from wattloom.ports import free_address
 
@@ -95,7 +95,7 @@ def go_on(source, folder, files):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("release", last_in_ci(RELEASES))
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_stored_market_bills_invoices_and_collects_as_under_the_last_release(
     release, last_release, tmp_path
 ):

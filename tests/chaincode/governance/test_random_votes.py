@@ -8,7 +8,6 @@ import random
 from collections import Counter
 from fractions import Fraction
 
-import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -260,12 +259,5 @@ class Votes(RuleBasedStateMachine):
         assert self.status(number) is Status.EXECUTED
 
 
-class ManyVotes(Votes):
-    """The same, for the long run."""
-
-
 TestVotes = Votes.TestCase
-TestVotes.settings = settings(max_examples=10, stateful_step_count=50, deadline=None)
-
-TestManyVotes = pytest.mark.soak(ManyVotes.TestCase)
-TestManyVotes.settings = settings(max_examples=40, stateful_step_count=60, deadline=None)
+TestVotes.settings = settings(max_examples=40, stateful_step_count=60, deadline=None)

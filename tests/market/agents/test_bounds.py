@@ -102,15 +102,13 @@ def models(draw):
 
 @pytest.mark.filterwarnings("ignore::RuntimeWarning")  # as outside of tests
 @pytest.mark.parametrize("has_bounds", [True, False])
-@pytest.mark.parametrize(
-    "examples", [pytest.param(8, marks=pytest.mark.long), pytest.param(400, marks=pytest.mark.soak)]
-)
-def test_no_model_changes_what_a_neighbours_devices_are_told(ledger, monkeypatch, examples, has_bounds):  # noqa: F811
+@pytest.mark.long
+def test_no_model_changes_what_a_neighbours_devices_are_told(ledger, monkeypatch, has_bounds):  # noqa: F811
     if not has_bounds:  # the batch must hold by itself, too
         monkeypatch.setattr(bounds, "_require", lambda *_: None)
     alone = ticked(batch(ledger))[0].devices.sent
 
-    @settings(max_examples=examples, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
+    @settings(max_examples=400, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
     @given(models())
     @example(bob(battery=TINY))
     @example(bob(heat_pump=HeatPump(low_c=25, high_c=20)))

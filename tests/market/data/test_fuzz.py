@@ -136,13 +136,12 @@ def damaged(data, chance):
 
 
 @pytest.mark.filterwarnings("ignore::RuntimeWarning")  # as in a reader's process
-@pytest.mark.parametrize("seeds", [10, pytest.param(2_000, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("kind", GOOD)
-def test_a_damaged_file_is_read_or_refused(tmp_path, kind, seeds):
+def test_a_damaged_file_is_read_or_refused(tmp_path, kind):
     (read, good), file, bugs = GOOD[kind], tmp_path / "ann.txt", {}
     file.write_bytes(good := good if isinstance(good, bytes) else good.encode())
     assert read(file)
-    for seed in range(seeds):
+    for seed in range(2_000):
         file.write_bytes(damaged(good, random.Random(seed)))
         try:
             with suppress(WattloomError):

@@ -24,12 +24,6 @@ LEVEL_STEP_WH = 10
 """The sensors round to 0.1 %."""
 
 
-def sizes(short, long):
-    return pytest.mark.parametrize(
-        "seeds", [range(short), pytest.param(range(long), marks=pytest.mark.soak)], ids=["short", "long"]
-    )
-
-
 def faults_of(home, chance):
     """Return the events of an hour by their time. The faults begin within ten minutes, so they overlap."""
     server, make, events = home.server, home.make, []
@@ -96,10 +90,9 @@ def live_an_hour(home, chance):
     return broken, discharged_s
 
 
-@sizes(10, 300)
 @pytest.mark.parametrize("make", [Sungrow, Sonnen])
-def test_no_battery_in_home_assistant_stays_forced_or_passes_its_reserve(tmp_path, monkeypatch, make, seeds):
-    broken, discharged_s = {}, 0
+def test_no_battery_in_home_assistant_stays_forced_or_passes_its_reserve(tmp_path, monkeypatch, make):
+    seeds, broken, discharged_s = range(300), {}, 0
     for seed in seeds:
         (folder := tmp_path / str(seed)).mkdir()
         broken[seed], seconds = live_an_hour(SimulatedHome(make(), folder, monkeypatch), random.Random(seed))
@@ -108,12 +101,11 @@ def test_no_battery_in_home_assistant_stays_forced_or_passes_its_reserve(tmp_pat
     assert discharged_s > 0.1 * HOUR_S * len(seeds)
 
 
-@sizes(8, 200)
-def test_no_battery_in_evcc_stays_forced(tmp_path, seeds):
+def test_no_battery_in_evcc_stays_forced(tmp_path):
     household = Household(
         home="anna", meter="1", battery=HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
     )
-    forced, steered = [], 0
+    seeds, forced, steered = range(200), [], 0
     for seed in seeds:
         chance = random.Random(seed)
         (folder := tmp_path / str(seed)).mkdir()

@@ -3,7 +3,7 @@
 While Home Assistant or the broker is down, nobody can reach the house, and its devices have no timeout. The
 battery's reserve is asserted even then, for as long as the guard's margin lasts; the car's departure for all
 other times. What breaks beyond that is printed.
-KILL_DAYS shortens the week, and KILL_SEED repeats the choice of victims.
+KILL_DAYS shortens the week, and KILL_SEED chooses other victims.
 """
 
 import os
@@ -27,6 +27,7 @@ from tests.market.devices.house import CONTROLS, DISCHARGE
 from tests.market.devices.rig import ENTITIES, eventually, running_rig
 
 DAYS, SPEED = int(os.environ.get("KILL_DAYS", "7")), 900
+SEED = int(os.environ.get("KILL_SEED", "1"))
 TIMEOUT_S, RESERVE_WH, NEED_WH = 10, 2_000, 8_000
 MARGIN_S = 5 * TIMEOUT_S
 """The outage that the reserve outlasts on a fast clock, in real seconds: 12.5 hours in the house."""
@@ -114,14 +115,10 @@ def recorded(rig):
     return cost - income
 
 
-# The devices' timeouts run in real time, so this depends on the machine's speed. Long tests cover its parts:
-# `tests/market/at_home/test_run.py` kills each of the four programs, `test_faults_by_chance.py` checks the
-# reserve under random faults, and `tests/docs/test_tutorials.py` checks the bills and the statistics.
-@pytest.mark.soak
+@pytest.mark.long
+@pytest.mark.timeout(1_800)
 def test_random_kills_break_no_limit_leave_no_device_forced_and_lift_no_bill(tmp_path):
-    seed = int(os.environ.get("KILL_SEED", random.randrange(10**6)))
-    print(f"KILL_SEED={seed}")  # noqa: T201
-    chance, kills, releases_s = random.Random(seed), [], []
+    chance, kills, releases_s = random.Random(SEED), [], []
     with (
         running_rig(tmp_path / "rig", packaged=tuple(ENTITIES)) as rig,
         fast_town(tmp_path, homes=3, days=DAYS, speed=SPEED) as town,

@@ -106,7 +106,7 @@ class Killer:
 
 @pytest.mark.parametrize(
     ("trades", "tries", "kills", "ledger_kills"),
-    [(2, 2, 2, 1), pytest.param(10, 3, 200, 50, marks=pytest.mark.soak)],
+    [(2, 2, 2, 1), (10, 3, 200, 50)],
 )
 def test_trades_survive_kills(tmp_path, trades, tries, kills, ledger_kills):
     ledger = LedgerProcess()

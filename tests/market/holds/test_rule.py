@@ -259,12 +259,6 @@ def search(machine, examples):
 
 @pytest.mark.parametrize("payer", [GreedyPayer, HonestPayer])
 def test_no_money_is_promised_twice_or_held_for_ever(payer):
-    search(payer, examples=40)
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize("payer", [GreedyPayer, HonestPayer])
-def test_no_money_is_promised_twice_or_held_for_ever_in_many_histories(payer):
     search(payer, examples=5_000)
 
 

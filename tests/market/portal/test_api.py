@@ -165,8 +165,7 @@ def test_a_token_is_hashed_limited_and_ends(office):
     assert api("/invoices").status_code == 401
 
 
-@pytest.mark.parametrize("examples", [8, pytest.param(200, marks=pytest.mark.soak)])
-def test_generated_requests_get_only_the_answers_that_the_description_promises(office, tmp_path, examples):
+def test_generated_requests_get_only_the_answers_that_the_description_promises(office, tmp_path):
     token = make_token(office.boss, "customers", "readings", "billing")
     vars(office.portal)["api_requests"] = Throttle(most=10**6, within_s=1)
     # Without known values, nearly every request would end with 404.
@@ -177,7 +176,7 @@ def test_generated_requests_get_only_the_answers_that_the_description_promises(o
     with running_portal(office.portal, lambda: 0) as address:
         command = [Path(sys.executable).with_name("schemathesis"), "run", f"{address}/api/v1/openapi.json"]
         command += ["--header", f"Authorization: Bearer {token}", "--checks", checks, "--phases", "fuzzing"]
-        command += ["--seed", "1", "--max-examples", str(examples), "--request-timeout", "300"]
+        command += ["--seed", "1", "--max-examples", "200", "--request-timeout", "300"]
         command += ["--suppress-health-check", "all"]
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -48,15 +48,6 @@ from wattloom.ports import free_address, free_ports
 PASSWORD = example.PASSWORD
 STEPS = ["home", "devices", "admm", "auction", "escrow", "meter", "invoices", "ledger", "load-test"]
 
-SIZES = [
-    pytest.param(["--homes", "4", "--past-days", "2"], 4, 2, id="short", marks=pytest.mark.long),
-    pytest.param([], 10, 7, id="full", marks=pytest.mark.soak),
-]
-JOINT_SIZES = [  # a utility with fewer than three homes sends no plan to a joint session
-    pytest.param(["--homes", "6", "--past-days", "2"], 6, 2, id="short", marks=pytest.mark.long),
-    SIZES[1],
-]
-
 
 def follow_tour(url):
     """Press every button of the tour in a browser, and then "Preview"; return the names of the steps."""
@@ -165,14 +156,14 @@ def skip_to_own_bill(visit):
     return visit("/today.json")["saving"]["day"]
 
 
-@pytest.mark.timeout(1_200)
-@pytest.mark.parametrize(("options", "homes", "past_days"), SIZES)
-def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, homes, past_days):
+@pytest.mark.long
+@pytest.mark.timeout(1_800)
+def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory):
     """The tour is that of a second start, which has copied its past from the first."""
     start = partial(
         running_demo,
         tmp_path_factory.mktemp("t"),
-        options,
+        [],
         last_words="sell energy in private",
         stop=signal.SIGTERM,
         port=free_ports(1)[0],
@@ -197,7 +188,7 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, 
         wait_for(lambda: stage() in ("held", "delivered", "paid"), "the neighbour has confirmed the purchase")
         assert signed_in(demo.url, "robin", PASSWORD)("/today.json")["curve"]["is_cooling"]
         assert "sign in as staff" in demo.said
-        check_past(demo.url, "anna", homes=homes, past_days=past_days)
+        check_past(demo.url, "anna", homes=10, past_days=7)
         refused = str(signed_in(demo.url, "staff", PASSWORD)("/console/explorer.json?refused=1"))
         assert not re.search("ALREADY_EXISTS|TERM_TOO_EARLY", refused), refused
         assert follow_tour(demo.url) == STEPS
@@ -267,11 +258,10 @@ def test_the_demo_of_two_utilities_bills_a_day_on_four_validators(tmp_path_facto
 
 @pytest.mark.timeout(2_400)
 @pytest.mark.usefixtures("engine_program")
-@pytest.mark.parametrize(("options", "homes", "past_days"), JOINT_SIZES)
-def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
-    tmp_path_factory, options, homes, past_days
-):
-    scratch, options = tmp_path_factory.mktemp("t"), [*options, "--engine", "cometbft"]
+def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(tmp_path_factory):
+    homes, past_days = 6, 2  # a utility with fewer than three homes sends no plan to a joint session
+    scratch = tmp_path_factory.mktemp("t")
+    options = ["--homes", str(homes), "--past-days", str(past_days), "--engine", "cometbft"]
     with running_demo(
         scratch, options, last_words="network start", stop=signal.SIGINT, later_fault=BUG
     ) as demo:

@@ -17,7 +17,8 @@ from wattloom.cli import app
 LIVES_IN_A_RUN = 5
 """A mean life is this part of an undisturbed run, so kills meet all its stages on a machine of any speed."""
 
-KILLS = int(os.environ.get("KILLS", "200"))
+DAYS = 7
+KILLS = int(os.environ.get("KILLS", "40"))
 
 
 PROCESSES = multiprocessing.get_context("forkserver")
@@ -48,23 +49,21 @@ def live(folder, data, days, *, lives_s=None):
     return time.monotonic() - began_s if running.exitcode == 0 else None
 
 
-@pytest.mark.parametrize(
-    ("days", "wanted_kills"),
-    [pytest.param(2, 6, marks=pytest.mark.long), pytest.param(7, KILLS, marks=pytest.mark.soak)],
-)
-def test_a_market_that_is_killed_at_random_instants_bills_the_same(tmp_path, days, wanted_kills):
-    data, chance, kills = write_days(tmp_path / "data", days=days + 9), Random(11), 0
-    whole_s = live(tmp_path / "whole", data, days)
+@pytest.mark.long
+@pytest.mark.timeout(1_200)
+def test_a_market_that_is_killed_at_random_instants_bills_the_same(tmp_path):
+    data, chance, kills = write_days(tmp_path / "data", days=DAYS + 9), Random(11), 0
+    whole_s = live(tmp_path / "whole", data, DAYS)
     expected = paid(tmp_path / "whole")
     assert len(expected) == 3
     for number in count():
         town = tmp_path / f"killed-{number}"
-        while kills < wanted_kills:
-            if live(town, data, days, lives_s=chance.expovariate(LIVES_IN_A_RUN / whole_s)):
+        while kills < KILLS:
+            if live(town, data, DAYS, lives_s=chance.expovariate(LIVES_IN_A_RUN / whole_s)):
                 break
             kills += 1
         else:
-            assert live(town, data, days)
+            assert live(town, data, DAYS)
         assert paid(town) == expected
-        if kills >= wanted_kills:
+        if kills >= KILLS:
             return

@@ -1,13 +1,12 @@
 """Two utilities share energy on four validators, despite a stopped validator and service, and a correction.
 
-Invoices and the statement must equal `tests/joint_by_hand.py`. The short form runs both services in this
-process on a clock that jumps. The long form runs `wattloom market serve` twice, for a whole month.
+Invoices and the statement must equal `tests/joint_by_hand.py`. One form runs both services in this process
+on a clock that jumps. The other runs `wattloom market serve` twice.
 """
 
 import asyncio
 import json
 import re
-import sys
 import time
 from contextlib import AsyncExitStack, closing
 from datetime import date, datetime, timedelta
@@ -24,20 +23,20 @@ from market.households.household import Household
 from market.replay.network import JumpingClock, make_network, running_network
 from market.replay.run import simulating
 from market.service.hosting import SilentHouses
-from market.town.agenda import Duty
-from market.town.clock import LedgerClock
+from market.town.agenda import WAITS, Duty, events_of
 from market.town.folder import SIMULATED, Town
 from market.town.ledger import endpoint_of
 from market.town.membership import membership
 from market.town.settings import TEMPLATE
 from network.consortium.governance import administrator
 from tests import joint_by_hand as by_hand
+from tests.market.at_home.harness import Program
 from tests.market.service import joint_homes
 from tests.market.service.town import ZONE, start_s
 from wattloom.cli import app
-from wattloom.processes import tied_to_this_thread
 
-NAMES, LAST, INVOICED = ("north", "east"), date(2026, 5, 31), date(2026, 6, 5)
+NAMES = "north", "east"
+FIRST, LAST, INVOICED = date(2026, 5, 25), date(2026, 5, 31), date(2026, 6, 5)
 
 
 def at_s(day, hour):
@@ -62,7 +61,8 @@ def make_town(network, name):
     now_s = int(time.time())
     town = Town.create(network.parent / name, settings, now_s=now_s, membership=membership(network, name))
     joint_homes.write_files(town.path, name)
-    homes = [Household(home=home, meter=f"AT{at}") for at, home in enumerate(joint_homes.homes_of(name))]
+    numbered = enumerate(joint_homes.homes_of(name))
+    homes = [Household(home=home, meter=f"AT{number}", since=FIRST) for number, home in numbered]
     town.add_homes(homes, now_s=now_s)
     return town
 
@@ -70,13 +70,8 @@ def make_town(network, name):
 class InThisProcess:
     """Services that do their sessions, bills and invoices, on a clock that jumps when all of them wait."""
 
-    DAYS_FOR_INVOICES = 0
-
     def __init__(self, admin, rule):
         self.clock, self._running = JumpingClock(rule, admin, slot_s=3_600), {}
-
-    async def begin(self):
-        pass
 
     async def start(self, town):
         stack, now_s = AsyncExitStack(), int(self.clock.seconds())
@@ -98,31 +93,44 @@ class InThisProcess:
 
 
 class InOwnProcesses:
-    """`wattloom market serve` for each utility, on a ledger whose days last 36 seconds."""
-
-    SPEED, DAYS_FOR_INVOICES = 2_400, 3
+    """`wattloom market serve` for each utility. The clock jumps, and they are started again each morning."""
 
     def __init__(self, admin, rule):
-        self.clock, self._admin, self._running = LedgerClock(rule), admin, {}
-
-    async def begin(self):
-        moved = await self._admin.submit(
-            "governance:move_clock", MoveClock(to_s=0, speed=self.SPEED), MarketClock
-        )
-        self.clock = LedgerClock(moved.result)
+        self._admin, self._now_s, self._towns = admin, rule.start_s, set()
 
     async def start(self, town):
-        command = tied_to_this_thread(sys.executable, "-m", "wattloom", "market", "serve", str(town.path))
-        with (town.path.parent / f"{town.path.name}.log").open("a") as log:
-            self._running[town] = await asyncio.create_subprocess_exec(*command, stdout=log, stderr=log)
+        with closing(town.records()) as records:
+            if records.last_entry() is None:  # so that the service has today's duties to make up for
+                yesterday = datetime.fromtimestamp(self._now_s, ZONE).date() - timedelta(days=1)
+                records.note(events_of(town.settings, yesterday)[-1], "done")
+        self._towns.add(town)
+        await asyncio.to_thread(self._catch_up, town)
 
     async def stop(self, town):
-        if process := self._running.pop(town, None):
-            process.kill()
-            await process.wait()
+        self._towns.discard(town)
 
     async def run_until(self, until_s):
-        await self.clock.wait_until(until_s)
+        for time_s in range(self._now_s + 3_600, until_s + 1, 3_600):
+            if datetime.fromtimestamp(time_s, ZONE).hour == 9:
+                await self._move_clock(time_s)
+                await asyncio.gather(*(asyncio.to_thread(self._catch_up, town) for town in self._towns))
+        await self._move_clock(until_s)
+
+    async def _move_clock(self, to_s):
+        request = MoveClock(to_s=to_s)
+        while (await self._admin.submit("governance:move_clock", request, MarketClock)).result.start_s < to_s:
+            pass  # the clock stops at each timer on the way
+        self._now_s = to_s
+
+    def _catch_up(self, town):
+        service = Program(town.path.with_suffix(".log"), "market", "serve", town.path)
+        service.start()
+        try:
+            with closing(town.records()) as records:
+                service.until(lambda: records.last_entry().at_s >= self._now_s, "the duties until now")
+                service.until(lambda: Duty.INVOICES not in {each.duty for each in records.entries(WAITS)})
+        finally:
+            service.kill()
 
 
 def found_community(north, east, first):
@@ -159,8 +167,7 @@ async def live(services, network, towns, days, *, down):
             joint_homes.deliver(town, day, [[0] * len(row) for row in rows])
 
     # Days without readings would be estimated and shared, and so add to the debt while the invoices wait.
-    invoiced = INVOICED + timedelta(days=services.DAYS_FOR_INVOICES)
-    waited = [LAST + timedelta(days=more) for more in range(1, (invoiced - LAST).days)]
+    waited = [LAST + timedelta(days=more) for more in range(1, (INVOICED - LAST).days)]
     steps = [(at_s(day, 24), partial(deliver, day)) for day in days]
     steps += [(at_s(day, 24), partial(deliver_nothing, day)) for day in waited]
     steps += [
@@ -174,7 +181,7 @@ async def live(services, network, towns, days, *, down):
     for due_s, step in sorted(steps, key=lambda each: each[0]):
         await services.run_until(due_s)
         await step()
-    await services.run_until(at_s(invoiced, 9))
+    await services.run_until(at_s(INVOICED, 9))
     return meters, offered
 
 
@@ -191,31 +198,24 @@ async def plans_of(client, day):
     }
 
 
-@pytest.mark.parametrize(
-    ("kind", "first", "down", "opens_days_before"),
-    [
-        pytest.param(InThisProcess, date(2026, 5, 25), date(2026, 5, 26), 1, id="week"),
-        pytest.param(
-            InOwnProcesses, date(2026, 5, 1), date(2026, 5, 12), 3, id="month", marks=pytest.mark.soak
-        ),
-    ],
-)
+@pytest.mark.timeout(1_500)
+@pytest.mark.parametrize(("kind", "opens_days_before"), [(InThisProcess, 1), (InOwnProcesses, 2)])
 async def test_invoices_and_the_statement_of_a_joint_community_equal_the_calculation(
-    engine_program, tmp_path, kind, first, down, opens_days_before
+    engine_program, tmp_path, kind, opens_days_before
 ):
-    days = [first + timedelta(days=more) for more in range((LAST - first).days + 1)]
-    opens = datetime.fromtimestamp(at_s(first - timedelta(days=opens_days_before), 9), ZONE)
+    down = FIRST + timedelta(days=1)
+    days = [FIRST + timedelta(days=more) for more in range((LAST - FIRST).days + 1)]
+    opens = datetime.fromtimestamp(at_s(FIRST - timedelta(days=opens_days_before), 9), ZONE)
     network = make_network(tmp_path / "network", start=opens, speed=1, members=[*NAMES, "south", "west"])
     north, east = towns = [make_town(network.path, name) for name in NAMES]
     books, plans = joint_homes.Books(), {}
     async with AsyncExitStack() as stack:
         stack.enter_context(running_network(network.path, lambda _: None))
         admin = await stack.enter_async_context(endpoint_of(north).client(administrator(network, "north")))
-        await asyncio.to_thread(found_community, north, east, first)
+        await asyncio.to_thread(found_community, north, east, FIRST)
         services = kind(admin, network.market_clock())
         for town in towns:
             stack.push_async_callback(services.stop, town)
-        await services.begin()
         meters, offered = await live(services, network.path, towns, days, down=down)
         for day in days:
             plans[day] = await plans_of(admin, day)
@@ -234,7 +234,7 @@ async def test_invoices_and_the_statement_of_a_joint_community_equal_the_calcula
             given_wh = sum(day.to_other_utilities_wh or 0 for day in each.days)
             expected = books.taken_wh[name, home], books.given_wh[name, home]
             assert (taken_wh, given_wh) == pytest.approx(expected, abs=2 * len(days))
-    if kind is InThisProcess:  # the other clock is too fast to rely on a session
+    if kind is InThisProcess:  # the other form jumps over the sessions
         assert plans[down + timedelta(days=1)]["north"] == plans[down + timedelta(days=1)]["east"]
     owed_nano = by_hand.net_debt(books.debts, "east", "north")
     assert owed_nano > 10**9

@@ -65,13 +65,10 @@ def test_a_replayed_town_is_billed_and_estimated():
     assert figures["estimated_homes"] == 3
 
 
-# This benchmark measures deadlines in real time, so a busy machine fails it. Long tests cover its parts:
-# those above, and `tests/market/devices/test_hosted.py`, in which the real service steers over mosquitto.
-@pytest.mark.soak
 def test_a_live_town_is_steered_billed_and_estimated():
     if live_town.find_mosquitto() is None:
         missing("mosquitto is missing: `make services` installs it")
-    figures = live_town.run(3, minutes=3, bills_in=1)
+    figures = live_town.run(3, minutes=5, bills_in=2)
     assert figures["steered_homes"] == 3
     assert figures["billed_homes"] == 3
     assert figures["estimated_homes"] == 3

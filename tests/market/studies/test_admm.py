@@ -44,8 +44,6 @@ def test_both_forms_end_at_the_central_optimum(form, model, seed, homes):
     assert check_ends_at_the_optimum(random_community(model, homes=homes, slots=8, seed=seed), form).converged
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(1800)
 @pytest.mark.parametrize("form", Form)
 @pytest.mark.parametrize("model", MODELS)
 @settings(max_examples=60, deadline=None)

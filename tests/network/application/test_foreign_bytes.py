@@ -7,7 +7,7 @@ from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import Status
 from chaincode.installed import CONTRACTS
 from network.cometbft.answers import block_response
-from tests.chaincode.foreign_calls import FEW_AND_MANY, Writer, explore
+from tests.chaincode.foreign_calls import Writer, explore
 from tests.network.application.bench import Bench
 from tests.network.application.foreign_bytes import damaged, transactions
 from tests.network.community import Community
@@ -76,6 +76,6 @@ def exchange(data, pair):
     assert Status.INTERNAL not in [outcome.status for outcome in results[0].outcomes]
 
 
-@FEW_AND_MANY
-def test_whatever_bytes_come_both_answer_alike_and_go_on(examples, pair):
-    explore(lambda data: exchange(data, pair), examples=examples)
+@pytest.mark.long
+def test_whatever_bytes_come_both_answer_alike_and_go_on(pair):
+    explore(lambda data: exchange(data, pair))

@@ -11,7 +11,7 @@ from network.chain.genesis import Genesis, GenesisValidator
 from network.cometbft.node_application import NodeApplication
 from network.cometbft.snapshots import ChunkAnswer, OfferAnswer
 from network.state.buckets import state_path
-from tests.chaincode.foreign_calls import FEW_AND_MANY, explore
+from tests.chaincode.foreign_calls import explore
 from tests.network.application.bench import Bench
 from tests.network.application.foreign_bytes import damaged, messages
 from tests.network.application.trials import Note, key
@@ -79,9 +79,9 @@ def ask(data, bench, snapshots):
     assert bench.application.info() == before
 
 
-@FEW_AND_MANY
-def test_every_request_from_outside_is_answered_and_changes_nothing(examples, bench, snapshots):
-    explore(lambda data: ask(data, bench, snapshots), examples=examples)
+@pytest.mark.long
+def test_every_request_from_outside_is_answered_and_changes_nothing(bench, snapshots):
+    explore(lambda data: ask(data, bench, snapshots))
 
 
 @pytest.fixture(scope="module")
@@ -122,6 +122,6 @@ def join_after_lies(data, joiner, offered):
     joiner.join(offered)
 
 
-@FEW_AND_MANY
-def test_no_snapshot_that_a_peer_makes_up_keeps_a_node_from_joining_by_a_true_one(examples, joiner, offered):
-    explore(lambda data: join_after_lies(data, joiner, offered), examples=examples)
+@pytest.mark.long
+def test_no_snapshot_that_a_peer_makes_up_keeps_a_node_from_joining_by_a_true_one(joiner, offered):
+    explore(lambda data: join_after_lies(data, joiner, offered))

@@ -476,11 +476,11 @@ def test_a_node_that_goes_away_is_reported(day):
 # ---- Damage below the stores ----
 
 
-def damaged_blocks_are_never_called_clean(stopped, tmp_path, *, count):
-    clean, draw = audit_node(stopped), random.Random(count)
+def test_flipped_bits_of_the_engines_stores_are_never_called_clean(stopped, tmp_path):
+    clean, draw = audit_node(stopped), random.Random(300)
     folder = NodeFolder(tmp_path / "node")
     outcomes = []
-    for _ in range(count):
+    for _ in range(300):
         shutil.rmtree(folder.path, ignore_errors=True)
         shutil.copytree(stopped.path, folder.path)
         files = [
@@ -498,12 +498,3 @@ def damaged_blocks_are_never_called_clean(stopped, tmp_path, *, count):
         except (LedgerRejected, HeightMissing, NodeUnreadable, RpcUnavailable) as error:
             outcomes.append(type(error).__name__)
     assert set(outcomes) != {"clean"}, "no flip fell on anything that counts"
-
-
-def test_flipped_bits_of_the_engines_stores_are_never_called_clean(stopped, tmp_path):
-    damaged_blocks_are_never_called_clean(stopped, tmp_path, count=6)
-
-
-@pytest.mark.soak
-def test_hundreds_of_flipped_bits_of_the_engines_stores_are_never_called_clean(stopped, tmp_path):
-    damaged_blocks_are_never_called_clean(stopped, tmp_path, count=300)

@@ -30,7 +30,7 @@ def test_a_ledger_killed_at_random_instants_loses_nothing(make_trial):
     assert trial.acknowledged
 
 
-@pytest.mark.soak
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(2, 6))
 def test_a_ledger_killed_a_hundred_times_loses_nothing(make_trial, seed):
     trial = make_trial(seed)
@@ -38,29 +38,17 @@ def test_a_ledger_killed_a_hundred_times_loses_nothing(make_trial, seed):
     assert len(trial.acknowledged) > 1_000
 
 
-def kill_at_each_point(trial, *, rounds):
-    for _ in range(rounds):
-        for point in POINTS:
-            crash = trial.crash(
-                trial.make_load(200), "--die-at", point, "--nth", str(trial.draw.randint(1, 5))
-            )
-            (words,) = [crash.said("at")]
-            assert words[:-1] == point.split()
-            assert trial.examine().height == int(words[-1]), (
-                "the store stands at another height than was committed"
-            )
-            trial.send_again(crash)
-    trial.verify()
-
-
 @pytest.mark.long
-def test_a_ledger_killed_in_each_stage_of_a_commit_loses_nothing(make_trial):
-    kill_at_each_point(make_trial(10), rounds=1)
-
-
-@pytest.mark.soak
-def test_a_ledger_killed_many_times_in_each_stage_of_a_commit_loses_nothing(make_trial):
-    kill_at_each_point(make_trial(11), rounds=15)
+@pytest.mark.parametrize("seed", range(10, 26))
+def test_a_ledger_killed_in_each_stage_of_a_commit_loses_nothing(make_trial, seed):
+    trial = make_trial(seed)
+    for point in POINTS:
+        crash = trial.crash(trial.make_load(200), "--die-at", point, "--nth", str(trial.draw.randint(1, 5)))
+        words = crash.said("at")
+        assert words[:-1] == point.split()
+        assert trial.examine().height == int(words[-1]), "the store is not at the committed height"
+        trial.send_again(crash)
+    trial.verify()
 
 
 def test_every_failpoint_of_the_sequencer_is_among_those_that_are_tried():

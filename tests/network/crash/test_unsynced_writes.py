@@ -45,38 +45,31 @@ def lose_power(trial, make_disk, *options, kill_at=None, reorderings=1):
     return unsynced
 
 
-def lose_power_often(trial, make_disk, *, rounds, reorderings):
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(20, 30))
+def test_what_is_acknowledged_survives_the_loss_of_all_that_was_not_synced(make_trial, make_disk, seed):
+    trial = make_trial(seed)
+    lose_power(trial, make_disk, reorderings=3)
+    nth = str(trial.draw.randint(1, 6))
+    lose_power(trial, make_disk, "--die-at", "durable", "--nth", nth, reorderings=3)
     at_risk = 0
-    for _ in range(rounds):
-        lose_power(trial, make_disk, reorderings=reorderings)
-        nth = str(trial.draw.randint(1, 6))
-        lose_power(trial, make_disk, "--die-at", "durable", "--nth", nth, reorderings=reorderings)
-        for _ in range(4):
-            kill_at = trial.draw.randint(20, 80)
-            at_risk += lose_power(trial, make_disk, kill_at=kill_at, reorderings=reorderings).block_count
+    for crashes in range(1, 20):
+        kill_at = trial.draw.randint(20, 80)
+        at_risk += lose_power(trial, make_disk, kill_at=kill_at, reorderings=3).block_count
+        if crashes >= 4 and at_risk:  # the timing decides whether a crash falls just after a sync
+            break
     trial.verify()
     assert at_risk, "no crash fell between a write and its sync"
-    assert len(trial.acknowledged) > 10 * rounds
+    assert len(trial.acknowledged) > 10
 
 
 @pytest.mark.long
-def test_what_is_acknowledged_survives_the_loss_of_all_that_was_not_synced(make_trial, make_disk):
-    lose_power_often(make_trial(20), make_disk, rounds=1, reorderings=1)
-
-
-@pytest.mark.soak
-def test_what_is_acknowledged_survives_many_losses_of_what_was_not_synced(make_trial, make_disk):
-    lose_power_often(make_trial(21), make_disk, rounds=10, reorderings=3)
-
-
-@pytest.mark.parametrize(
-    "step", [pytest.param(31, marks=pytest.mark.long), pytest.param(1, marks=pytest.mark.soak)]
-)
+@pytest.mark.parametrize("first", range(10, 60, 5))
 def test_a_loss_of_power_before_any_of_the_writes_and_syncs_of_some_blocks_is_survived(
-    make_trial, make_disk, step
+    make_trial, make_disk, first
 ):
     trial = make_trial(22)
-    for operation in range(10, 60, step):
+    for operation in range(first, first + 5):
         lose_power(trial, make_disk, kill_at=operation)
     trial.verify()
 

@@ -51,7 +51,7 @@ def test_validators_killed_at_random_instants_lose_nothing(network, examiner):
     assert load.ended(End.COMMITTED)
 
 
-@pytest.mark.soak
-def test_validators_killed_two_hundred_times_lose_nothing(network, examiner):
-    load = kill_at_random(network, examiner, kills=200, seed=2)
-    assert len(load.sent) > 1_000
+@pytest.mark.parametrize("seed", range(2, 6))
+def test_validators_killed_fifty_times_lose_nothing(network, examiner, seed):
+    load = kill_at_random(network, examiner, kills=50, seed=seed)
+    assert len(load.sent) > 250

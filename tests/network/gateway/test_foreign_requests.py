@@ -9,7 +9,7 @@ from identity.tls import TlsAuthority, TlsIdentity
 from network.gateway import GatewayThread
 from network.gateway.server import SERVICE
 from network.wire import gateway_pb2 as wire
-from tests.chaincode.foreign_calls import FEW_AND_MANY, explore
+from tests.chaincode.foreign_calls import explore
 from tests.network.application.foreign_bytes import damaged, messages
 from tests.network.community import Community, running
 
@@ -59,8 +59,8 @@ def ask(data, channel):
     assert code_of(channel, method, request) not in FAULTS, method.name
 
 
-@FEW_AND_MANY
-def test_every_request_is_answered_and_the_gateway_goes_on(examples, channel):
-    explore(lambda data: ask(data, channel), examples=examples)
+@pytest.mark.long
+def test_every_request_is_answered_and_the_gateway_goes_on(channel):
+    explore(lambda data: ask(data, channel))
     describe = channel.unary_unary(f"/{SERVICE.full_name}/Describe")
     assert wire.DescribeResponse.FromString(describe(b"")).chain_id

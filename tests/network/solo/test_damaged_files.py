@@ -65,7 +65,7 @@ def test_flipped_bits_of_the_data_file_are_never_called_clean(day):
     flips_are_never_called_clean(day, count=150)
 
 
-@pytest.mark.soak
+@pytest.mark.long
 def test_thousands_of_flipped_bits_of_the_data_file_are_never_called_clean(day):
     flips_are_never_called_clean(day, count=5_000)
 

@@ -1,7 +1,7 @@
 """The real `wattloom market serve` bills homes under a spot tariff, while libfaketime moves its clock.
 
-The soak test takes a month. With HOMES_CSV it takes measured homes: hourly rows of slot_start, home_id,
-load_kwh and pv_kwh, for 39 days or more. Their dates do not matter.
+With HOMES_CSV, the test of a month takes measured homes: hourly rows of slot_start, home_id, load_kwh and
+pv_kwh, for 39 days or more. Their dates do not matter.
 """
 
 import csv
@@ -225,7 +225,7 @@ def test_serve_bills_some_days_as_an_independent_calculation_does(tmp_path):
     check_invoices(town, check_bills(town, homes, days=2), len(homes))
 
 
-@pytest.mark.soak
+@pytest.mark.long
 def test_serve_bills_a_month_as_an_independent_calculation_does(tmp_path):
     file = os.environ.get("HOMES_CSV") or write_days(tmp_path / "data", days=HISTORY_DAYS + 31) / "homes.csv"
     homes = read_homes(Path(file))

@@ -341,7 +341,8 @@ class Model:
         self.banked = len(self.documents)
         self.settle()
         for each in self.documents:
-            is_held = self.waits_for_clerk(each) or (each.open < 0 and each.number in uncovered)
+            cannot_be_paid_out = each.number in uncovered or not self.homes[each.home].has_iban
+            is_held = self.waits_for_clerk(each) or (each.open < 0 and cannot_be_paid_out)
             if self.waits_for_file(each) and not is_held:
                 each.order()
         self.settle()

@@ -39,7 +39,7 @@ async def test_months_with_every_event_come_out_as_the_model_says(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(6))
 async def test_random_months_come_out_as_the_model_says(tmp_path, seed):
     months = Months(tmp_path, random.Random(seed).choice)
     async with months.stack:

@@ -98,7 +98,6 @@ def test_results_do_not_depend_on_what_a_ledger_in_memory_forgets(monkeypatch):
     assert outcome(days=2, strategy=StrategyName.LEARNING) == forgetting
 
 
-@pytest.mark.soak
 @FORMS
 def test_a_month_of_a_hundred_users_is_conserved(form):
     found = outcome(form=form, users=100, days=30)

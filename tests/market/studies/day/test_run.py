@@ -136,7 +136,6 @@ def test_every_check_holds_on_many_communities(tmp_path, seed):
     assert not run_day(community, tmp_path / "ledger", tell=silent, progress=silent).failed
 
 
-@pytest.mark.soak
 @needs_shared_data
 def test_every_check_holds_on_real_homes(tmp_path):
     assert not run_day(read_community(SHARED), tmp_path / "ledger", tell=silent, progress=silent).failed

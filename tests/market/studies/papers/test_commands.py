@@ -83,7 +83,7 @@ def test_a_place_that_cannot_be_written_is_one_sentence_before_anything_is_run(r
     ("options", "count"),
     [
         pytest.param(["--homes", 3], 3, id="synthetic"),
-        pytest.param(["--data", SHARED], 6, id="measured", marks=[pytest.mark.soak, needs_shared_data]),
+        pytest.param(["--data", SHARED], 6, id="measured", marks=needs_shared_data),
     ],
 )
 def test_a_day_of_every_paper_is_reproduced_and_nobody_loses_at_the_clearing_price(

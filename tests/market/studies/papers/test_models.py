@@ -93,7 +93,6 @@ def test_every_home_of_a_random_community_can_live_alone(model, seed, horizon):
     assert all(np.isfinite(plan.objective) for plan in plans)
 
 
-@pytest.mark.soak
 @settings(max_examples=400, deadline=None)
 @given(models, seeds, st.integers(1, 168), st.sampled_from([900, 1800, 3600]))
 def test_every_home_of_many_random_communities_can_live_alone(model, seed, slots, slot_s):
@@ -222,7 +221,6 @@ def test_measured_draws_of_a_day_are_different_communities():
 
 
 @needs_shared_data
-@pytest.mark.soak
 @pytest.mark.parametrize("model", MODELS)
 def test_fifty_six_real_communities_and_days_can_live_alone(model):
     drawn = [
