@@ -46,7 +46,6 @@ EXTRAS = {
 }
 """The extra that files need, by the first path that theirs begins with; all others need none."""
 
-pytestmark = pytest.mark.timeout(900)
 
 OWN_CONTRACT = '''
 import time
@@ -279,7 +278,6 @@ def test_a_market_day_runs_from_the_wheel_with_the_lowest_versions(lowest, tmp_p
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_800)
 def test_the_demo_writes_invoices_from_the_wheel_with_the_versions_that_pip_chooses(newest, tmp_path_factory):
     with running_demo(
         tmp_path_factory.mktemp("t"),

@@ -30,7 +30,6 @@ NANO_PER_CENT = 10**7
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 def test_after_a_clerks_month_ledger_invoices_and_bank_agree_to_the_cent(tmp_path):
     with running_chromium() as browser, closing(Clerk(browser.new_page(**DESKTOP), tmp_path)) as clerk:
         clerk.follow(Page(ROOT / "docs" / "tutorials" / "clerks-month.md").text)

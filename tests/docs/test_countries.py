@@ -68,7 +68,6 @@ def pdf_text(town, home):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_german(tmp_path):
     invoiced = follow(tutorial("austria.de"), tmp_path, "eeg", "de-AT", NEW_YEAR)
     sheet = CalamineWorkbook.from_path(tmp_path / "eeg-samples" / "report.xlsx").get_sheet_by_index(0)
@@ -85,7 +84,6 @@ def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_g
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_statement(tmp_path):
     invoiced = follow(tutorial("switzerland"), tmp_path, "vzev", "en-GB", AFTER_EASTER)
     cents = dict.fromkeys(HOMES, Decimal(600))

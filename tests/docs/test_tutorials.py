@@ -64,7 +64,6 @@ def home_assistant(tmp_path, monkeypatch):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_a_rebate(
     tmp_path, home_assistant
 ):

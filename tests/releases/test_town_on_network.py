@@ -96,7 +96,6 @@ def check_offline(period):
     return ask("bill check proof.json --genesis net/genesis.json")
 
 
-@pytest.mark.timeout(1_200)
 @pytest.mark.usefixtures("engine_program")
 def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_validators(
     tmp_path, monkeypatch

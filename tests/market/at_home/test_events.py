@@ -22,7 +22,6 @@ PRICE, READY = 800_000, 100_000
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_500)
 @pytest.mark.usefixtures("engine_program")
 def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
     with (

@@ -59,7 +59,6 @@ def plan_a_day(town, records, agents, hosted):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_800)
 def test_three_agents_in_processes_of_their_own_plan_a_day_beside_hosted_homes(tmp_path):
     with (
         fast_town(tmp_path, homes=6, days=MAX_DAYS + 1, speed=SPEED) as town,
@@ -95,7 +94,6 @@ def stop(agents):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 @pytest.mark.usefixtures("engine_program")
 def test_five_agents_in_processes_of_their_own_trade_beside_hosted_homes_on_four_validators(tmp_path):
     with (

@@ -116,7 +116,6 @@ def recorded(rig):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_800)
 def test_random_kills_break_no_limit_leave_no_device_forced_and_lift_no_bill(tmp_path):
     chance, kills, releases_s = random.Random(SEED), [], []
     with (

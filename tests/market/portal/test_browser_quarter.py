@@ -89,7 +89,6 @@ def invoiced_cents(texts):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 def test_a_quarter_with_a_joiner_a_leaver_a_second_tariff_and_a_corrected_price(tmp_path):
     write_workbook(tmp_path / "report.xlsx", points := operators_values())
     with (

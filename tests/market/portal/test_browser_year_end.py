@@ -70,7 +70,6 @@ def cents_after(label, texts):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 def test_a_fourth_quarter_with_new_prices_a_common_meter_and_a_correction(tmp_path):
     write_files(tmp_path)
     with (

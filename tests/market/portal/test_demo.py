@@ -157,7 +157,6 @@ def skip_to_own_bill(visit):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_800)
 def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory):
     """The tour is that of a second start, which has copied its past from the first."""
     start = partial(
@@ -209,7 +208,6 @@ def incomplete_duties(folder):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 def test_a_visitor_trades_in_the_peer_to_peer_demo_and_their_agent_then_stops(tmp_path_factory):
     options = ["--kind", "peer-to-peer", "--homes", "4", "--past-days", "2"]
     with running_demo(
@@ -239,7 +237,6 @@ def test_a_visitor_trades_in_the_peer_to_peer_demo_and_their_agent_then_stops(tm
         assert anna("/market/trades").count(">Traded automatically<") == 3, "one row for each day"
 
 
-@pytest.mark.timeout(1_200)
 @pytest.mark.usefixtures("engine_program")
 @pytest.mark.parametrize("kind", ["sharing", "peer-to-peer"])
 def test_the_demo_of_two_utilities_bills_a_day_on_four_validators(tmp_path_factory, kind):

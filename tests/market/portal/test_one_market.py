@@ -27,7 +27,7 @@ SHORTFALL = Day(slots_per_hour=4, order_kwh=1, private_kwh=2)
 AN_HOUR = pytest.mark.timeout(3_600)
 FORMS = [
     pytest.param(Day(slots_per_hour=1, order_kwh=2, private_kwh=1), None, True, id="hours", marks=AN_HOUR),
-    pytest.param(SHORTFALL, "east-1", True, id="quarter-hours", marks=pytest.mark.timeout(1_200)),
+    pytest.param(SHORTFALL, "east-1", True, id="quarter-hours"),
     pytest.param(SHORTFALL, "east-1", False, id="quarter-hours-one-by-one", marks=AN_HOUR),
 ]
 """The day, a validator to stop, and whether the clock jumps over the slots in which nothing is traded."""

@@ -328,7 +328,6 @@ def test_a_week_on_solo_pays_the_right_homes_the_right_amounts(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 @pytest.mark.usefixtures("engine_program")
 def test_a_week_on_four_validators_pays_the_right_homes_the_right_amounts(tmp_path):
     replayed = open_week(tmp_path, network_speed=1)

@@ -50,7 +50,6 @@ def live(folder, data, days, *, lives_s=None):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1_200)
 def test_a_market_that_is_killed_at_random_instants_bills_the_same(tmp_path):
     data, chance, kills = write_days(tmp_path / "data", days=DAYS + 9), Random(11), 0
     whole_s = live(tmp_path / "whole", data, DAYS)

@@ -21,7 +21,7 @@ from tests.market.portal.walks import mentions_of_sharing, walk
 from tests.market.service.private_street import Family, hour, served, street
 from tests.market.service.town import FIRST, bill_of, morning_after, start_s
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.long
 
 EURO = 10**9
 LIMITS = {"lowest_ct": "12", "daily_kwh": "1.3", "last_day": str(FIRST)}

@@ -198,7 +198,6 @@ async def plans_of(client, day):
     }
 
 
-@pytest.mark.timeout(1_500)
 @pytest.mark.parametrize(("kind", "opens_days_before"), [(InThisProcess, 1), (InOwnProcesses, 2)])
 async def test_invoices_and_the_statement_of_a_joint_community_equal_the_calculation(
     engine_program, tmp_path, kind, opens_days_before
