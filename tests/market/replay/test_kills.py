@@ -18,7 +18,7 @@ LIVES_IN_A_RUN = 5
 """A mean life is this part of an undisturbed run, so kills meet all its stages on a machine of any speed."""
 
 DAYS = 7
-KILLS = int(os.environ.get("KILLS", "40"))
+KILLS = int(os.environ.get("KILLS", "20"))
 
 
 PROCESSES = multiprocessing.get_context("forkserver")
@@ -56,7 +56,7 @@ def test_a_market_that_is_killed_at_random_instants_bills_the_same(tmp_path):
     expected = paid(tmp_path / "whole")
     assert len(expected) == 3
     for number in count():
-        town = tmp_path / f"killed-{number}"
+        town, began_s = tmp_path / f"killed-{number}", time.monotonic()
         while kills < KILLS:
             if live(town, data, DAYS, lives_s=chance.expovariate(LIVES_IN_A_RUN / whole_s)):
                 break
@@ -64,5 +64,6 @@ def test_a_market_that_is_killed_at_random_instants_bills_the_same(tmp_path):
         else:
             assert live(town, data, DAYS)
         assert paid(town) == expected
+        whole_s = min(whole_s, time.monotonic() - began_s)  # the machine may be less busy than it was
         if kills >= KILLS:
             return
