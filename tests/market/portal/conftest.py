@@ -71,8 +71,14 @@ def billed_town(folder, settlement):
 
 
 @pytest.fixture(scope="package")
-def town(tmp_path_factory):
+def made_town(tmp_path_factory):
     return billed_town(tmp_path_factory.mktemp("made"), "metered")
+
+
+@pytest.fixture(scope="module")
+def town(made_town, tmp_path_factory):
+    """Each file gets its own copy, because some tests add homes, and CI may begin with any file."""
+    return copy_of(made_town, tmp_path_factory.mktemp("copy"))
 
 
 @pytest.fixture
