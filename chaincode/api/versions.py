@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import UNSET, Meta, Struct, inspect
 
-NEWEST_RULES: Final = 6
+NEWEST_RULES: Final = 7
 """The rules version of a new ledger. Rules 1 are those of release 861bf0a."""
 
 # Rules 2 (release 0.2.0)
@@ -166,7 +166,7 @@ REMOVED_MEMBERS_LEAVE_CHARTERS: Final = 5
 SHARED_ENERGY_ITEMISED: Final = 5
 """Debts for shared energy are recorded by delivery day, and a correction has energy and compensation."""
 
-# Rules 6 (not released yet)
+# Rules 6 (release 0.7.0)
 
 PEER_TO_PEER_PERIODS: Final = 6
 """A period's key may give no home a part. Nothing is shared then, but trades still pay the grid fee."""
@@ -199,6 +199,8 @@ Test and service certificates of IEEE 2030.5 cannot enrol as new meters.
 
 PRIVATE_DATA: Final = 6
 """An argument can have private fields, and an organisation can declare the nodes that hold their values."""
+
+# Rules 7 (not released yet)
 
 # Marks for the fields of records
 
