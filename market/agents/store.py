@@ -32,6 +32,8 @@ class PlanBasis(msgspec.Struct, frozen=True, kw_only=True):
     need_wh, outdoor_c : the forecasts of use less sun, and of the weather for a heat pump
     digest, next_digest : checksums of devices, wishes, prices, exchange and envelope: in all slots but the
         last, and in all but the first
+    aims_wh, trades_wh : in a peer-to-peer market, the exchange and the ledger's trades in the first slots.
+        The checksums leave these out, because they change whenever a book clears
     """
 
     made_s: int
@@ -40,6 +42,8 @@ class PlanBasis(msgspec.Struct, frozen=True, kw_only=True):
     outdoor_c: list[float]
     digest: int
     next_digest: int
+    aims_wh: list[int] = []
+    trades_wh: list[int] = []
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):

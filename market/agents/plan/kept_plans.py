@@ -15,13 +15,13 @@ from msgspec.structs import replace
 
 from market.agents.forecast.outlook import BatchForecast
 from market.agents.grid.envelopes import Envelopes
+from market.agents.ledger import Exchange
 from market.agents.store import Plan, PlanBasis
 from market.homes.home import SlotTariff
 from market.households.aliases import renewal_offset_s
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.households.kinds import ENERGY_ROWS, KINDS, STATE_ROWS, has_loads
-from market.local_time import Ints
 from market.units import WH_PER_KWH, to_wh
 
 Number = TypeVar("Number", int, float)
@@ -33,7 +33,8 @@ class Tolerances(NamedTuple):
     Attributes
     ----------
     age_s : interval at which a plan is renewed; each home's offset comes from its name
-    need_wh : forecast use less sun, added up from now to any later slot
+    need_wh : forecast use less sun, added up from now to any later slot; also the difference between
+        the planned exchange in a slot and what the home has traded in its book
     stored_share : the battery's level, as a share of its capacity
     """
 
@@ -49,6 +50,12 @@ SHOWN: Final = Tolerances(age_s=4 * 3_600, need_wh=10_000, stored_share=0.5)
 INDOOR_K: Final = 0.1
 OUTDOOR_K: Final = 1.0
 
+CLEARED_SLOTS: Final = 5
+"""Number of a plan's first slots whose books may clear without causing a new plan.
+
+In quarter hours, this suffices for a gate closure of up to one hour.
+"""
+
 _SETTINGS_OF: Final = attrgetter(
     *(field for kind in KINDS for field in (kind.name, *kind.wish_fields)), "connection_kw"
 )
@@ -60,20 +67,30 @@ def steers(home: Household, tariff: SlotTariff) -> bool:
 
 
 def bases_of(
-    ahead: BatchForecast, tariffs: Sequence[SlotTariff], aims_wh: Ints, trades_wh: Ints, envelopes: Envelopes
+    ahead: BatchForecast, tariffs: Sequence[SlotTariff], exchange: Exchange, envelopes: Envelopes
 ) -> list[PlanBasis | None]:
     """Return the assumptions of each home's plan as of now; None for one that must plan in every slot.
 
-    Orders, and a grid operator's limits on steered devices, leave no tolerance.
+    A grid operator's limits on steered devices leave no tolerance.
     """
+    aims_wh = exchange.aims_wh
+    trades_wh = exchange.trades_wh
     slots = aims_wh.shape[1]
     exact = np.stack([aims_wh, trades_wh, *envelopes], axis=2, dtype=np.float64)
+    but_last = exact[:, :-1].copy()
+    but_first = exact[:, 1:].copy()
+    stated = 0
+    if exchange.book_levels is not None:
+        but_last[:, :CLEARED_SLOTS, :2] = 0
+        but_first[:, :CLEARED_SLOTS, :2] = 0
+        stated = CLEARED_SLOTS + 1  # one more, for the plan's next shift
+    on_ledger_wh = aims_wh - exchange.off_ledger_wh
     priced = {each: _digests(each, slots) for each in set(tariffs)}
     needs_wh = to_wh(ahead.load_kwh - ahead.sun_kwh).tolist()
     is_limited = envelopes.groups.sum(axis=1)
     found: list[PlanBasis | None] = []
     for row, (home, state, outlook) in enumerate(zip(ahead.homes, ahead.states, ahead.outlooks, strict=True)):
-        if not home.is_flexible or home.agent_orders or (is_limited[row] and steers(home, tariffs[row])):
+        if not home.is_flexible or (is_limited[row] and steers(home, tariffs[row])):
             found.append(None)
             continue
         setup = msgspec.json.encode((_SETTINGS_OF(home), state.car_is_plugged_in, outlook.outdoor_c is None))
@@ -84,8 +101,10 @@ def bases_of(
                 start=state,
                 need_wh=needs_wh[row],
                 outdoor_c=[] if outlook.outdoor_c is None else outlook.outdoor_c.round(1).tolist(),
-                digest=crc32(exact[row, :-1].data, earlier),
-                next_digest=crc32(exact[row, 1:].data, later),
+                digest=crc32(but_last[row].data, earlier),
+                next_digest=crc32(but_first[row].data, later),
+                aims_wh=aims_wh[row, :stated].tolist(),
+                trades_wh=on_ledger_wh[row, :stated].tolist(),
             )
         )
     return found
@@ -118,11 +137,23 @@ def kept(
         plan, basis = _shifted(plan, basis, now, slot_s)
     if (plan.from_s, basis.digest) != (start_s, now.digest):
         return None
-    return (
-        plan
-        if _is_near(basis.start, now.start, home, within) and _forecasts_agree(basis, now, within)
-        else None
-    )
+    if not (_is_near(basis.start, now.start, home, within) and _forecasts_agree(basis, now, within)):
+        return None
+    return _with_new_trades(plan, basis, now, within)
+
+
+def _with_new_trades(plan: Plan, basis: PlanBasis, now: PlanBasis, within: Tolerances) -> Plan | None:
+    """Deduct the newly cleared trades from a plan; None if they are too far from the planned exchange."""
+    if len(basis.aims_wh) != len(now.aims_wh):  # the kind of market has changed
+        return None
+    if max(map(abs, map(sub, now.aims_wh, basis.aims_wh)), default=0) > within.need_wh:
+        return None
+    if basis.trades_wh == now.trades_wh:
+        return plan
+    net_wh = list(plan.net_wh)
+    for place, new_wh in enumerate(map(sub, now.trades_wh, basis.trades_wh)):
+        net_wh[place] -= new_wh
+    return replace(plan, net_wh=net_wh, basis=replace(basis, trades_wh=now.trades_wh))
 
 
 def _shifted(plan: Plan, basis: PlanBasis, now: PlanBasis, slot_s: int) -> tuple[Plan, PlanBasis]:
@@ -135,6 +166,8 @@ def _shifted(plan: Plan, basis: PlanBasis, now: PlanBasis, slot_s: int) -> tuple
         outdoor_c=basis.outdoor_c[1:] + now.outdoor_c[-1:],
         digest=basis.next_digest,
         next_digest=now.next_digest,
+        aims_wh=basis.aims_wh[1:] + now.aims_wh[-1:],
+        trades_wh=basis.trades_wh[1:] + now.trades_wh[-1:],
     )
     moved = replace(
         plan,

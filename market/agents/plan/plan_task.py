@@ -113,20 +113,18 @@ def failed_plan(start_s: int, cause: str) -> Plan:
 
 def _plans_together(task: PlanTask) -> list[Plan]:
     ahead = task.ahead
-    aims_wh = task.exchange.aims_wh
-    trades_wh = task.exchange.trades_wh
     unbound_wh = task.exchange.off_ledger_wh
     found = [SolvedPlan(start=state, beyond_wh=[], stored_wh=[]) for state in ahead.states]
     plans = [Plan(from_s=task.starts.start, net_wh=[], stored_wh=[])] * len(found)
     needed = [
         row for row, home in enumerate(ahead.homes) if task.are_shown or steers(home, task.tariffs[row])
     ]
-    bases = bases_of(ahead, task.tariffs, aims_wh, trades_wh, task.envelopes) if needed else []
+    bases = bases_of(ahead, task.tariffs, task.exchange, task.envelopes) if needed else []
     due: dict[int, PlanBasis | None] = {}
     for row in needed:
         home = ahead.homes[row]
         tariff = task.tariffs[row]
-        basis = None if task.obligations[row] else bases[row]
+        basis = None if task.obligations[row] or _orders_by_plan(task, row) else bases[row]
         if (plan := kept(task.last_plans[row], basis, home, tariff, slot_s=task.starts.step)) is None:
             due[row] = basis
             continue
@@ -141,6 +139,11 @@ def _plans_together(task: PlanTask) -> list[Plan]:
         replace(plan, faults=[no_plan(planned.failure)]) if planned.failure else replace(plan, course=targets)
         for plan, planned, targets in zip(plans, found, _targets(task, found), strict=True)
     ]
+
+
+def _orders_by_plan(task: PlanTask, row: int) -> bool:
+    """Tell whether a home orders the energy in its plan, as on a day with sharing. That needs a new plan."""
+    return task.are_shown and task.ahead.homes[row].agent_orders and task.exchange.book_levels is None
 
 
 def _solve(task: PlanTask) -> list[SolvedPlan]:
@@ -187,14 +190,13 @@ def _plan_of(
     """Return a plan as it is stored; `unbound_wh` (H,) is its row of `Exchange.off_ledger_wh`."""
     home = task.ahead.homes[row]
     net_wh = (planned.beyond_wh + unbound_wh).tolist()
-    orders_by_plan = home.agent_orders and task.exchange.book_levels is None
     return Plan(
         from_s=task.starts.start,
         net_wh=net_wh,
         **_device_rows(planned),
         is_cooling=planned.start.is_cooling,
         actions=planned.actions,
-        order_wh=round(home.boldness.share * net_wh[1]) if orders_by_plan else 0,
+        order_wh=round(home.boldness.share * net_wh[1]) if _orders_by_plan(task, row) else 0,
         basis=None if planned.failure else basis,
     )
 

@@ -166,9 +166,51 @@ def test_a_home_plans_anew_when_an_assumption_fails(ledger, monkeypatch, name):
 @pytest.mark.parametrize(
     ("home", "given"), [(BEN, exchange(limit_wh=900)), (replace(ANN, agent_orders=True), None)]
 )
-def test_no_plan_is_kept_that_orders_or_steers_under_a_grid_limit(ledger, home, given):
+def test_no_plan_is_kept_that_orders_with_sharing_or_steers_under_a_grid_limit(ledger, home, given):
     plans = live(started(ledger, store_of(home), at(19)), at(19), at(19.5), given)
     assert [(each.basis, each.faults) for each in plans] == [(None, [])] * 2
+
+
+def cleared(trade_wh, *, place=0):
+    """Return the exchange of a peer-to-peer market in which one book has cleared."""
+    trades_wh = np.zeros((1, 96), dtype=np.int64)
+    trades_wh[0, place] = trade_wh
+    return Exchange(trades_wh, np.zeros_like(trades_wh), book_levels=np.full(96, 0.5))
+
+
+@pytest.mark.parametrize(
+    ("home", "trade_wh", "place", "is_kept"),
+    [
+        (ANN, 900, 0, True),
+        (ANN, -300, 4, True),
+        (ANN, 1, 5, False),
+        (BEN, 400, 0, True),
+        (BEN, 900, 0, False),
+    ],
+)
+def test_a_home_keeps_its_plan_when_a_book_clears_near_it(
+    ledger, monkeypatch, home, trade_wh, place, is_kept
+):
+    for kind in ("SHOWN", "STEERING"):
+        monkeypatch.setattr(kept_plans, kind, getattr(kept_plans, kind)._replace(age_s=2**40))
+    [agent] = started(ledger, store_of(replace(home, agent_orders=True)), at(19))
+    [first] = live([agent], at(19), at(19.25), cleared(100))
+    for _ in range(2):  # a repeated slot must not deduct the trade again
+        plan_slot([agent], at(19.25), cleared(trade_wh, place=place))
+    assert agent.plan.basis.made_s == (at(19) if is_kept else at(19.25))
+    if is_kept:
+        assert agent.plan.net_wh[place] + trade_wh == first.net_wh[place + 1]
+        assert agent.plan.course.firm_w == (0 if place else 4 * trade_wh)
+
+
+def test_a_home_that_orders_keeps_its_plans_in_the_estimate_of_its_day_alone(ledger, monkeypatch):
+    monkeypatch.setattr(kept_plans, "STEERING", kept_plans.STEERING._replace(age_s=2**40))
+    agents = started(ledger, store_of(replace(BEN, agent_orders=True)), at(19))
+    for start_s in (at(19), at(19.25)):
+        plan_slot(agents, start_s, are_shown=False)
+        live_through(agents, start_s)
+        close_slots(agents, start_s + SLOT_S)
+    assert agents[0].plan.basis.made_s == at(19)
 
 
 def test_renewals_are_spread_over_the_slots(ledger):
