@@ -1,6 +1,7 @@
 """Homes and weather on chosen days, checked and complete, from any file that `meter_file` reads."""
 
 import math
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, timedelta, tzinfo
@@ -144,6 +145,18 @@ def read_homes(
         tuple(found.findings.warnings),
         faults,
     )
+
+
+def count_complete_days(file: Path, *, fewest_homes: int) -> int:
+    """Return how many days `read_homes` can take from a file, so that `fewest_homes` homes have no gaps."""
+    found = read_meter_file(file)
+
+    def is_too_many(days: int) -> bool:
+        span = _Span(found, _first_day(found, days), days)
+        return sum(map(span.is_whole, found.homes)) < fewest_homes
+
+    days_in_file = len(list(_days_of(found)))
+    return bisect_left(range(1, days_in_file + 1), True, key=is_too_many)
 
 
 def _on_grid(found: MeterFile, first: date, days: int) -> MeterFile:

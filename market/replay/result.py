@@ -24,7 +24,6 @@ from market.local_time import Ints
 from market.replay.baselines import (
     Cost,
     HomeScenario,
-    at_tariff,
     bill_in_memory,
     by_inverter,
     by_one_planner,
@@ -33,6 +32,7 @@ from market.replay.baselines import (
 )
 from market.replay.limits import KeptLimits, kept_limits
 from market.service.market import Market
+from market.tariffs.invoice_lines import Delivered, Invoice, make_invoice
 from market.units import NANO
 
 
@@ -59,6 +59,8 @@ class TownResult:
     perfect_is_least : whether the planner had the true prices and wear, and no stand-ins
     limits : how well the grid operator's limits were kept
     perfect_in_groups : whether the planner split the town, which costs a little more than the least
+    grid_loss, tax_loss : how much less than alone the homes pay in grid fees and peak charges, and in levies
+        and duties
     """
 
     homes: tuple[str, ...]
@@ -77,6 +79,13 @@ class TownResult:
     currency: str = ""
     limits: KeptLimits = field(default_factory=KeptLimits)
     perfect_in_groups: bool = False
+    grid_loss: float = 0.0
+    tax_loss: float = 0.0
+
+    @property
+    def utility_loss(self) -> float:
+        """How much less the utility gets for energy, after feed-in, than if each home were alone."""
+        return float(self.alone.sum() - self.paid.sum()) - self.grid_loss - self.tax_loss
 
     @property
     def saved(self) -> FloatArray:
@@ -136,6 +145,8 @@ class TownResult:
             perfect_is_least=all(each.perfect_is_least for each in months),
             currency=months[0].currency,
             perfect_in_groups=any(each.perfect_in_groups for each in months),
+            grid_loss=sum(month.grid_loss for month in months),
+            tax_loss=sum(month.tax_loss for month in months),
         )
 
 
@@ -200,12 +211,13 @@ def month_result(
     ]
     perfect, is_least = by_one_planner(tariff, situations)
     alone_wear = np.array([sum(day.alone_wear for day in row) for row in rows])
+    alone_wh = [np.concatenate([day.alone_wh for day in row]) for row in rows]
+    alone = [make_invoice(tariff, Delivered.alone(slots.start, slots.step, net_wh)) for net_wh in alone_wh]
+    invoices = [month.invoice for month in months if month]
     return TownResult(
         homes=tuple(each.home for each in homes),
         paid=np.array([energy_cost(each.invoice) if each else 0.0 for each in months]),
-        alone=np.array(
-            [at_tariff(tariff, slots, np.concatenate([day.alone_wh for day in row])) for row in rows]
-        ),
+        alone=np.array([energy_cost(invoice) for invoice in alone]),
         perfect=perfect.paid,
         billed=sum(all(span.start in bills[each.home] for each in homes) for span in spans),
         invoiced_cents=sum(each.invoice.total_cents for each in months if each),
@@ -220,7 +232,15 @@ def month_result(
         perfect_is_least=is_least,
         currency=tariff.currency,
         perfect_in_groups=len(planner_groups(tariff, situations)) > 1,
+        grid_loss=_charged(alone, "grid", "peak") - _charged(invoices, "grid", "peak"),
+        tax_loss=_charged(alone, "levy", "duty") - _charged(invoices, "levy", "duty"),
     )
+
+
+def _charged(invoices: Sequence[Invoice], *parts: str) -> float:
+    """Return what invoices charge for some parts of the tariff, in the currency."""
+    lines = [line for invoice in invoices for line in invoice.charges if line.part in parts]
+    return sum(line.amount_nano for line in lines) / NANO
 
 
 def _day(home: Household, store: Store, slots: range, bill: BilledPeriod | None) -> _Day:

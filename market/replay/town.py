@@ -16,11 +16,18 @@ from msgspec.structs import replace
 
 from market.agents.forecast.forecasts import LOAD_DAYS
 from market.agents.forecast.history import in_chunks
-from market.communities.measurements import MeasuredDays, MeasuredHome, read_homes, read_weather
+from market.communities.measurements import (
+    MeasuredDays,
+    MeasuredHome,
+    count_complete_days,
+    read_homes,
+    read_weather,
+)
 from market.data.curves.plausibility import HOUSE_KW, LARGEST_CONNECTION_KW
+from market.data.curves.quality import Quality
 from market.data.tables.table import DataError, NotMeasured
 from market.homes.checks import FloatArray
-from market.households.consent import WITH_BALANCE
+from market.households.consent import WITH_BALANCE, Purpose
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.local_time import Ints, day_start_s
@@ -44,6 +51,9 @@ EXAMPLE_TARIFF: Final = Path(__file__).parent / "example_tariff.yaml"
 
 BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
 """The battery given to homes with PV: measured data name no batteries."""
+
+DAYS_BEFORE: Final = LOAD_DAYS + 1
+"""Days of the data that are not traded: the forecasts' history, and the day on which the market opens."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,12 +103,16 @@ def open_town(
     join: Callable[[datetime], Membership] | None = None,
     pick: Callable[[Sequence[MeasuredHome]], Sequence[MeasuredHome]] = list,
     kind: MarketKind = "sharing",
+    battery_kwh: float = BATTERY.capacity_kwh,
+    meter_only: bool = False,
 ) -> Replayed:
     """Open the replay town at `path`, or create it from the measured homes in `data`.
 
     With a `network_speed` it gets a network whose contracts live so much faster; 0: as fast as they can.
     With `live_balance` the homes of a new town consent to follow it. Its first `signed_meters` homes
     get certified meters. If its `kind` is peer-to-peer, all homes let their agents order.
+    Solar homes get a battery of `battery_kwh`, unless that is 0. With `meter_only`, homes without a battery
+    send no live data, so their agents know only the meter readings of earlier days.
 
     A new town that shares a network is given its place there by `join`, for the time at which it opens;
     `pick` chooses its homes from all.
@@ -110,12 +124,12 @@ def open_town(
     file = next((each for each in (data, data / "homes.csv", data / "homes.csv.gz") if each.is_file()), None)
     if file is None:
         raise SettingsError(f"{data}: holds no homes.csv; make one with `wattloom readings convert`")
-    whole = read_homes(file, days=LOAD_DAYS + 1 + days, leave_out_gaps=True)
+    whole = _read_days(file, days)
     homes = pick(whole.homes[:most_homes])
     if len(homes) < 2:
         problem = f"fewer than two homes are complete from {whole.day} on"
         raise NotMeasured(file=file, problem=problem, remedy="ask for fewer days")
-    first = whole.day + timedelta(days=LOAD_DAYS + 1)
+    first = whole.day + timedelta(days=DAYS_BEFORE)
     houses = MeasuredHouses(whole, _outdoor_c(whole))
     traded = [first + timedelta(days=more) for more in range(days)]
     if (path / SETTINGS).exists():
@@ -135,11 +149,13 @@ def open_town(
         place = _join_network(path, whole, first, network_speed or fitting_speed(whole.slot_s, len(homes)))
     digits = max(4, len(str(len(homes))))  # so that names sort as their numbers do
     households = [
-        _household(f"home{number:0{digits}d}", home, whole.slot_s)
+        _household(f"home{number:0{digits}d}", home, whole.slot_s, battery_kwh)
         for number, home in enumerate(homes, start=1)
     ]
     if live_balance:
         households = [replace(each, consents=WITH_BALANCE) for each in households]
+    if meter_only:
+        households = [home if home.battery else _without_live_data(home) for home in households]
     if kind == "peer-to-peer":
         households = [replace(each, agent_orders=True, orders_follow_sharing=True) for each in households]
     with whole_folder(path) as folder:
@@ -150,6 +166,28 @@ def open_town(
             certify_homes(made.town, [each.home for each in households[:signed_meters]], now_s=now_s)
         _remember(made, households)
     return Replayed(Town(path), houses, whole, first, days)
+
+
+def _read_days(file: Path, days: int) -> MeasuredDays:
+    """Read the history and the days to trade; if the file is too short, say how many days fit."""
+    with suppress(NotMeasured):
+        measured = read_homes(file, days=DAYS_BEFORE + days, leave_out_gaps=True)
+        if len(measured.homes) >= 2:
+            return measured
+    complete_days = count_complete_days(file, fewest_homes=2)
+    if not complete_days:
+        problem = "fewer than two homes are complete on its first day"
+        remedy = "a market needs at least two homes; to see the file's homes, run wattloom readings check"
+        raise NotMeasured(file=file, problem=problem, remedy=remedy)
+    problem = (
+        f"has complete readings for {complete_days} of the {DAYS_BEFORE + days} days that are needed, "
+        f"because the first {DAYS_BEFORE} are history for the forecasts"
+    )
+    fitting_days = complete_days - DAYS_BEFORE
+    remedy = f"use a file with at least {DAYS_BEFORE + 1} days"
+    if fitting_days > 0:
+        remedy = f"the most that fits is --days {fitting_days}"
+    raise NotMeasured(file=file, problem=problem, remedy=remedy)
 
 
 def _require_spot_prices(tariff: Tariff, folder: Path, days: Sequence[date], zone: tzinfo) -> None:
@@ -168,13 +206,22 @@ def _require_spot_prices(tariff: Tariff, folder: Path, days: Sequence[date], zon
         ) from error
 
 
-def _household(name: str, home: MeasuredHome, slot_s: int) -> Household:
+def _household(name: str, home: MeasuredHome, slot_s: int, battery_kwh: float) -> Household:
     """Convert a measured home to a `Household`, with a larger grid connection if its peak needs one."""
-    found = Household(home=name, meter=home.home_id, battery=BATTERY if home.pv_kwh.any() else None)
+    found = Household(home=name, meter=home.home_id)
+    if battery_kwh and home.pv_kwh.any():
+        power_kw = BATTERY.power_kw * battery_kwh / BATTERY.capacity_kwh
+        found = replace(found, battery=HomeBattery(capacity_kwh=battery_kwh, power_kw=power_kw))
     peak_kw = max(home.load_kwh.max(), home.pv_kwh.max()) * 3600 / slot_s
     if peak_kw <= HOUSE_KW:
         return found
     return replace(found, connection_kw=min(math.ceil(peak_kw), LARGEST_CONNECTION_KW))
+
+
+def _without_live_data(home: Household) -> Household:
+    live_purposes = Purpose.DEVICES, Purpose.BALANCE
+    consents = tuple(consent for consent in home.consents if consent.purpose not in live_purposes)
+    return replace(home, consents=consents)
 
 
 @contextmanager
@@ -265,13 +312,22 @@ def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
 
 
 def _remember(made: Replayed, households: list[Household]) -> None:
-    """Store the days before the replay as the homes' telemetry, from which their agents forecast."""
+    """Store the days before the replay as telemetry or meter readings, from which the agents forecast."""
     calendar = made.town.settings.calendar
     with closing(made.town.records()) as records:
         for number, homes in product(range(LOAD_DAYS), in_chunks(households)):
             slots = calendar.slots_of(made.measured.day + timedelta(days=number))
-            found = {each.home: _reading(*made.houses.measured_in(each, slots)) for each in homes}
-            records.put_readings(slots.start, found, source=Source.LIVE)
+            telemetry = {}
+            metered = {}
+            for home in homes:
+                reading = _reading(*made.houses.measured_in(home, slots))
+                if home.allows(Purpose.DEVICES):
+                    telemetry[home.home] = reading
+                else:
+                    quality = [Quality.MEASURED.value] * len(slots)
+                    metered[home.home] = Reading(net_wh=reading.net_wh, quality=quality)
+            records.put_readings(slots.start, telemetry, source=Source.LIVE)
+            records.put_readings(slots.start, metered, source=Source.METER)
 
 
 def _reading(load_wh: Ints, sun_wh: Ints) -> Reading:

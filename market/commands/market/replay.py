@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
+from market.households.consent import Purpose
 from market.local_time import local_time
 from market.town.agenda import Duty, Event
 from market.town.settings import MarketKind
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
 
 NAMED_HOMES = 20
 """Most homes of a meter file whose new names the command prints."""
+
+SMALLEST_BATTERY_KWH = 0.1
 
 WAYS = {
     "inverter": "alone, by the inverter's rule",
@@ -40,7 +43,7 @@ def replay(
         Path | None,
         typer.Option(
             help="Meter file, such as homes.csv, or a folder with a homes.csv. Its homes are renamed "
-            "home0001 and so on, and those with solar get a battery of 5 kWh. Default: synthetic homes."
+            "home0001 and so on. Default: synthetic homes."
         ),
     ] = None,
     days: Annotated[int, typer.Option(min=1, max=366, help="Number of days to trade.")] = 7,
@@ -100,6 +103,22 @@ def replay(
             "trade in the order book (peer-to-peer)."
         ),
     ] = "sharing",
+    battery_kwh: Annotated[
+        float,
+        typer.Option(
+            min=0,
+            max=200,
+            help="Capacity of the battery that each solar home of a new replay gets, in kWh; 0 adds none.",
+        ),
+    ] = 5,
+    meter_only: Annotated[
+        bool,
+        typer.Option(
+            "--meter-only",
+            help="Give the homes without a battery no live data in a new replay, so that their agents know "
+            "only the meter readings of earlier days.",
+        ),
+    ] = False,
 ) -> None:
     """Simulate a market on past meter data, and show what each home paid.
 
@@ -118,6 +137,8 @@ def replay(
 
     if any(kw is not None and math.isnan(kw) for kw in (import_limit_kw, export_limit_kw)):
         fail("a limit must be a number of kW, such as 12")
+    if not (battery_kwh == 0 or battery_kwh >= SMALLEST_BATTERY_KWH):
+        fail(f"--battery-kwh must be 0, or at least {SMALLEST_BATTERY_KWH}")
     network_speed = int(speed) if engine == "cometbft" else None
     file = generated_homes(to, homes=homes, days=days) if data is None else data
     with show_progress() as shown:
@@ -133,6 +154,8 @@ def replay(
             live_balance=live_balance,
             signed_meters=signed_meters,
             kind=kind,
+            battery_kwh=battery_kwh,
+            meter_only=meter_only,
         )
         zone = replayed.town.settings.zone
 
@@ -173,9 +196,10 @@ def replay(
         households = records.households()
     if data is not None:
         tell(_changes(households))
+        tell(_live_data(households))
     _show(found, f"{replayed.first} to {last}", as_json=as_json, kind=replayed.town.settings.trading.kind)
     if not as_json:
-        if replayed.town.settings.trading.kind == "sharing":
+        if replayed.town.settings.trading.kind == "sharing" and any(home.is_flexible for home in households):
             tell(_how_to_compare(households, to))
         tell(f"to see it in a browser: wattloom market portal {shlex.quote(str(to))} --replayed")
 
@@ -196,13 +220,23 @@ def _changes(homes: "Sequence[Household]") -> str:
         for each in homes[:NAMED_HOMES]
     )
     more = f", and {len(homes) - NAMED_HOMES} more in the file's order" if len(homes) > NAMED_HOMES else ""
-    return f"homes are renamed, and those with solar panels get a battery: {names}{more}"
+    if not any(home.battery for home in homes):
+        return f"homes are renamed: {names}{more}"
+    remedy = "for a new replay without batteries, add --battery-kwh 0"
+    return f"homes are renamed, and those with solar panels get a battery: {names}{more}; {remedy}"
+
+
+def _live_data(homes: "Sequence[Household]") -> str:
+    """Say how many homes have sent live data, which a meter file does not provide."""
+    live_homes = [home for home in homes if home.allows(Purpose.DEVICES)]
+    sentence = f"{len(live_homes)} of {len(homes)} homes sent live data to their agents"
+    if all(home.battery for home in live_homes):
+        return sentence
+    return f"{sentence}; for a new replay with only meter readings, add --meter-only"
 
 
 def _how_to_compare(homes: "Sequence[Household]", folder: Path) -> str:
     """Say how many homes have followed the live balance, and how to replay the other case."""
-    from market.households.consent import Purpose
-
     following = sum(home.allows(Purpose.BALANCE) for home in homes)
     option, suffix = ("without", "no-balance") if following else ("with", "balance")
     other = shlex.quote(f"{folder.resolve() if folder.name in ('', '..') else folder}-{suffix}")
@@ -232,6 +266,9 @@ def _show(found: "TownResult", days: str, *, as_json: bool, kind: MarketKind = "
             "saved": round(saved, 2),
             "by_sharing": round(by_sharing, 2),
             "by_coordination": round(by_coordination, 2),
+            "utility_loss": round(found.utility_loss, 2),
+            "grid_loss": round(found.grid_loss, 2),
+            "tax_loss": round(found.tax_loss, 2),
             "kept_percent": round(100 * found.kept, 1),
             "kept_is_valid": found.is_bounded,
             "losers": found.losers,
@@ -254,6 +291,11 @@ def _show(found: "TownResult", days: str, *, as_json: bool, kind: MarketKind = "
     show_table(("home", *columns), [(name, *map(_money, amounts)) for name, *amounts in rows])
     typer.echo()
     _show_ways(found, kind)
+    typer.echo(
+        f"compared with homes alone, the utility's energy sales less feed-in change by "
+        f"{-found.utility_loss:+z.2f}, grid fees and peak charges by {-found.grid_loss:+z.2f}, "
+        f"and levies and duties by {-found.tax_loss:+z.2f} {found.currency}"
+    )
     if found.limits.slots:
         typer.echo(found.limits.sentence)
     paid = _money(ways["market"].paid)
