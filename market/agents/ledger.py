@@ -13,6 +13,7 @@ from market.agents.forecast.book_prices import BookPlace, KnownBooks
 from market.agents.forecast.community import KnownFlow, UsualFlow
 from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.grid.services import Services
+from market.agents.market_kind import MarketKind
 from market.endpoint import LedgerClient
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
@@ -23,7 +24,7 @@ from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused
 
-ReadPrivateTrades = Callable[[Sequence[Household], range, bool], Awaitable[Ints | None]]
+ReadPrivateTrades = Callable[[Sequence[Household], range, MarketKind], Awaitable[Ints | None]]
 
 
 class Ledger(Protocol):
@@ -99,6 +100,11 @@ class Exchange(NamedTuple):
     private_wh: Ints | None = None
 
     @property
+    def kind(self) -> MarketKind:
+        """The kind of market that the homes plan for."""
+        return "sharing" if self.book_levels is None else "peer-to-peer"
+
+    @property
     def aims_wh(self) -> Ints:
         """The exchange to steer for, (N, H) Wh: the firm trade, or a larger plan in the same direction."""
         trades_wh, planned_wh = self.trades_wh, self.planned_wh
@@ -139,8 +145,7 @@ class Exchange(NamedTuple):
 async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
     """Return trades and plans in slots that may reach into the next days; raises as the ledger does."""
     public = await _on_ledger(ledger, homes, starts)
-    is_peer_to_peer = public.book_levels is not None
-    return await _with_private_trades(public, ledger, homes, starts, is_peer_to_peer=is_peer_to_peer)
+    return await _with_private_trades(public, ledger, homes, starts, public.kind)
 
 
 async def _on_ledger(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
@@ -165,17 +170,17 @@ async def planned_over(ledger: Ledger, homes: Sequence[Household], starts: range
     nothing_wh = np.zeros_like(planned_wh)
     if await ledger.book_levels(starts, ask=False) is not None:  # without the ledger, no order is placed
         known = Exchange(nothing_wh, nothing_wh, envelopes=envelopes)
-        return await _with_private_trades(known, ledger, homes, starts, is_peer_to_peer=True)
+        return await _with_private_trades(known, ledger, homes, starts, "peer-to-peer")
     usual = await _usual_over(ledger, starts, ask=False)
     known = Exchange(nothing_wh, planned_wh, envelopes=envelopes, usual=usual)
-    return await _with_private_trades(known, ledger, homes, starts, is_peer_to_peer=False)
+    return await _with_private_trades(known, ledger, homes, starts, "sharing")
 
 
 async def _with_private_trades(
-    exchange: Exchange, ledger: Ledger, homes: Sequence[Household], starts: range, *, is_peer_to_peer: bool
+    exchange: Exchange, ledger: Ledger, homes: Sequence[Household], starts: range, kind: MarketKind
 ) -> Exchange:
     read = ledger.private_trades
-    private_wh = None if read is None else await read(homes, starts, is_peer_to_peer)
+    private_wh = None if read is None else await read(homes, starts, kind)
     if private_wh is None:
         return exchange
     return exchange._replace(trades_wh=exchange.trades_wh + private_wh, private_wh=private_wh)

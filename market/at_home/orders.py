@@ -1,6 +1,5 @@
 """An agent at home orders in a peer-to-peer market, if its family has turned that on."""
 
-import asyncio
 from typing import Final
 
 from market.agents.agent import Agent
@@ -40,9 +39,9 @@ class OwnOrders:
             return  # the plan of this slot is still being made
         if agent.devices is None:
             learn_from_bills(link)
-        trades = await asyncio.to_thread(PrivateTradeStore(link.folder.path / PRIVATE).trades)
+        desk = PrivateTradeStore(link.folder.path / PRIVATE)
         public_key = link.folder.key.public_key.spki
-        if placed := await place_own_orders(agent, ledger, slot, public_key=public_key, trades=trades):
+        if placed := await place_own_orders(agent, ledger, slot, public_key=public_key, desk=desk):
             log.info("the agent has placed orders", orders=placed, slot_start_s=slot.start_s)
         self._ordered_for_s = slot.start_s
 

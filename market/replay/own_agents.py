@@ -132,11 +132,11 @@ class _Home:
         if known is None or not known.agent_orders:
             return
         public_key = self._market.town.agent(self._name).key.public_key.spki
-        trades = desk_of(self._market.town, self._name).trades()
+        desk = desk_of(self._market.town, self._name)
         async with self._in_session:
             with suppress(Refused):  # the agent's key is revoked
                 for agent in await self._hosting.agents_at(self._households(), at_s):
-                    await place_own_orders(agent, self._ledger, slot, public_key=public_key, trades=trades)
+                    await place_own_orders(agent, self._ledger, slot, public_key=public_key, desk=desk)
 
     def _households(self) -> list[Household]:
         """Return the home's own record, with the choice about orders that the utility has recorded."""

@@ -11,6 +11,7 @@ import msgspec
 from msgspec import Meta
 
 from identity.digests import CHAIN_ID, CHAIN_ID_RULE
+from market.agents.market_kind import MarketKind as MarketKind
 from market.data.columns import Label, Unit
 from market.data.curves.recording import Answers
 from market.data.tables.moments import DateOrder
@@ -37,7 +38,6 @@ Name = Annotated[
     ),
 ]
 
-MarketKind = Literal["sharing", "peer-to-peer"]
 
 MAIL_ADDRESS: Final = (
     r"\A(?=.{3,254}\Z)(?a:[\w+'&-]+(\.[\w+'&-]+)*)@[\w\u0900-\u0eff-]+(\.[\w\u0900-\u0eff-]+)+\Z"

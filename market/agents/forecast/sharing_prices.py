@@ -23,6 +23,7 @@ from market.agents.forecast.balances import Balances, rebates
 from market.agents.forecast.community import find_record
 from market.agents.forecast.forecasts import by_clock
 from market.agents.forecast.todays_sun import sun_evidence
+from market.agents.market_kind import MarketKind
 from market.agents.store import Store
 from market.endpoint import LedgerClient
 from market.homes.checks import FloatArray
@@ -81,6 +82,11 @@ class SharingEstimate(msgspec.Struct, frozen=True, kw_only=True):
     sell_between: tuple[int, int] | None = None
     buy_between: tuple[int, int] | None = None
     is_tariff: bool = False
+
+    @property
+    def kind(self) -> MarketKind:
+        """The kind of market on the estimate's day."""
+        return "peer-to-peer" if self.is_tariff else "sharing"
 
     @property
     def sell_range(self) -> tuple[int, int]:

@@ -14,6 +14,7 @@ from market.agents.control.targets import SlotTargets
 from market.agents.forecast.next_slot import measured_wh, need_scenarios_kwh
 from market.agents.forecast.outlook import forecast_homes
 from market.agents.ledger import Exchange
+from market.agents.orders.calls import called_battery_kwh, within_promise_kwh
 from market.agents.plan.appliances import expected_kwh
 from market.agents.plan.plan_task import interim_targets
 from market.agents.plan.slot_plans import task_of
@@ -79,7 +80,8 @@ def _together(agents: Sequence[Agent], slot: OrderSlot, exchange: Exchange) -> l
     found = []
     for agent, targets, state, tariff in zip(agents, all_targets, ahead.states, inputs.tariffs, strict=True):
         prices = HorizonPrices.of(tariff, len(inputs.starts), None)
-        found.append(WH_PER_KWH * _meters_kwh(agent, slot, targets, state, prices))
+        meters_kwh = _meters_kwh(agent, slot, targets, state, prices)
+        found.append(WH_PER_KWH * within_promise_kwh(targets, meters_kwh))
     return found
 
 
@@ -115,7 +117,7 @@ def _meters_kwh(
     if home.home in agent.learned.expected.silent:
         # The meter's readings include what the devices do, unless the agent has just begun to steer them.
         return need_kwh if seen is None else nothing
-    if targets is None or seen is None or (targets.duty is not None and targets.duty.most_w is not None):
+    if targets is None or seen is None:
         return nothing
     need_kwh = need_kwh + _steered_kwh(agent, slot, len(need_kwh))
     if home.battery is None:
@@ -181,4 +183,4 @@ def _battery_kwh(
     most_kwh = np.clip(upper_w * kwh_per_w - need_kwh, 0.0, power_kwh)
     if targets.bounds is not None:
         least_kwh = np.maximum(least_kwh, np.minimum(targets.bounds.lower_w * kwh_per_w - need_kwh, 0.0))
-    return np.asarray(np.clip(taken_kwh, least_kwh, most_kwh))
+    return called_battery_kwh(targets, state, need_kwh, np.clip(taken_kwh, least_kwh, most_kwh))

@@ -1,28 +1,28 @@
 """When agents order, and the steps from their measurements to their orders."""
 
+import asyncio
 from collections.abc import Sequence
 from typing import Final
-
-from msgspec.structs import replace
 
 from chaincode.api.context import Mandate
 from chaincode.auction.messages import ExposureRef, PlaceOrder
 from chaincode.auction.records import MAX_ORDERS, Exposure, Order, OrderTerms
 from chaincode.metering.prices import prices_of
-from chaincode.metering.records import Period, PeriodRef, is_peer_to_peer
+from chaincode.metering.records import Period, PeriodRef
 from chaincode.registry.records import Client, PageOfAgents
 from market.agents.agent import Agent
 from market.agents.batch import slots_ahead
 from market.agents.forecast.community import find_record
 from market.agents.forecast.outlook import TOGETHER
 from market.agents.ledger import OwnLedger, exchange_over
+from market.agents.market_kind import kind_of
 from market.agents.orders.demand import OrderSlot, wanted_meters_wh
 from market.agents.orders.ladder import orders_for
-from market.agents.private.trade import StoredTrade, promised_wh
+from market.agents.position import read_positions
+from market.agents.private.desk import PrivateTradeStore
 from market.endpoint import LedgerClient
 from market.executor import INLINE, Executor
 from market.local_time import SlotCalendar
-from market.negotiation.terms import Side
 from network.client import Refused, list_all_async
 from wattloom.logs import log
 
@@ -40,15 +40,6 @@ def order_slot(calendar: SlotCalendar, at_s: int, gate_closure_s: int) -> OrderS
     present_s = calendar.start_of(at_s)
     start_s = calendar.start_of(present_s + gate_closure_s + LEAD_S - 1) + calendar.slot_s
     return OrderSlot(present_s, start_s)
-
-
-def with_private_trades(promised: Exposure, trades: Sequence[StoredTrade], slot: range) -> Exposure:
-    """Add a home's private trades in a slot to what it has promised in the auction."""
-    return replace(
-        promised,
-        buying_wh=promised.buying_wh + round(promised_wh(trades, Side.BUYER, slot.start, slot.stop)),
-        selling_wh=promised.selling_wh + round(promised_wh(trades, Side.SELLER, slot.start, slot.stop)),
-    )
 
 
 async def find_orders(
@@ -100,11 +91,11 @@ async def read_own_mandate(client: LedgerClient, public_key: bytes) -> Mandate |
 
 
 async def place_own_orders(
-    agent: Agent, ledger: OwnLedger, slot: OrderSlot, *, public_key: bytes, trades: Sequence[StoredTrade]
+    agent: Agent, ledger: OwnLedger, slot: OrderSlot, *, public_key: bytes, desk: PrivateTradeStore
 ) -> int:
     """Place the orders of an agent that has its own key, and return their number. May raise `ClientError`.
 
-    It does nothing on a day with sharing. `trades` are the home's private trades.
+    It does nothing on a day with sharing. `desk` holds the home's private trades.
     """
     calendar = ledger.calendar
     day = calendar.day(slot.start_s)
@@ -113,14 +104,15 @@ async def place_own_orders(
     organisation = ledger.party_id.partition(".")[0]
     ref = PeriodRef(organisation=organisation, slot_start_s=calendar.slots_of(day).start)
     period = await find_record(ledger.client, "metering:read_period", ref, Period)
-    if period is None or not is_peer_to_peer(period):
+    if period is None or kind_of(period) == "sharing":
         return 0
     if (mandate := await read_own_mandate(ledger.client, public_key)) is None:
         return 0
     own = ExposureRef(market_id=ledger.market_id, slot_start_s=slot.start_s, party_id=ledger.party_id)
-    promised = await ledger.client.evaluate("auction:read_exposure", own, Exposure)
-    promised = with_private_trades(promised, trades, range(slot.start_s, slot.start_s + calendar.slot_s))
-    [orders] = await find_orders([agent], slot, period, promised=[promised], mandates=[mandate])
+    in_auction = await ledger.client.evaluate("auction:read_exposure", own, Exposure)
+    slots = range(slot.start_s, slot.start_s + calendar.slot_s, calendar.slot_s)
+    promised = await asyncio.to_thread(read_positions, desk, slots, [in_auction], now_s=slot.present_s)
+    [orders] = await find_orders([agent], slot, period, promised=promised, mandates=[mandate])
     for number, terms in enumerate(orders):
         order = PlaceOrder(market_id=ledger.market_id, slot_start_s=slot.start_s, terms=terms)
         try:

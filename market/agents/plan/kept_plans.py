@@ -80,7 +80,7 @@ def bases_of(
     but_last = exact[:, :-1].copy()
     but_first = exact[:, 1:].copy()
     stated = 0
-    if exchange.book_levels is not None:
+    if exchange.kind == "peer-to-peer":
         but_last[:, :CLEARED_SLOTS, :2] = 0
         but_first[:, :CLEARED_SLOTS, :2] = 0
         stated = CLEARED_SLOTS + 1  # one more, for the plan's next shift

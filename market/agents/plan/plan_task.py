@@ -143,7 +143,7 @@ def _plans_together(task: PlanTask) -> list[Plan]:
 
 def _orders_by_plan(task: PlanTask, row: int) -> bool:
     """Tell whether a home orders the energy in its plan, as on a day with sharing. That needs a new plan."""
-    return task.are_shown and task.ahead.homes[row].agent_orders and task.exchange.book_levels is None
+    return task.are_shown and task.ahead.homes[row].agent_orders and task.exchange.kind == "sharing"
 
 
 def _solve(task: PlanTask) -> list[SolvedPlan]:

@@ -213,6 +213,9 @@ def _obligations(slot: PlanningInputs, ahead: BatchForecast) -> list[Obligation 
     known = recent_days(calendar, agents[0].store, ahead.homes, starts.start)
 
     def metered_wh(row: int, start_s: int) -> int | None:
+        under_way = agents[row].open_slots.get(start_s)
+        if slot.exchange.kind == "peer-to-peer" and under_way is not None and under_way.heard_s:
+            return round(under_way.net_wh * starts.step / under_way.heard_s)  # orders cannot wait for its end
         midnight, place = calendar.place(start_s)
         return None if seen_in(known[row], midnight, place) is None else known[row][midnight].net_wh[place]
 

@@ -13,11 +13,12 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from market.agents.agent import Agent
+from market.agents.market_kind import MarketKind
+from market.agents.position import position_in
 from market.agents.private.desk import PrivateTradeStore
-from market.agents.private.trade import StoredTrade, promised_wh
+from market.agents.private.trade import StoredTrade
 from market.households.household import Household
 from market.local_time import Ints
-from market.negotiation.terms import Side
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -40,7 +41,7 @@ class HeldTrades:
         self._folders = folders
         self._known: dict[Path, _Known] = {}
 
-    async def over(self, homes: Sequence[Household], starts: range, is_peer_to_peer: bool, /) -> Ints | None:
+    async def over(self, homes: Sequence[Household], starts: range, kind: MarketKind, /) -> Ints | None:
         """Return the energy that the homes buy (positive) or sell, (N, H) Wh; None if none has a folder."""
         folders = self._folders()
         paths = {row: folders[each.home] for row, each in enumerate(homes) if each.home in folders}
@@ -50,16 +51,16 @@ class HeldTrades:
         def read() -> Ints:
             energy_wh = np.zeros((len(homes), len(starts)), dtype=np.int64)
             for row, path in paths.items():
-                if trades := self._kept(path, is_peer_to_peer=is_peer_to_peer):
+                if trades := self._kept(path, kind):
                     energy_wh[row] = [_net_wh(trades, at_s, at_s + starts.step) for at_s in starts]
             return energy_wh
 
         return await asyncio.to_thread(read)
 
-    def _kept(self, path: Path, *, is_peer_to_peer: bool) -> list[StoredTrade]:
+    def _kept(self, path: Path, kind: MarketKind) -> list[StoredTrade]:
         try:
             desk = PrivateTradeStore(path)
-            if not desk.is_used or not (is_peer_to_peer or desk.sale_limits()):
+            if not desk.is_used or not (kind == "peer-to-peer" or desk.sale_limits()):
                 return []
             changed_ns = (path / "trades").stat().st_mtime_ns
             if path not in self._known or self._known[path].changed_ns != changed_ns:
@@ -82,5 +83,5 @@ async def plan_again(agent: Agent, desk: PrivateTradeStore, now_s: int) -> None:
 
 
 def _net_wh(trades: Sequence[StoredTrade], start_s: int, end_s: int) -> int:
-    bought_wh, sold_wh = (promised_wh(trades, side, start_s, end_s) for side in (Side.BUYER, Side.SELLER))
-    return round(bought_wh - sold_wh)
+    position = position_in(range(start_s, end_s), trades=trades)
+    return position.buying_wh - position.selling_wh

@@ -115,7 +115,7 @@ async def _with_books(
     levels = await agent.ledger.book_levels(slots)
     found = {}
     for start_s, usual in prices.items():
-        if not usual.is_tariff:
+        if usual.kind == "sharing":
             found[start_s] = usual
         elif levels is not None:
             gap = max(usual.buy_nano_per_wh - usual.fee_nano_per_wh - usual.sell_nano_per_wh, 0)

@@ -4,11 +4,11 @@ from collections.abc import Mapping, Sequence
 
 from chaincode.auction.messages import ExposureRef
 from market.agents.forecast.history import expected_of
-from market.agents.private.trade import StoredOffer, StoredTrade, most_sold_w, promised_wh
+from market.agents.position import position_in
+from market.agents.private.trade import StoredOffer, StoredTrade
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
-from market.negotiation.terms import Side
 from market.units import WH_PER_KWH
 
 AUCTION_AHEAD_S, AUCTION_AHEAD_SLOTS = 2 * 3_600, 10
@@ -40,14 +40,12 @@ def surplus_after(
     now_s: int,
 ) -> dict[int, int]:
     """Return what private sales and open public offers leave of an export, by slot start."""
-    still_open = [each for each in trades if not each.is_closed]
+    open_offers = [offer for offer in offers if offer.is_open(now_s)]
     surplus_wh = {}
-    # The part of an offer that is promised to a buyer is among the trades.
-    offered = [(each.delivery, max(each.free_wh(trades), 0)) for each in offers if each.is_open(now_s)]
     for start_s, expected_wh in export_wh.items():
-        sold_wh = most_sold_w(still_open, range(start_s, start_s + slot_s)) * slot_s / 3_600
-        offered_wh = sum(wh * slot_s / len(delivery) for delivery, wh in offered if start_s in delivery)
-        surplus_wh[start_s] = max(round(expected_wh - sold_wh - offered_wh), 0)
+        slot = range(start_s, start_s + slot_s)
+        position = position_in(slot, trades=trades, offers=open_offers, at_peak_power=True)
+        surplus_wh[start_s] = max(round(expected_wh) - position.selling_wh, 0)
     return surplus_wh
 
 
@@ -61,10 +59,11 @@ def unbought_demand_wh(
     now_s: int,
 ) -> dict[int, int]:
     """Return the expected import by slot start, less the home's private purchases."""
-    return {
-        start_s: max(round(net_wh - promised_wh(trades, Side.BUYER, start_s, start_s + slots.step)), 0)
-        for start_s, net_wh in expected_net_wh(home, store, calendar, slots, now_s).items()
-    }
+    demand_wh = {}
+    for start_s, net_wh in expected_net_wh(home, store, calendar, slots, now_s).items():
+        position = position_in(range(start_s, start_s + slots.step), trades=trades)
+        demand_wh[start_s] = max(round(net_wh) - position.buying_wh, 0)
+    return demand_wh
 
 
 def coming_exposures(market_id: str, party_id: str, calendar: SlotCalendar, now_s: int) -> list[ExposureRef]:

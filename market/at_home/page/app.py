@@ -79,7 +79,7 @@ def _lacks_sharing(_day: date | None) -> bool:
     source = _source()
     start_s = source.calendar.start_of(int(source.now_s()))
     estimate = source.sharing(range(start_s, start_s + 1)).get(start_s)
-    return estimate is not None and estimate.is_tariff
+    return estimate is not None and estimate.kind == "peer-to-peer"
 
 
 def _waiting() -> list[Waiting]:

@@ -41,7 +41,7 @@ class Ahead(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_estimated(self) -> bool:
         """Whether some of the home's own prices are estimates, because they depend on sharing."""
-        return not all(each.is_tariff for each in self.sharing)
+        return any(estimate.kind == "sharing" for estimate in self.sharing)
 
     @property
     def own_nano_per_wh(self) -> list[int]:

@@ -211,7 +211,7 @@ def suggest(
     price = min(max(round(usual / STEP_NANO_PER_WH) * STEP_NANO_PER_WH, lowest), highest)
     sell, buy = sharing.nearest_prices(price)
     follows_sharing = sell != price or buy != price
-    if sharing.is_tariff and (stated := stated_prices(portal, start_s)) is not None:
+    if sharing.kind == "peer-to-peer" and (stated := stated_prices(portal, start_s)) is not None:
         sell, buy = leading_limits(stated)
     return SuggestedPrice(
         ledger_nano_per_wh=found.price_nano_per_wh,

@@ -238,9 +238,9 @@ def untraded_price(sharing: SharingEstimate, *, buys: bool) -> str:
         return gettext("What you get without a trade is uncertain: %(low)s to %(high)s.", **values)
     buy = kwh_price(real.buy_nano_per_wh)
     sell = kwh_price(real.sell_nano_per_wh)
-    if sharing.is_tariff and buys:
+    if sharing.kind == "peer-to-peer" and buys:
         return gettext("Without a trade, you pay your tariff of %(buy)s.", buy=buy)
-    if sharing.is_tariff:
+    if sharing.kind == "peer-to-peer":
         return gettext("Without a trade, your tariff pays you %(sell)s.", sell=sell)
     if buys:
         return gettext("Without a trade, you would probably pay %(buy)s.", buy=buy)

@@ -58,7 +58,7 @@ class SlotOutlook:
     @property
     def is_peer_to_peer(self) -> bool:
         """Whether the slot's day has no sharing."""
-        return self.sharing is not None and self.sharing.is_tariff
+        return self.sharing is not None and self.sharing.kind == "peer-to-peer"
 
     def allows(self, limit_nano_per_wh: int, clearing_nano_per_wh: int) -> bool:
         """Tell whether the home's order can trade in a book that clears at a seller's price."""

@@ -13,7 +13,8 @@ from chaincode.auction.records import Exposure
 from chaincode.metering.records import Period, is_peer_to_peer
 from market.agents.agent import Agent
 from market.agents.orders.demand import OrderSlot
-from market.agents.orders.placing import find_orders, order_slot, order_time_s, with_private_trades
+from market.agents.orders.placing import find_orders, order_slot, order_time_s
+from market.agents.position import read_positions
 from market.negotiation.errors import Unreadable
 from market.service.duties.order_amounts import read_exposures
 from market.service.duties.orders import send_orders
@@ -106,15 +107,14 @@ def _promised(
     market: Market, agents: Sequence[Agent], exposures: dict[str, Exposure], slot: OrderSlot
 ) -> tuple[dict[str, Exposure], list[str]]:
     """Return what each home has promised in the slot, and the homes whose private trades cannot be read."""
-    delivery = range(slot.start_s, slot.start_s + market.settings.slot_s)
+    slots = range(slot.start_s, slot.start_s + market.settings.slot_s, market.settings.slot_s)
     promised, unreadable = {}, []
     for name in (agent.household.home for agent in agents):
         party_id = market.town.party(name)
+        in_auction = exposures.get(party_id) or Exposure(party_id=party_id)
         try:
-            trades = desk_of(market.town, name).trades()
+            desk = desk_of(market.town, name)
+            [promised[name]] = read_positions(desk, slots, [in_auction], now_s=slot.present_s)
         except Unreadable:
             unreadable.append(name)
-        else:
-            in_auction = exposures.get(party_id) or Exposure(party_id=party_id)
-            promised[name] = with_private_trades(in_auction, trades, delivery)
     return promised, unreadable

@@ -9,9 +9,8 @@ from typing import Final
 
 from chaincode.auction.messages import PageOfSlot
 from chaincode.auction.records import Exposure
-from market.agents.private.trade import promised_wh
+from market.agents.position import position_in
 from market.negotiation.errors import Unreadable
-from market.negotiation.terms import Side
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from network.client import list_all_async
@@ -60,6 +59,6 @@ def _private_wh(
         except Unreadable:
             unreadable.append(home)
         else:
-            side = Side.BUYER if energy_wh > 0 else Side.SELLER
-            found[home] = round(promised_wh(trades, side, start_s, start_s + market.settings.slot_s))
+            position = position_in(range(start_s, start_s + market.settings.slot_s), trades=trades)
+            found[home] = position.buying_wh if energy_wh > 0 else position.selling_wh
     return found, unreadable

@@ -6,9 +6,11 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
+from chaincode.services.records import Call, Service
 from market.agents.agent import Agent
-from market.agents.batch import live_through, observe, plan_slot
+from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.control.override import Button, Override
+from market.agents.grid.promises import AgentPromise
 from market.agents.ledger import Exchange
 from market.agents.orders.demand import OrderSlot, wanted_meters_wh
 from market.agents.simulated import SimulatedDevices
@@ -17,6 +19,7 @@ from market.data.curves.quality import Quality
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from tests.market.agents.grid_promises import RESERVE, grid_of
 from tests.market.agents.support import AROUND, BATTERY, SUN_WH, at, ledger  # noqa: F401 - a fixture
 
 PLAIN = Household(home="ann", meter="AT1", agent_orders=True)
@@ -97,3 +100,34 @@ def test_an_agent_does_not_order_while_it_does_not_steer_the_battery(ledger):  #
     assert len(wanted_wh(agent, 13)) == 0
     agent.override, agent.telemetry = None, None
     assert len(wanted_wh(agent, 13)) == 0
+
+
+def promise_of(service, baseline_wh):
+    """Return a promise to draw 1 kW less from 13:00 to 14:00; its safety margin adds 45 W."""
+    event = grid_of(RESERVE, range(13, 14)).event
+    call = Call(start_s=at(13), end_s=at(14))
+    event = replace(event, terms=replace(event.terms, service=service), calls=[call])
+    return AgentPromise(event=event, power_w=1_000, most_w=1_000, baseline_wh=[baseline_wh])
+
+
+@pytest.mark.parametrize("service", Service)
+@pytest.mark.parametrize("stored_wh", [0, 4_000])
+def test_during_a_call_a_home_surely_sells_what_its_promise_makes_it_feed_in(ledger, service, stored_wh):  # noqa: F811
+    ledger.resale = True
+    agent = agent_in(12, ledger, replace(PLAIN, battery=BATTERY), stored_wh=stored_wh)
+    promises = [promise_of(service, baseline_wh=-100)]
+    agent.plan = replace(agent.plan, pledges=promises)
+    sure_wh = wanted_wh(agent, 12).max()
+    live_through([agent], at(12), part_s=range(at(12.8), at(13)))
+    close_slots([agent], at(13))
+    plan_slot([agent], at(13), exchange(), promises=[promises])
+    live_through([agent], at(13))
+    assert sure_wh <= -1_144
+    assert agent.open_slots[at(13)].net_wh == pytest.approx(sure_wh, abs=50)
+
+
+def test_during_a_call_a_home_buys_no_more_than_it_may_draw(ledger):  # noqa: F811
+    agent = agent_in(12, ledger, around=with_fields(AROUND, sun_wh=[0] * 72, load_wh=[3_000] * 72))
+    assert wanted_wh(agent, 12).min() > 300
+    agent.plan = replace(agent.plan, pledges=[promise_of(Service.DEMAND_RESPONSE, baseline_wh=1_245)])
+    assert wanted_wh(agent, 12).max() == pytest.approx(200)
