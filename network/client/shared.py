@@ -86,6 +86,8 @@ class _CachingSteps(ClientSteps):
 class _Connection(Client):
     """A client whose copies use its connections."""
 
+    borrowers = 0
+
     def for_member(self, identity: Signer, cache: _Cache, *, patience_s: float, clock: Clock) -> Client:
         steps = _CachingSteps(
             identity, chain_id=None, patience_s=patience_s, gateways=len(self._stubs), clock=clock
@@ -112,7 +114,7 @@ class SharedQueries:
         self._lock = threading.Lock()
         self._connections: dict[tuple[tuple[str, ...], bytes], _Connection] = {}
         self._cache = _Cache()
-        weakref.finalize(self, _close_all, self._connections)
+        weakref.finalize(self, _retire_all, self._connections)
 
     @contextmanager
     def client(
@@ -128,19 +130,28 @@ class SharedQueries:
         place = tuple(addresses), ca_certificate
         with self._lock:
             if place not in self._connections:
-                _close_all(self._connections)  # the ledger has moved, or has a new root certificate
+                _retire_all(self._connections)  # the ledger has moved, or has a new root certificate
                 self._connections[place] = _Connection(addresses, ca_certificate=ca_certificate)
             connection = self._connections[place]
+            connection.borrowers += 1
         try:
             yield connection.for_member(identity, self._cache, patience_s=patience_s, clock=clock)
         except NotAnswered:
             # The connection may be broken without a sign, so the next client gets a new one.
             with self._lock:
                 if self._connections.get(place) is connection:
-                    _close_all(self._connections)
+                    _retire_all(self._connections)
             raise
+        finally:
+            with self._lock:
+                connection.borrowers -= 1
+                if not connection.borrowers and self._connections.get(place) is not connection:
+                    connection.close()
 
 
-def _close_all(connections: dict[Any, _Connection]) -> None:
+def _retire_all(connections: dict[Any, _Connection]) -> None:
+    """Stop lending the connections. One that is in use stays open until its last borrower returns it."""
     while connections:
-        connections.popitem()[1].close()
+        _, connection = connections.popitem()
+        if not connection.borrowers:
+            connection.close()

@@ -102,3 +102,20 @@ def test_no_answer_is_given_while_the_gateway_is_away_and_it_is_found_again(anna
 def test_a_borrowed_client_cannot_submit(borrow):
     with borrow() as client, pytest.raises(TypeError, match="only for queries"):
         client.submit("notes:write", Note(name="n"))
+
+
+@pytest.mark.parametrize("trouble", ["timeout", "new root"])
+def test_a_replaced_connection_stays_open_until_its_last_borrower_returns_it(anna, borrow, ca_pem, trouble):
+    anna.submit("notes:write", Note(name="n"))
+    with borrow() as client:
+        if trouble == "timeout":
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr("network.client._failover.RetryBudget.attempt_s", lambda _: -1)
+                with pytest.raises(NotAnswered):
+                    read_note(partial(borrow, patience_s=0.01))
+        else:
+            read_note(partial(borrow, ca_certificate=ca_pem + b"\n"))
+        assert client.evaluate("notes:read", Name(name="n"), Note) == Note(name="n")
+    with pytest.raises(NotAnswered, match="closed"):
+        client.describe()
+    assert read_note(borrow) == Note(name="n")
