@@ -5,7 +5,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from itertools import islice
+from itertools import chain, islice
 
 from chaincode.governance.consensus import Misbehaviour, Offence
 from network.application.application import Application, Question
@@ -54,13 +54,21 @@ class Outbox:
     What the mempool takes, it gossips until a block holds it; what no block holds in time is offered again.
     What the application refuses on the way there is gone, because the state has moved on since the gateway's
     check; the gateway tells waiting callers once that is final.
-    `block_time_s` tells the last block's time.
+    `block_time_s` tells the last block's time. Built-in transactions are offered before calls of plug-ins.
     """
 
-    def __init__(self, rpc: RpcClient, *, block_time_s: Callable[[], int]) -> None:
+    def __init__(
+        self,
+        rpc: RpcClient,
+        *,
+        block_time_s: Callable[[], int],
+        is_plugin_call: Callable[[SignedTransaction], bool],
+    ) -> None:
+        self._is_plugin_call = is_plugin_call
         self._rpc = rpc
         self._block_time_s = block_time_s
         self._waiting: OrderedDict[bytes, SignedTransaction] = OrderedDict()
+        self._waiting_calls: OrderedDict[bytes, SignedTransaction] = OrderedDict()
         self._offered: OrderedDict[bytes, tuple[SignedTransaction, float]] = OrderedDict()
         self._wake = threading.Condition()
         self._stopped = False
@@ -72,10 +80,9 @@ class Outbox:
         with self._wake:
             if self._stopped:
                 raise EngineStopped("the node is stopping")
-            if len(self._waiting) >= OUTBOX_LIMIT:
+            if len(self._waiting) + len(self._waiting_calls) >= OUTBOX_LIMIT:
                 raise Busy(f"{OUTBOX_LIMIT} transactions wait for the node's mempool")
-            self._waiting.setdefault(tx.tx_id, tx)
-            self._wake.notify()
+            self._queue(tx)
 
     def settle(self, tx_ids: Iterable[bytes]) -> None:
         """Remove the transactions that a new block holds; requeue those the mempool may have lost."""
@@ -83,19 +90,18 @@ class Outbox:
         time_s = self._block_time_s()
         with self._wake:
             for tx_id in tx_ids:
-                self._waiting.pop(tx_id, None)
+                self._unqueue(tx_id)
                 self._offered.pop(tx_id, None)
             while self._offered and next(iter(self._offered.values()))[1] < lost_s:
-                tx_id, (tx, _) = self._offered.popitem(last=False)
+                _, (tx, _) = self._offered.popitem(last=False)
                 if tx.valid_until_s >= time_s:
-                    self._waiting.setdefault(tx_id, tx)
-                    self._wake.notify()
+                    self._queue(tx)
 
     def remind(self) -> bool:
         """Requeue transactions that the mempool may have lost; return whether any is pending."""
         self.settle(())
         with self._wake:
-            return bool(self._waiting or self._offered)
+            return bool(self._waiting or self._waiting_calls or self._offered)
 
     def stop(self) -> None:
         """Stop the sending thread and close its RPC connection."""
@@ -104,6 +110,14 @@ class Outbox:
             self._wake.notify()
         self._thread.join()
         self._rpc.close()
+
+    def _queue(self, tx: SignedTransaction) -> None:
+        queue = self._waiting_calls if self._is_plugin_call(tx) else self._waiting
+        queue.setdefault(tx.tx_id, tx)
+        self._wake.notify()
+
+    def _unqueue(self, tx_id: bytes) -> SignedTransaction | None:
+        return self._waiting.pop(tx_id, None) or self._waiting_calls.pop(tx_id, None)
 
     def _run(self) -> None:
         while (batch := self._next_batch()) is not None:
@@ -115,12 +129,13 @@ class Outbox:
 
     def _next_batch(self) -> list[SignedTransaction] | None:
         with self._wake:
-            self._wake.wait_for(lambda: self._waiting or self._stopped)
+            self._wake.wait_for(lambda: self._waiting or self._waiting_calls or self._stopped)
             if self._stopped:
                 return None
             batch: list[SignedTransaction] = []
             size_bytes = 0
-            for tx in islice(self._waiting.values(), BATCH_TRANSACTIONS):
+            waiting = chain(self._waiting.values(), self._waiting_calls.values())
+            for tx in islice(waiting, BATCH_TRANSACTIONS):
                 size_bytes += len(tx.raw)
                 if batch and size_bytes > BATCH_BYTES:
                     break
@@ -131,7 +146,7 @@ class Outbox:
         """Mark the transactions that the mempool accepted as offered, unless a block already has them."""
         now_s = time.monotonic()
         for tx in taken:
-            if self._waiting.pop(tx.tx_id, None):
+            if self._unqueue(tx.tx_id):
                 self._offered[tx.tx_id] = tx, now_s
                 self._offered.move_to_end(tx.tx_id)
 
@@ -177,7 +192,9 @@ class CometEngine(Engine):
         peers: Sequence[str] = (),
     ) -> None:
         super().__init__(application, store, genesis)
-        self._outbox = Outbox(RpcClient(rpc_address), block_time_s=lambda: self.latest()[1])
+        self._outbox = Outbox(
+            RpcClient(rpc_address), block_time_s=lambda: self.latest()[1], is_plugin_call=self.is_plugin_call
+        )
         self._rpc = RpcClient(rpc_address)
         self._chain = ChainReader(self._rpc)
         self.snapshot_heights: Callable[[], Iterable[int]] = tuple

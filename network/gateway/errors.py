@@ -68,6 +68,16 @@ class TrialBusy(Busy):
         GatewayRefusal.__init__(self, sentence, function=function)
 
 
+class LargeCallsBusy(Busy):
+    """The pending large calls of plug-ins have reached their total size; this one was not accepted."""
+
+    retry_after_s = 1.0
+
+    def __init__(self) -> None:
+        sentence = "too many large calls of plug-ins are pending: send the same bytes again later"
+        GatewayRefusal.__init__(self, sentence)
+
+
 class Recovering(Busy):
     """The node has just begun to recover the dropped records or the history that a query needs."""
 

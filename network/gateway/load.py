@@ -21,6 +21,9 @@ MAX_REQUEST_BYTES: Final = 2 * MAX_TRANSACTION_BYTES
 MESSAGE_BYTES: Final = 2 << 20
 """A message of a stream takes no further results once they have this size. Clients accept 64 MB."""
 
+LARGE_CALL_BYTES: Final = 4 << 10
+"""A larger call of a plug-in counts against `Limits.large_call_bytes`."""
+
 MAX_WAIT_MS: Final = 30_000
 """The longest that CommitStatus waits."""
 
@@ -40,6 +43,7 @@ class Limits:
     idle_calls : calls that wait for their callers, or whose callers are unknown
     stall_s : timeout after which a caller that leaves a message unread is disconnected
     grace_s : grace period for calls in progress when the gateway stops
+    large_call_bytes : total size of the pending large calls of plug-ins; one member gets a quarter of it
     """
 
     pending: int = 4_096
@@ -50,6 +54,7 @@ class Limits:
     idle_calls: int = 2_048
     stall_s: float = STALL_S
     grace_s: float = 5.0
+    large_call_bytes: int = 8 << 20
 
 
 DEFAULT_LIMITS: Final = Limits()

@@ -15,8 +15,8 @@ from network import engine
 from network.block_records import committed_transaction
 from network.engine import Engine, EngineStopped, NewBlock
 from network.gateway.callers import MemberNames
-from network.gateway.errors import Busy, MemberBusy, OutcomeUnknown, RefusedForGood, status_of
-from network.gateway.load import MESSAGE_BYTES, Limits, Metrics
+from network.gateway.errors import Busy, LargeCallsBusy, MemberBusy, OutcomeUnknown, RefusedForGood, status_of
+from network.gateway.load import LARGE_CALL_BYTES, MESSAGE_BYTES, Limits, Metrics
 from network.gateway.trials import TrialQueue
 from network.transactions import SignedTransaction, TransactionExpired, decode
 from network.wire import gateway_pb2 as wire
@@ -53,6 +53,7 @@ class Submissions:
         self._names = MemberNames(engine)
         self._senders: dict[bytes, str] = {}
         self._places_taken: Counter[str] = Counter()
+        self._large_call_bytes: Counter[str] = Counter()
         self._waiting: dict[bytes, list[Waiter]] = {}
         self._block_time_s = 0
         self._overdue: set[bytes] = set()
@@ -76,6 +77,7 @@ class Submissions:
             return self._known(raw, refusal)
         if tx.tx_id not in self._pending:
             if self._engine.needs_trial(tx):
+                self._require_room_for_call(tx)  # a trial would be wasted
                 return tx
             self._take(tx)
         return tx.tx_id
@@ -158,13 +160,25 @@ class Submissions:
         self._plugin_calls.clear()
         self._senders.clear()
         self._places_taken.clear()
+        self._large_call_bytes.clear()
+
+    def _require_room_for_call(self, tx: SignedTransaction) -> None:
+        """Refuse a call of a plug-in that would take the places or bytes that are kept for others."""
+        if 2 * len(self._plugin_calls) >= self._limits.pending:
+            raise Busy
+        if not _counted_bytes(tx):
+            return
+        own_bytes = self._large_call_bytes[self._names.of(tx.creator)]
+        limit_bytes = self._limits.large_call_bytes
+        if 4 * own_bytes >= limit_bytes or self._large_call_bytes.total() >= limit_bytes:
+            raise LargeCallsBusy
 
     def _take(self, tx: SignedTransaction) -> None:
         if len(self._pending) >= self._limits.pending:
             raise Busy
         is_plugin_call = self._engine.is_plugin_call(tx)
-        if is_plugin_call and 2 * len(self._plugin_calls) >= self._limits.pending:
-            raise Busy  # the other half is kept for the built-in contracts
+        if is_plugin_call:
+            self._require_room_for_call(tx)
         sender = self._names.of(tx.creator)
         if self._places_taken[sender] >= self._limits.pending_per_member:
             raise MemberBusy(limit=self._limits.pending_per_member)
@@ -177,6 +191,7 @@ class Submissions:
         self._places_taken[sender] += 1
         if is_plugin_call:
             self._plugin_calls.add(tx.tx_id)
+            self._large_call_bytes[sender] += _counted_bytes(tx)
 
     def _known(self, raw: bytes, refusal: ChaincodeError) -> bytes | Committed:
         """Return a refused transaction's ID or result if it is pending or committed; else raise."""
@@ -194,13 +209,17 @@ class Submissions:
         return recorded
 
     def _release(self, tx_id: bytes) -> None:
-        if self._pending.pop(tx_id, None) is None:
+        tx = self._pending.pop(tx_id, None)
+        if tx is None:
             return
-        self._plugin_calls.discard(tx_id)
         sender = self._senders.pop(tx_id)
+        if tx_id in self._plugin_calls:
+            self._plugin_calls.remove(tx_id)
+            self._large_call_bytes[sender] -= _counted_bytes(tx)
         self._places_taken[sender] -= 1
         if not self._places_taken[sender]:
             del self._places_taken[sender]
+            self._large_call_bytes.pop(sender, None)
 
     def _give_up(self, tx_id: bytes, refusal: ChaincodeError | RefusedForGood) -> None:
         self._release(tx_id)
@@ -228,6 +247,11 @@ class Submissions:
             else:
                 self._give_up(tx.tx_id, RefusedForGood(refusal))
         self._overdue = set(self._pending)
+
+
+def _counted_bytes(call: SignedTransaction) -> int:
+    """Return the size of a large call. Small ones count as 0, because their number limits them enough."""
+    return len(call.raw) if len(call.raw) > LARGE_CALL_BYTES else 0
 
 
 def _resolve(answer: asyncio.Future[Committed], outcome: Outcome) -> None:

@@ -65,7 +65,7 @@ def transactions():
 
 @contextmanager
 def outbox(node, time_s=0):
-    it = Outbox(node, block_time_s=lambda: time_s)
+    it = Outbox(node, block_time_s=lambda: time_s, is_plugin_call=lambda tx: tx.function == "sample:note")
     try:
         yield it
     finally:
@@ -152,3 +152,15 @@ def test_what_a_block_holds_before_the_mempool_has_answered_is_settled(node, tra
         it.put(transactions[0])
         node.wait_offered(1)
     assert not it.remind()
+
+
+def test_a_payment_is_offered_before_calls_that_a_full_mempool_has_refused(node, transactions):
+    community = Community()
+    calls = [community.sign("ann", "sample:note") for _ in range(BATCH_TRANSACTIONS + 1)]
+    node.answer = FULL
+    with outbox(node) as queue:
+        for tx in [*calls, transactions[0]]:
+            queue.put(tx)
+        node.wait_for(transactions[0])
+        node.answer = TAKEN
+        node.wait_for(calls[-1])
