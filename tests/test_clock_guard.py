@@ -18,7 +18,7 @@ from wattloom.health import Part
 class Machine:
     """Its clock is `wrong_s` ahead of the true time, and it has slept for `slept_s`."""
 
-    wrong_s = slept_s = 0
+    wrong_s = slept_s = booted_ns = 0
     boot = "first"
 
     def true_s(self):
@@ -28,7 +28,12 @@ class Machine:
         return self.true_s() + self.wrong_s
 
     def uptime_ns(self, _clock):
-        return time.monotonic_ns() + self.slept_s * NS
+        return time.monotonic_ns() + self.slept_s * NS - self.booted_ns
+
+    def reboot(self, off_s):
+        self.slept_s += off_s
+        self.booted_ns += self.uptime_ns(None)
+        self.boot += " and another"
 
 
 @pytest.fixture
@@ -87,16 +92,55 @@ def test_a_clock_that_was_set_while_the_server_was_stopped_is_trusted(machine, s
 
 
 @pytest.mark.parametrize("wrong_s", [DAY_S, -DAY_S])
-@pytest.mark.parametrize("boot", ["first", "second"])
-def test_a_pause_outlasts_a_restart_until_the_clock_returns(machine, server, command, wrong_s, boot):
+@pytest.mark.parametrize("reboots", [False, True])
+def test_a_pause_outlasts_a_restart_until_the_clock_returns(machine, server, command, wrong_s, reboots):
     with server.watching():
         machine.wrong_s = wrong_s
-    machine.boot = boot
+    if reboots:
+        machine.reboot(off_s=60)
     machine.slept_s += 3_600
     assert command.has_leapt()
     with server.watching():
         assert server.has_leapt()
         machine.wrong_s = 0
+        assert not server.has_leapt()
+
+
+@pytest.mark.parametrize("leap_s", [3_600, -3_600, 10 * DAY_S])
+def test_a_short_reboot_that_corrects_the_clock_ends_a_long_pause(machine, server, leap_s):
+    with server.watching():
+        machine.wrong_s = leap_s
+        assert server.has_leapt()
+        machine.slept_s += 7_200
+    machine.reboot(off_s=300)
+    machine.wrong_s = 0
+    with server.watching():
+        assert not server.has_leapt()
+
+
+@pytest.mark.parametrize(
+    ("leap_s", "off_s", "wrong_s"),
+    [
+        (-3_600, 7_200, -3_600),
+        (-3_600, 30, -3_600),
+        (10 * DAY_S, 30, 9 * DAY_S),
+        (300, 30, 300),
+        (3_600, 7_200, 0),
+    ],
+)
+def test_a_doubtful_time_after_a_reboot_must_be_confirmed(machine, server, command, leap_s, off_s, wrong_s):
+    with server.watching():
+        machine.wrong_s = leap_s
+    machine.wrong_s = wrong_s
+    for _ in range(2):
+        machine.reboot(off_s)
+        with server.watching():
+            assert server.has_leapt()
+            machine.slept_s += 3_600  # a clock that is behind now reaches the time of the leap
+            assert server.has_leapt()
+            assert "the right time is unknown" in command.failing_check().sentence
+    with server.watching():
+        command.confirm()
         assert not server.has_leapt()
 
 

@@ -30,6 +30,12 @@ LEAP_S: Final = 120
 SETTLE_S: Final = 600
 """Small corrections add up for this long, so that a leap cannot come in steps, s."""
 
+REBOOT_S: Final = 600
+"""If the machine seems to have been off for longer during a pause, an operator must confirm the time, s."""
+
+REFRESH_S: Final = 60
+"""During a pause, the note is saved this often, so that it is recent after a power cut, s."""
+
 LOOK_S: Final = 1.0
 
 TRUST_CLOCK: Final = "WATTLOOM_TRUST_CLOCK"
@@ -50,18 +56,38 @@ class _Note(msgspec.Struct, frozen=True, kw_only=True):
     boot: str
     uptime_ns: int
     leap_s: int = 0
+    has_rebooted: bool = False
+
+    def knows_time(self, now: "_Note") -> bool:
+        """Tell whether the machine has run without a break since its clock was last trusted."""
+        return now.boot == self.boot and not self.has_rebooted
 
     def expected_ns(self, now: "_Note") -> int:
         """Return the time that the clock should show. After a reboot, only its lower bound is known."""
-        return self.time_ns + (now.uptime_ns - self.uptime_ns if now.boot == self.boot else 0)
+        return self.time_ns + now.uptime_ns - (self.uptime_ns if now.boot == self.boot else 0)
 
     def leap_to(self, now: "_Note") -> int:
         """Return by how many seconds the clock is ahead; 0 if it can be trusted."""
         ahead_s = round((now.time_ns - self.expected_ns(now)) / NS)
-        if now.boot != self.boot and ahead_s > 0:
-            # The machine may have been off for any time, but a clock that is still ahead has kept its lead.
-            return ahead_s if 0 < self.leap_s <= ahead_s + LEAP_S else 0
-        return ahead_s if abs(ahead_s) > LEAP_S else 0
+        if abs(ahead_s) <= LEAP_S:
+            return 0
+        if self.knows_time(now) or ahead_s < 0:
+            return ahead_s
+        # The lead is the time for which the machine was off, or the clock's error, or both.
+        may_be_same_leap = 0 < self.leap_s <= ahead_s + LEAP_S
+        is_doubtful = may_be_same_leap or ahead_s > REBOOT_S
+        return ahead_s if self.leap_s and is_doubtful else 0
+
+    def is_due(self, now: "_Note", *, within_s: float = 0) -> bool:
+        """Tell whether a server that sees a leap has to replace this note."""
+        age_s = (now.uptime_ns - self.uptime_ns) / NS
+        return not self.leap_s or now.boot != self.boot or age_s + within_s >= REFRESH_S
+
+    def paused_at(self, now: "_Note") -> "_Note":
+        """Return the note of a pause that begins or continues now."""
+        if self.knows_time(now):
+            return replace(now, time_ns=self.expected_ns(now), leap_s=self.leap_to(now))
+        return replace(now, time_ns=self.expected_ns(now), leap_s=self.leap_s, has_rebooted=True)
 
 
 class ClockGuard:
@@ -106,6 +132,12 @@ class ClockGuard:
             f"If its new time is right, run `wattloom {self._part} confirm-clock FOLDER`.",
         )
         expected_s = expected_ns // NS
+        note = self._watched or self._load()
+        if note is not None and not note.knows_time(_now()):
+            return concern.failing(
+                "this machine has restarted after its clock leapt, so the right time is unknown: "
+                f"it shows {_shown(expected_s + leap_s)}"
+            )
         return concern.failing(
             f"this machine's clock has leapt: it shows {_shown(expected_s + leap_s)} "
             f"instead of {_shown(expected_s)}"
@@ -115,8 +147,9 @@ class ClockGuard:
         """Accept the present time after a leap, and return a sentence for the operator; raise `OSError`."""
         if not self.has_leapt():
             return "the clock has not leapt; nothing is changed"
-        if (note := self._load()) is not None and not note.leap_s:
-            threading.Event().wait(2 * LOOK_S)  # else the server's note of the leap could replace ours
+        note = self._load()
+        if note is not None and note.is_due(_now(), within_s=LOOK_S):
+            threading.Event().wait(3 * LOOK_S)  # else the server's note of the leap could replace ours
         now = _now()
         self._save(now)
         return f"{_shown(now.time_ns // NS)} is accepted as the time, and the pause ends"
@@ -178,9 +211,8 @@ class ClockGuard:
                 return now, now, 0
             if not note.leap_s:
                 log.error("the clock has leapt, so blocks and duties pause", ahead_s=leap_s)
-                self._adopt(
-                    replace(note, time_ns=note.expected_ns(now), uptime_ns=now.uptime_ns, leap_s=leap_s)
-                )
+            if note.is_due(now):
+                self._adopt(note.paused_at(now))
             return note, now, leap_s
 
     def _adopt(self, note: _Note) -> None:
