@@ -45,9 +45,13 @@ def test_commits_and_checkpoints_run_under_the_lock(database, tmp_path):
     sqlite.set_trace_callback(lambda statement: locked.update({statement: is_locked(tmp_path)}))
     with database.erasing() as connection:
         connection.execute(text("DELETE FROM notes"))
-    assert locked == dict.fromkeys(
-        ["BEGIN IMMEDIATE", "DELETE FROM notes", "COMMIT", "PRAGMA wal_checkpoint(TRUNCATE)"], True
-    )
+    assert all(locked.values())
+    assert locked.keys() >= {
+        "BEGIN IMMEDIATE",
+        "DELETE FROM notes",
+        "COMMIT",
+        "PRAGMA wal_checkpoint(TRUNCATE)",
+    }
     assert is_locked(tmp_path) is False
     assert (tmp_path / "notes.db-wal").stat().st_size == 0
 
@@ -71,3 +75,29 @@ def test_the_names_of_migration_scripts_give_alembics_revisions(tmp_path):
     for folder in folders:
         with closing(Database(f"sqlite:///{tmp_path}/unused.db", migrations=folder)) as database:
             assert database._formats == [each.revision for each in ScriptDirectory(folder).walk_revisions()]
+
+
+def test_erased_rows_that_a_reader_holds_are_purged_by_a_later_write(database, tmp_path, monkeypatch):
+    def files_with_name():
+        return [file.name for file in tmp_path.glob("notes.*") if b"Erika" in file.read_bytes()]
+
+    def write_elsewhere():
+        with (
+            closing(Database(f"sqlite:///{tmp_path}/notes.db", migrations=tmp_path)) as other,
+            other.writing() as connection,
+        ):
+            connection.execute(text("INSERT INTO notes VALUES ('next')"))
+
+    monkeypatch.setattr(databases, "_PURGE_WAIT_S", 0)
+    with database.writing() as connection:
+        connection.execute(text("INSERT INTO notes VALUES ('Erika')"))
+    with closing(sqlite3.connect(tmp_path / "notes.db")) as reader:
+        reader.execute("BEGIN")
+        reader.execute("SELECT * FROM notes").fetchall()
+        with database.erasing() as connection:
+            connection.execute(text("DELETE FROM notes"))
+        write_elsewhere()
+        assert files_with_name() == ["notes.db-wal"]
+    write_elsewhere()
+    assert files_with_name() == []
+    assert not (tmp_path / "notes.db-purge").exists()

@@ -13,7 +13,7 @@ from sqlalchemy.exc import InternalError, OperationalError
 from identity.tls import TlsAuthority
 from tests.identity.postgres import running_pgbouncer, running_postgres
 from wattloom import DAY_S
-from wattloom.databases import Database, DatabaseUnusable
+from wattloom.databases import Database, DatabaseUnusable, read_once
 from wattloom.loaded_certificates import loaded_ends_s
 
 pytestmark = pytest.mark.long
@@ -113,6 +113,26 @@ def test_writes_follow_a_promoted_standby_and_pass_over_another_standby():
                     write(database, "by several hosts")
                     write(of_standby, "by one host")
                     assert notes(database) == ["by one host", "by several hosts"]
+
+
+def test_writes_follow_a_promoted_standby_behind_its_own_pooler():
+    with ExitStack() as stack:
+        first = stack.enter_context(running_postgres())
+        name = with_tables(first.new_database()).rpartition("/")[2]
+        second = stack.enter_context(running_postgres(standby_of=first))
+        hosts = []
+        for server in (first, second):
+            pooled = stack.enter_context(running_pgbouncer(server))
+            hosts.append(pooled(f"127.0.0.1:{server.port}/").rstrip("/"))
+        url = f"postgresql://postgres@/{name}?host={hosts[0]}&host={hosts[1]}"
+        database = stack.enter_context(opened(url))
+        database.require_writable()
+        with first.away():  # its pooler stays, and still accepts logins
+            with pytest.raises(DatabaseUnusable, match=f"{hosts[0]}: .+; {hosts[1]}: is a standby"):
+                database.require_writable()
+            second.promote()
+            write(database, "after")
+            assert read_once(url, text("SELECT note FROM notes")) == [("after",)]
 
 
 @pytest.mark.usefixtures("short_waits")

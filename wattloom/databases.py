@@ -15,7 +15,7 @@ from sqlalchemy.engine import make_url
 from sqlalchemy.exc import ArgumentError, DBAPIError, NoSuchModuleError, OperationalError, SQLAlchemyError
 from sqlalchemy.schema import CreateSchema
 
-from wattloom import postgres
+from wattloom import logs, postgres
 from wattloom.errors import WattloomError
 from wattloom.formats import keep_copy, newer_format, tell_migrated
 from wattloom.health import Check, CheckDefinition
@@ -51,6 +51,7 @@ DRIVERS: Final = {"sqlite": "sqlite+pysqlite", "postgresql": "postgresql+psycopg
 
 _TRIAL_WRITE: Final = text("UPDATE alembic_version SET version_num = version_num")
 _BUSY_S: Final = 30
+_PURGE_WAIT_S: Final = 2
 _LOCK_AGAIN_S: Final = 0.002
 
 
@@ -204,17 +205,30 @@ class Database:
     def writing(self) -> Iterator[Connection]:
         """Open a writing transaction, the only one among all processes; it is durable at its end."""
         begin = Connection.begin if self._is_sqlite else postgres.begin_writing
-        with self._only_writer() as connection, begin(connection):
-            yield connection
+        with self._only_writer() as connection:
+            with begin(connection):
+                yield connection
+            if self._is_sqlite and connection.info["purge_marker"].exists():
+                with suppress(sqlite3.Error, OSError):  # the write is committed, and the next one tries again
+                    _purge_log(connection, wait_s=0)
 
     @contextmanager
     def erasing(self) -> Iterator[Connection]:
-        """Like `writing`, but also purge deleted rows from SQLite's log; PostgreSQL vacuums later."""
+        """Like `writing`, but also purge deleted rows from SQLite's log; PostgreSQL vacuums later.
+
+        If a reader still needs these rows, the first write after it has left purges them, in any process.
+        """
         with self.writing() as connection:
             yield connection
-        if self._is_sqlite:
-            with self._only_writer() as idle:  # the driver's own cursor begins no transaction
-                idle.connection.cursor().execute("PRAGMA wal_checkpoint(TRUNCATE)").close()
+        if not self._is_sqlite:
+            return
+        with self._only_writer() as idle:
+            if not _purge_log(idle, wait_s=_PURGE_WAIT_S):
+                idle.info["purge_marker"].touch(0o600)
+                logs.log.warning(
+                    "erased rows stay in the database's files until another program stops reading it",
+                    database=_shown(self.url),
+                )
 
     @contextmanager
     def _only_writer(self) -> Iterator[Connection]:
@@ -238,6 +252,7 @@ class Database:
         if self._is_sqlite:
             event.listen(engine, "connect", _prepare_sqlite)
         else:
+            event.listen(engine, "do_connect", postgres.connect_to_primary)
             event.listen(engine, "connect", postgres.note_certificates)
             event.listen(engine, "handle_error", postgres.discard_if_read_only)
         if self._is_sqlite and begin:
@@ -256,6 +271,8 @@ def read_once(url: str, question: Executable) -> Sequence[Row[Any]]:
     if url.startswith("sqlite") and not Path(make_url(url).database or "").exists():
         return []
     engine = create_engine(url, connect_args=_connect_args(url))
+    if not url.startswith("sqlite"):
+        event.listen(engine, "do_connect", postgres.connect_to_primary)
     try:
         with engine.connect() as connection:
             is_made = inspect(connection).has_table("alembic_version")
@@ -318,6 +335,21 @@ def _prepare_sqlite(connection: Any, record: Any) -> None:  # noqa: ANN401 - a D
         connection.execute(f"PRAGMA {pragma}").close()
     [(_, _, file)] = connection.execute("PRAGMA database_list").fetchall()
     record.info["log"] = Path(f"{file}-wal")
+    record.info["purge_marker"] = Path(f"{file}-purge")
+
+
+def _purge_log(idle: Connection, *, wait_s: int) -> bool:
+    """Empty SQLite's write-ahead log, and return False if a reader prevents that."""
+    with closing(idle.connection.cursor()) as cursor:  # the driver's own cursor begins no transaction
+        cursor.execute(f"PRAGMA busy_timeout={wait_s * 1000}")
+        try:
+            cursor.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+            [(is_busy, _, _)] = cursor.fetchall()
+        finally:
+            cursor.execute(f"PRAGMA busy_timeout={_BUSY_S * 1000}")
+    if not is_busy:
+        idle.info["purge_marker"].unlink(missing_ok=True)
+    return not is_busy
 
 
 @contextmanager

@@ -6,8 +6,9 @@ outlasts a transaction: no prepared statement, no setting and no lock.
 
 import os
 import time
+from contextlib import ExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from sqlalchemy import Connection, RootTransaction, text
 from sqlalchemy.engine import ExceptionContext, make_url
@@ -51,13 +52,46 @@ _IS_OLDER: Final = text("""
 def connect_args(url: str) -> dict[str, object]:
     """Return the driver's arguments for a URL, whose own parameters take precedence."""
     stated = make_url(url).normalized_query
-    defaults: dict[str, object] = dict(_NOTICE_LOSS)
-    if "," in ",".join(stated.get("host", ())):  # after a failover, the first of these hosts may be a standby
-        defaults["target_session_attrs"] = "primary"
-    arguments = {name: value for name, value in defaults.items() if name not in stated}
+    arguments: dict[str, object] = {name: value for name, value in _NOTICE_LOSS.items() if name not in stated}
     threshold = stated.get("prepare_threshold", ("none",))[-1]
     arguments["prepare_threshold"] = int(threshold) if threshold.isdecimal() else None
     return arguments
+
+
+def connect_to_primary(
+    _dialect: object, _record: object, _arguments: object, parameters: dict[str, Any]
+) -> "psycopg.Connection[Any] | None":
+    """Connect to the primary among several hosts, or return None to leave the choice to the driver.
+
+    Each host is asked, because libpq's `target_session_attrs` trusts what it is told at login. PgBouncer goes
+    on telling it that a promoted server is a standby.
+    """
+    import psycopg  # slow to import, and SQLite does not need it
+
+    hosts = parameters.get("host", "").split(",")
+    if len(hosts) == 1 or parameters.get("target_session_attrs", "primary") != "primary":
+        return None
+    problems = []
+    for number, host in enumerate(hosts):
+        of_host = parameters | {"host": host, "target_session_attrs": "any"}
+        for name in parameters.keys() & {"port", "hostaddr"}:
+            values = str(parameters[name]).split(",")
+            if len(values) == len(hosts):
+                of_host[name] = values[number]
+        try:
+            with ExitStack() as unless_primary:
+                connection = psycopg.connect(**of_host)
+                unless_primary.callback(connection.close)
+                if connection.execute("SELECT pg_is_in_recovery()").fetchone() == (False,):
+                    connection.rollback()
+                    unless_primary.pop_all()
+                    return connection
+            problem = "is a standby"
+        except psycopg.OperationalError as error:
+            problem = str(error).strip().partition("\n")[0]
+        address = f"{host}:{of_host['port']}" if of_host.get("port") else host
+        problems.append(f"{address}: {problem}")
+    raise psycopg.OperationalError(f"no primary server answers ({'; '.join(problems)})")
 
 
 def note_certificates(connection: "psycopg.Connection[object]", _record: object) -> None:

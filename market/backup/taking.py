@@ -45,7 +45,7 @@ This keeps unencrypted data away from the backup's destination.
 
 LEFT_OUT: Final = re.compile(
     rf"(run|health-[^/]*|ledger/data|meters/[^/]*\.counter|{re.escape(LAST_BACKUP)}|lost\+found)"
-    r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-journal|db\.format-.*)"
+    r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-purge|db-journal|db\.format-.*)"
 )
 """Files that belong to a running process, or are copied in another way.
 
@@ -305,7 +305,7 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
     found: Listing = {}
     entries = Counter[str]()
     used_bytes = Counter[str]()
-    skipped = {f"{file}{log}" for file in apart for log in ("", "-wal", "-shm")}
+    skipped = {f"{file}{log}" for file in apart for log in ("", "-wal", "-shm", "-purge")}
 
     def walk(folder: str, prefix: str, above: tuple[tuple[int, int], ...]) -> None:
         for entry in sorted(os.scandir(folder), key=lambda each: each.name):

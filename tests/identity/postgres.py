@@ -125,7 +125,7 @@ def running_pgbouncer(server: Postgres) -> Iterator[Callable[[str], str]]:
         settings.write_text(
             f"[databases]\n* = host=127.0.0.1 port={server.port} user=postgres\n"
             f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
-            "auth_type = any\npool_mode = transaction\ndefault_pool_size = 4\n"
+            "auth_type = any\npool_mode = transaction\ndefault_pool_size = 4\nquery_wait_timeout = 10\n"
         )
         if user := _user():
             shutil.chown(folder, user)
