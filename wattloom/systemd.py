@@ -109,6 +109,7 @@ class Unit:
             *self._starts(),
             f"TimeoutStopSec={self.stop_s}",
             "KillMode=mixed",
+            "OOMPolicy=continue",  # by default, a worker that runs out of memory stops the whole service
             "LimitNOFILE=65536",
             f"ReadWritePaths={' '.join(map(_word, self.writes))}",
             *(cache if self.compiles else ()),

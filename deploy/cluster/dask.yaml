@@ -12,6 +12,7 @@ distributed:
     preload: [market.service.computing.tls_errors]  # else a broken connection can break another one
     http: {routes: []}  # these pages have no sign-in
     worker-ttl: 60s     # the tasks of a silent worker then go to another one
+    allowed-failures: 1  # a task is repeated only once, because it may be what kills its workers
   worker:
     preload: [market.service.computing.tls_errors]
     http: {routes: []}

@@ -173,3 +173,9 @@ def test_ledger_identity_service_and_hold_node_work_under_their_units_and_stop_c
             process.terminate()
             assert "Traceback" not in process.stdout.read()
             assert process.wait() == 0
+
+
+@pytest.mark.parametrize("name", SERVICES)
+def test_a_unit_goes_on_if_linux_kills_one_of_its_workers(here, name):
+    wattloom(f"unit --to units {SERVICES[name]}")
+    assert "\nOOMPolicy=continue\n" in Path(f"units/{name}.service").read_text()

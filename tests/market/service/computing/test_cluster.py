@@ -225,3 +225,28 @@ async def test_a_missing_certificate_is_named_and_an_address_without_tls_is_refu
     file.write_text(file.read_text().replace("tls://127", "tcp://127"))
     with pytest.raises(SettingsError, match="an address with TLS"):
         Town(town.path)
+
+
+KILLS_ITS_WORKER = """
+import os
+with runs.open("a") as file:
+    file.write("service " if os.getpid() == service else "worker ")
+if os.getpid() != service:
+    os._exit(1)
+"""
+
+
+async def test_a_task_that_kills_its_worker_is_repeated_on_the_cluster_only_once(cluster, tmp_path):
+    for service in ("scheduler", "worker", "worker", "worker"):
+        cluster.start(service)
+    town = make_town(tmp_path / "town")
+    cluster.connect(town.path)
+    executor = MarketExecutor(Town(town.path), Supervisor(), list)
+    runs = tmp_path / "runs"
+    try:
+        executor.start(CollectorRegistry())
+        await until(lambda: executor.width == 3)
+        await executor.run("plans", exec, KILLS_ITS_WORKER, {"runs": runs, "service": os.getpid()})
+    finally:
+        await executor.close()
+    assert runs.read_text() == "worker worker service "
