@@ -141,6 +141,9 @@ def _check_algorithms(inner: der.Value, outer: der.Value, key: der.Value) -> Non
     except IdentityRejected:
         problem = "public key: must be an uncompressed point on the named curve P-256 (prime256v1)"
         raise IdentityRejected(Code.CERTIFICATE_ALGORITHM, problem) from None
+    if inner.content == der.read(ECDSA_WITH_SHA256).content + b"\x05\x00":
+        problem = "signature algorithm: must be ecdsa-with-SHA256 without the NULL parameter (RFC 5758, 3.2)"
+        raise IdentityRejected(Code.CERTIFICATE_ALGORITHM, problem)
     if inner != outer or inner.encoded != ECDSA_WITH_SHA256:
         raise IdentityRejected(Code.CERTIFICATE_ALGORITHM, "signature algorithm: must be ecdsa-with-SHA256")
 

@@ -5,6 +5,8 @@ from hashlib import sha256
 
 import pytest
 
+from identity import der
+from identity.certificate_profile import ECDSA_WITH_SHA256
 from identity.credentials import MeterIdentity, load_pem, to_pem
 from identity.device_chains import valid_from_s, verify_device, verify_root
 from identity.errors import IdentityRejected
@@ -112,3 +114,16 @@ def test_certificates_with_the_serial_number_0_are_read_and_written_unchanged(tm
     assert verify(chain).manufacturer == verify_root(chain[-1])
     with pytest.raises(IdentityRejected, match="serial number: must be positive"):
         verify_root(chain[-1], is_rules_5=True)
+
+
+def test_a_null_parameter_of_the_signature_algorithm_is_named(meter):
+    def sequence(content):
+        return b"\x30\x82" + len(content).to_bytes(2) + content
+
+    with_null = bytes.fromhex("300c06082a8648ce3d0403020500")
+    tbs, _, signature = der.read(meter.chain[-1]).parts()
+    root = sequence(
+        sequence(tbs.content.replace(ECDSA_WITH_SHA256, with_null)) + with_null + signature.encoded
+    )
+    with pytest.raises(IdentityRejected, match="without the NULL parameter"):
+        verify([*meter.chain[:-1], root])
