@@ -3,6 +3,9 @@
 The homes' summed generation stands for the area's irradiance. The forecast knows a part of each hour's
 deviation from the season's mean, and adds noise that lasts for hours. It is calibrated: scaling it cannot
 reduce its error, so agents cannot learn more skill than it was given.
+
+Past and future have the same error here. Open-Meteo's past days are the first hours of each model run, which
+are better than its forecast of tomorrow, so real agents trust the forecast more than it deserves.
 """
 
 from typing import Final

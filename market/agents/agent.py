@@ -23,6 +23,7 @@ from market.agents.control.switching import car_can_w
 from market.agents.control.targets import SlotTargets
 from market.agents.forecast.area_sun import AreaSun
 from market.agents.forecast.history import DayForecast
+from market.agents.forecast.weather import WeatherMemory
 from market.agents.ledger import Ledger
 from market.agents.missing_readings import missing_readings
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
@@ -102,6 +103,7 @@ class Agent:
         self.signal: Signal | None = None
         self.weather: Weather | None = None
         self.weather_fault = ""
+        self._weather_memory = WeatherMemory()
         self._weather_s: int | None = None
         self.area_sun: AreaSun | None = None
         self.open_slots: dict[int, SlotEnergy] = {}
@@ -173,6 +175,7 @@ class Agent:
         if self.devices is None or not self.household.allows(Purpose.DEVICES):
             self.telemetry, self._heard_s, self._read_fault = None, None, ""
             self.weather, self._weather_s, self.weather_fault = None, None, ""
+            self._weather_memory = WeatherMemory()
             return
         try:
             seen = self.telemetry = self.devices.read(at_s)
@@ -287,9 +290,11 @@ class Agent:
         devices: object = self.devices  # mypy assumes that no object has both protocols
         if hasattr(devices, "weather") and isinstance(devices, Forecasting):  # `isinstance` is slow
             try:
-                self.weather = devices.weather(at_s)
+                weather = devices.weather(at_s) or Weather()
             except DeviceError as error:
-                self.weather_fault = str(error)
+                weather = Weather(fault=str(error))
+            self.weather = self._weather_memory.complete(weather, at_s)
+            self.weather_fault = weather.fault
 
     def _slot_energy(self, start_s: int, seen: Telemetry) -> SlotEnergy:
         if start_s not in self.open_slots:

@@ -136,11 +136,13 @@ class Weather(msgspec.Struct, frozen=True, kw_only=True):
     ------
     sun_w : mean generation from a point's time to the next point
     cloud_share : from 0 to 1
+    fault : why a part of the forecast could not be read
     """
 
     sun_w: tuple[tuple[int, float], ...] = ()
     outdoor_c: tuple[tuple[int, float], ...] = ()
     cloud_share: tuple[tuple[int, float], ...] = ()
+    fault: str = ""
 
 
 @runtime_checkable

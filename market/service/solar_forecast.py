@@ -37,6 +37,9 @@ TIMEOUT_S: Final = 10.0
 MAX_BYTES: Final = 256 * 1024
 """Size limit of an answer; a usual one takes 8 kB."""
 
+LATE_ERROR: Final = b"Unexpected error while streaming data"
+"""Open-Meteo appends this text and a reason to an answer that it has begun with status 200."""
+
 POLAR_LATITUDE: Final = 60
 """Nearer to the equator than this, each day has both dark and bright hours."""
 
@@ -100,17 +103,26 @@ def fetch_area_sun(settings: SolarForecastSettings, folder: Path, *, now_s: int)
         api_key = query["apikey"] = read_secret(folder / settings.api_key_file, "Open-Meteo's API key")
     server = Path(urlsplit(settings.url).netloc)
     url = f"{settings.url}?{urlencode(query)}"
+    remedy = "the market asks again later"
     try:
         response, body = download(url, server, most_bytes=MAX_BYTES, timeout_s=TIMEOUT_S)
         if response.status == HTTPStatus.OK:
-            hourly = msgspec.json.decode(body, type=_Answer).hourly
-            return _checked(hourly, latitude=settings.latitude, now_s=now_s)
+            return _checked(_decoded(body), latitude=settings.latitude, now_s=now_s)
         problem = f"answers with HTTP status {response.status}{_reason(body)}"
+        if location := response.headers.get("Location"):
+            problem += f", and redirects to {location.partition('?')[0]}"  # the parameters contain the key
+            remedy = "if you trust that address, set it as `url` under [solar_forecast]"
     except DataError as error:
         problem = error.problem
     except (ValueError, RecursionError) as error:
         problem = f"sends no usable forecast ({error})"
-    raise DataError(file=server, problem=_quoted(problem, api_key), remedy="the market asks again later")
+    raise DataError(file=server, problem=_quoted(problem, api_key), remedy=remedy)
+
+
+def _decoded(body: bytes) -> _Hourly:
+    if LATE_ERROR in body:
+        raise ValueError(body[body.index(LATE_ERROR) :].decode(errors="replace"))
+    return msgspec.json.decode(body, type=_Answer).hourly
 
 
 def _checked(hourly: _Hourly, *, latitude: float, now_s: int) -> AreaSun:

@@ -36,6 +36,9 @@ That is the case with wrong coordinates, snow on the panels, or a home without p
 HEADROOM: Final = 1.5
 """A forecast stays below this multiple of the most that the home has generated at that time of day."""
 
+FULL_SUN_W_PER_M2: Final = 1_000.0
+"""After dull days, the bound is higher: it is what the home would have generated at this irradiance."""
+
 
 class AreaSun(msgspec.Struct, frozen=True, kw_only=True):
     """The global horizontal irradiance in a market's area, on the last days and the next ones.
@@ -79,12 +82,18 @@ def fit_panels(area: AreaSun, sun_kwh: Mapping[range, FloatArray]) -> FloatArray
     # One regression over all slots says how far the home can trust a deviation from the mean.
     predicted_kwh = is_known * kwh_per_irradiance * (irradiance - mean_w_per_m2)
     observed_kwh = is_known * (generated - mean_kwh)
-    covariance = _sum_by_home(predicted_kwh * observed_kwh)
-    predicted_variance = _sum_by_home(predicted_kwh**2)
-    observed_variance = _sum_by_home(observed_kwh**2)
+    # Settled weather says little about that. A day without light would bring no generation, so as much of
+    # such a day is added as the past lacks in variation.
+    dark_day_variance = _sum_by_home((kwh_per_irradiance * mean_w_per_m2)[None] ** 2)
+    past_variance = _sum_by_home(predicted_kwh**2)
+    added_variance = np.maximum(dark_day_variance - past_variance, 0.0)
+    covariance = _sum_by_home(predicted_kwh * observed_kwh) + added_variance
+    predicted_variance = past_variance + added_variance
+    observed_variance = _sum_by_home(observed_kwh**2) + added_variance
     follows = covariance > LEAST_CORRELATION * np.sqrt(predicted_variance * observed_variance)
     slope = kwh_per_irradiance * covariance / np.maximum(predicted_variance, 1e-12)
-    lines = np.stack([mean_kwh - slope * mean_w_per_m2, slope, HEADROOM * generated.max(axis=0)], axis=1)
+    headroom = np.maximum(HEADROOM, FULL_SUN_W_PER_M2 / (irradiance.max(axis=0) + DUSK_W_PER_M2))
+    lines = np.stack([mean_kwh - slope * mean_w_per_m2, slope, headroom * generated.max(axis=0)], axis=1)
     is_usable = follows & (known_days >= FEWEST_DAYS)
     return np.where(is_usable[:, None], lines, np.nan)
 

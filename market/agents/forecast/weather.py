@@ -3,6 +3,7 @@
 from typing import Final
 
 import numpy as np
+from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, Weather
 from market.homes.checks import FloatArray
@@ -21,6 +22,27 @@ CLEAR_ENOUGH_KW: Final = 0.3
 """Minimum clear-sky power of a home for its solar forecast to be checked for plausibility, kW."""
 
 OUTDOOR_C: Final = (-60.0, 60.0)
+
+KEPT_S: Final = 6 * 3_600
+"""While a forecast cannot be read, the last one is used for this long, s."""
+
+
+class WeatherMemory:
+    """The last solar, temperature and cloud forecasts of a home, which bridge an outage of their sources."""
+
+    def __init__(self) -> None:
+        self._parts: dict[str, tuple[tuple[int, float], ...]] = {}
+        self._read_s: dict[str, int] = {}
+
+    def complete(self, weather: Weather, at_s: int) -> Weather | None:
+        """Store a forecast, and fill in the parts that its fault has left out; None if nothing is known."""
+        for name in ("sun_w", "outdoor_c", "cloud_share"):
+            if points := getattr(weather, name):
+                self._parts[name] = points
+                self._read_s[name] = at_s
+            elif name in self._parts and (not weather.fault or at_s - self._read_s[name] > KEPT_S):
+                del self._parts[name]
+        return replace(weather, **self._parts) if self._parts else None
 
 
 def sun_with(

@@ -1,14 +1,18 @@
 """A home's solar and weather forecast, from entities of Home Assistant."""
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable
 from contextlib import suppress
+from itertools import pairwise
 from typing import Annotated, Final
 
 import msgspec
 import numpy as np
 from msgspec import Meta
+from msgspec.structs import replace
 
+from market.agents.forecast.weather import LONGEST_GAP_S
 from market.agents.ports import DeviceError, Weather
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.units import to_celsius
@@ -43,27 +47,64 @@ class _Hour(msgspec.Struct):
 
 
 def read_weather(api: HomeAssistant, settings: HomeAssistantSettings) -> Weather | None:
-    """Return the forecasts that the settings name. Solar ones add up: one for each day, or each roof."""
+    """Return the forecasts that the settings name; raise `DeviceError` if none of them can be read.
+
+    Solar ones add up: one for each day, or each roof. If one is missing, their sum is therefore left out.
+    """
     if not settings.sun_forecast and settings.weather is None:
         return None
-    sun_w = Counter[int]()
-    for source in settings.sun_forecast:
-        sun_w.update(forecast_solar_w(api) if source == FORECAST_SOLAR else _sun_w(api.state(source)))
-    outdoor_c, cloud_share = [], []
+    weather = Weather()
+    faults = []
     if settings.weather is not None:
-        entity = api.state(settings.weather)
-        unit = str(entity.attributes.get("temperature_unit"))
-        for hour in _hours(api, entity):
-            at_s = int(hour.datetime.timestamp())
-            if hour.temperature is not None:
-                outdoor_c.append((at_s, to_celsius(hour.temperature, unit, entity.entity_id)))
-            if hour.cloud_coverage is not None:
-                cloud_share.append((at_s, hour.cloud_coverage / 100))
-    return Weather(
-        sun_w=tuple(sorted(sun_w.items())),
-        outdoor_c=tuple(sorted(outdoor_c)),
-        cloud_share=tuple(sorted(cloud_share)),
-    )
+        try:
+            weather = _read_entity(api, api.state(settings.weather))
+        except DeviceError as error:
+            faults.append(error)
+    try:
+        forecasts_w = [
+            forecast_solar_w(api) if source == FORECAST_SOLAR else _sun_w(api.state(source))
+            for source in settings.sun_forecast
+        ]
+        weather = replace(weather, sun_w=_add_up(forecasts_w))
+    except DeviceError as error:
+        faults.append(error)
+    if faults and weather == Weather():
+        raise faults[0]
+    return replace(weather, fault=str(faults[0])) if faults else weather
+
+
+def _read_entity(api: HomeAssistant, entity: EntityState) -> Weather:
+    outdoor_c, cloud_share = [], []
+    unit = str(entity.attributes.get("temperature_unit"))
+    for hour in _hours(api, entity):
+        at_s = int(hour.datetime.timestamp())
+        if hour.temperature is not None:
+            outdoor_c.append((at_s, to_celsius(hour.temperature, unit, entity.entity_id)))
+        if hour.cloud_coverage is not None:
+            cloud_share.append((at_s, hour.cloud_coverage / 100))
+    return Weather(outdoor_c=tuple(sorted(outdoor_c)), cloud_share=tuple(sorted(cloud_share)))
+
+
+def _add_up(forecasts_w: Iterable[dict[int, float]]) -> tuple[tuple[int, float], ...]:
+    """Add solar forecasts whose periods may differ. The sum has a point wherever one of them changes."""
+    periods = [period for forecast_w in forecasts_w for period in _periods(forecast_w)]
+    edges_s = sorted({edge_s for start_s, end_s, _ in periods for edge_s in (start_s, end_s)})
+    total_w: dict[int, float] = {}
+    for start_s, end_s, power_w in periods:
+        for edge_s in edges_s[bisect_left(edges_s, start_s) : bisect_left(edges_s, end_s)]:
+            total_w[edge_s] = total_w.get(edge_s, 0.0) + power_w
+    return tuple(sorted(total_w.items()))
+
+
+def _periods(forecast_w: dict[int, float]) -> list[tuple[int, int, float]]:
+    """Return each period's start, end and power. One that has no successor is as long as the shortest."""
+    pairs_s = pairwise(sorted(forecast_w))
+    spans_s = {start_s: end_s - start_s for start_s, end_s in pairs_s if end_s - start_s <= LONGEST_GAP_S}
+    shortest_s = min(spans_s.values(), default=2 * QUARTER_S)
+    return [
+        (start_s, start_s + spans_s.get(start_s, shortest_s), power_w)
+        for start_s, power_w in forecast_w.items()
+    ]
 
 
 def solar_forecasts(states: Iterable[EntityState]) -> dict[str, list[str]]:

@@ -55,6 +55,8 @@ class _Handler(BaseHTTPRequestHandler):
             return
         body = server.spoil(answer) or json.dumps(answer, ensure_ascii=False).encode()
         self.send_response(status)
+        if status == 303:  # as `ApiKeyManager.swift` answers a key at the free address
+            self.send_header("Location", f"https://customer-api.example.invalid{self.path}")
         self.send_header("Content-Type", "application/json; charset=utf-8")
         self.send_header("Transfer-Encoding", "chunked")  # the real server streams its answer
         self.end_headers()

@@ -74,7 +74,11 @@ def radiation(value):
     ("spoil", "problem"),
     [
         (lambda _: b"<html>Sign in to this network</html>", "malformed"),
-        (lambda _: b"Unexpected error while streaming data: noDataAvailableForThisLocation", "malformed"),
+        (
+            lambda _: b"Unexpected error while streaming data: noDataAvailableForThisLocation",
+            "noDataAvailable",
+        ),
+        (lambda _: b'{"hourly":{Unexpected error while streaming data: timeoutReached', "timeoutReached"),
         (lambda _: b'{"elevation": ' + b"[" * 100_000, "no usable forecast"),
         (lambda _: b" " * 300_000, "more than 262144 bytes"),
         (lambda answer: answer["hourly_units"].update(shortwave_radiation="MJ/m²"), "MJ/m²"),
@@ -104,6 +108,14 @@ def test_a_stalled_server_is_given_up(server, monkeypatch):
     monkeypatch.setattr(solar_forecast, "TIMEOUT_S", 0.05)
     server.is_stalled = True
     with pytest.raises(DataError, match="cannot be read"):
+        fetch(server)
+
+
+def test_a_redirect_is_named_without_its_parameters(server):
+    server.refusal = 303, ""
+    with pytest.raises(
+        DataError, match=r"https://customer-api\.example\.invalid/v1/forecast[^?]*set it as `url`"
+    ):
         fetch(server)
 
 

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.forecast.area_sun import AreaSun
+from market.agents.forecast.area_sun import AreaSun, area_forecast_kwh, fit_panels
 from market.agents.forecast.outlook import forecast_homes
 from market.agents.ports import Weather
 from market.agents.store import MemoryStore
@@ -104,3 +104,19 @@ def test_a_forecast_stays_near_what_the_roof_has_ever_given():
     assert street.forecast_wh(replace(street.area, w_per_m2=values)).max() == pytest.approx(
         1.5 * 3_750, abs=1
     )
+
+
+@pytest.mark.parametrize("noise", [0, 0.02, 0.08])
+@pytest.mark.parametrize(("past", "today"), [((1, 1), 0.2), ((0.1, 0.25), 1), ((0.3, 0.3), 1)])
+def test_the_end_of_settled_weather_is_foreseen(past, today, noise):
+    random = np.random.default_rng(1)
+    clear = np.maximum(1 - np.abs(np.arange(24) - 12) / 6, 0)
+    skies = np.array(past * 7)
+    w_per_m2 = 900 * np.outer([*skies * random.normal(1, noise, 14), today], clear)
+    area = AreaSun(start_s=0, w_per_m2=tuple(w_per_m2.ravel()), expires_s=0)
+    *days, ahead = (range(day * 86_400, (day + 1) * 86_400, 3_600) for day in range(15))
+    sun_kwh = {
+        day: 5 * sky * random.normal(1, noise) * clear[None] for day, sky in zip(days, skies, strict=True)
+    }
+    forecast_kwh = area_forecast_kwh(area, fit_panels(area, sun_kwh), ahead)
+    assert forecast_kwh.sum() == pytest.approx(30 * today, abs=4)

@@ -52,3 +52,28 @@ def test_an_agent_buys_at_the_low_price_when_its_forecast_has_no_sun_and_names_a
     assert faults == []
     assert wrong_wh == usual_wh
     assert "W or kW" in fault
+
+
+def test_each_part_of_a_forecast_outlasts_its_source_for_six_hours(ledger):  # noqa: F811
+    sun_w, cold, warm = (((at(12), value),) for value in (900.0, 2.0, 8.0))
+
+    class WithOutages(SimulatedDevices):
+        def weather(self, at_s):
+            if at_s < at(4):
+                return Weather(sun_w=sun_w, outdoor_c=cold)
+            if at_s < at(6):
+                return Weather(outdoor_c=warm, fault="no sun")
+            raise DeviceError("nothing")
+
+    agent = started(ledger, store_of(ANN), 3, WithOutages)
+    seen = []
+    for hour in (3, 5, 9, 10, 12):
+        agent.observe(at(hour))
+        seen.append((agent.weather and (agent.weather.sun_w, agent.weather.outdoor_c), agent.weather_fault))
+    assert seen == [
+        ((sun_w, cold), ""),
+        ((sun_w, warm), "no sun"),
+        ((sun_w, warm), "nothing"),
+        (((), warm), "nothing"),
+        (None, "nothing"),
+    ]
