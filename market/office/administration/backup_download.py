@@ -30,7 +30,7 @@ class TakenBackup(NamedTuple):
 
 def offers_download(town: Town) -> bool:
     """Tell whether a browser may get a backup, which holds all keys and so would get round any approval."""
-    needs_approvals = town.settings.accounts.approval_above is not None or second_person.is_needed(town)
+    needs_approvals = second_person.has_four_eyes(town)
     return town.mode.has_treasurer and not town.settings.ledger.gateways and not needs_approvals
 
 

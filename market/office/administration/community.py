@@ -60,8 +60,13 @@ def community_cells(utility: Utility | None, *, has_ranges: bool = False) -> dic
     return cells | {"address": "\n".join(utility.address)}
 
 
-def is_account_locked(town: Town) -> bool:
-    """Tell whether only the operator may change the community's bank account, to prevent fraud by clerks."""
+def is_account_locked(town: Town, utility: Utility | None) -> bool:
+    """Tell whether only the operator may enter or replace the community's bank account, to prevent fraud."""
+    return second_person.has_four_eyes(town) or (utility is not None and is_set_up_closed(town))
+
+
+def is_set_up_closed(town: Town) -> bool:
+    """Tell whether invoicing has begun, so that clerks may no longer change account or mail server."""
     return last_number(town.invoices) > 0 and (not town.mode.has_treasurer or second_person.is_needed(town))
 
 
@@ -84,7 +89,7 @@ def save_community(
         fields = _fields(cells)
         if any(cells[name] != known[name] for name in VAT):
             fields["vat_treatments"] = _treatments(town, before, cells)
-        if before and is_account_locked(town):
+        if is_account_locked(town, before):
             for name in ACCOUNT:
                 if plain_iban(fields[name]) != plain_iban(known[name]):
                     raise BadCells([CellProblem("only the operator can change it, in customers.yaml", name)])

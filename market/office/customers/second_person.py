@@ -43,6 +43,11 @@ def is_needed(town: Town) -> bool:
         return True
 
 
+def has_four_eyes(town: Town) -> bool:
+    """Tell whether large amounts or new IBANs need a second person."""
+    return town.settings.accounts.approval_above is not None or is_needed(town)
+
+
 def unapproved_ibans(town: Town, records: Records, in_file: Mapping[str, Customer]) -> dict[str, list[str]]:
     """Return the IBANs awaiting approval, by home; `in_file` are the customers in `customers.yaml`."""
     if not town.settings.accounts.second_person:

@@ -9,7 +9,7 @@ from flask.typing import ResponseReturnValue
 from market.billing.bank.swiss import FRANCS
 from market.billing.customers import Utility
 from market.billing.pdf.logo import MAX_LOGO_BYTES, logo_of, logo_warnings
-from market.office.administration.community import community_cells, save_community
+from market.office.administration.community import community_cells, is_account_locked, save_community
 from market.office.cells import BadCells, CellProblem
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.portal.answers import PageResponse, show
@@ -28,6 +28,7 @@ class CommunityPage(msgspec.Struct, frozen=True, kw_only=True):
     community: Utility | None
     in_francs: bool
     logo_problem: str = ""
+    is_account_locked: bool = False
 
 
 @bp.get("/office/community", endpoint="show")
@@ -102,4 +103,9 @@ def _community() -> CommunityPage:
         in_francs = town.stated_tariff().currency == FRANCS
     utility = written.utility if (written := customers_in_file(town)) else None
     problem = "".join(logo_warnings(utility, town.path)) if utility else ""
-    return CommunityPage(community=utility, in_francs=in_francs, logo_problem=problem)
+    return CommunityPage(
+        community=utility,
+        in_francs=in_francs,
+        logo_problem=problem,
+        is_account_locked=is_account_locked(town, utility),
+    )

@@ -8,7 +8,7 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.letters.outbox import MailState, read_mailings
-from market.office.administration.community import is_account_locked
+from market.office.administration.community import is_set_up_closed
 from market.office.administration.mail_settings import (
     FIELDS,
     PASSWORD,
@@ -138,5 +138,5 @@ def _figures() -> MailSettingsPage:
     mail = town.mail
     fields = {name: getattr(mail, name) for name in FIELDS} if mail else {}
     return MailSettingsPage(
-        **fields, has_password=has_password(town, mail), can_change=not is_account_locked(town)
+        **fields, has_password=has_password(town, mail), can_change=not is_set_up_closed(town)
     )

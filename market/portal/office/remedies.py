@@ -6,7 +6,7 @@ from typing import Final
 from flask import Blueprint, g, url_for
 from markupsafe import Markup, escape
 
-from market.office.administration.community import is_account_locked
+from market.office.administration.community import is_set_up_closed
 from market.office.homes.importing import Remark
 from market.portal.console.words import plain
 from market.portal.context import the_portal
@@ -27,7 +27,7 @@ MAIL_SECTION: Final = re.compile(r"; [^;]*\[mail\] in market\.toml")
 def can_set_up_mail() -> bool:
     """Tell whether the user may change the mail server, with which one could intercept invoices and links."""
     is_allowed = g.get("account") is not None and may_open("office.mail_settings.show")
-    return is_allowed and not is_account_locked(the_portal().town)
+    return is_allowed and not is_set_up_closed(the_portal().town)
 
 
 @bp.app_template_filter()

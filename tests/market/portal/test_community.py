@@ -10,6 +10,7 @@ from decimal import Decimal
 from io import BytesIO
 
 import pytest
+from msgspec.structs import force_setattr
 
 from market.backup.taking import back_up
 from market.data.splits.points import PointDirection
@@ -152,6 +153,35 @@ def test_the_page_readings_names_the_days_with_temporary_values(portal, staff):
         [{"home": "ann", "days": [str(day)]}],
         True,
     )
+
+
+@pytest.fixture(params=["approval_above", "second_person"])
+def require_four_eyes(request, portal):
+    def require():
+        if request.param == "approval_above":
+            force_setattr(portal.town.settings.accounts, "approval_above", 100)
+        else:
+            code = portal.accounts.invite(Role.STAFF, "", now_s=0)
+            portal.accounts.accept(code, "chair", "three plain words", now_s=0)
+
+    return require
+
+
+def test_under_four_eyes_a_clerk_cannot_enter_the_account(portal, staff, require_four_eyes):
+    require_four_eyes()
+    assert staff.post("/office/community", data=COMMUNITY).status_code == 422
+    assert customers_in_file(portal.town) is None
+    assert "Only the operator can enter" in staff.get("/office/community").text
+
+
+def test_under_four_eyes_the_account_stays_even_before_the_first_invoice(portal, staff, require_four_eyes):
+    staff.post("/office/community", data=COMMUNITY)
+    before = customers_in_file(portal.town).utility
+    require_four_eyes()
+    for change in ({"iban": "CH93 0076 2011 6238 5295 7"}, {"qr_iban": "CH44 3199 9123 0008 8901 2"}):
+        assert "only the operator can change it" in staff.post("/office/community", data=change).text
+    assert customers_in_file(portal.town).utility == before
+    assert staff.post("/office/community", data=COMMUNITY | {"contact": "a@example.org"}).status_code == 303
 
 
 def test_one_of_two_clerks_cannot_divert_the_payments(portal, staff, monkeypatch):
