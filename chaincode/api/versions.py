@@ -202,6 +202,15 @@ PRIVATE_DATA: Final = 6
 
 # Rules 7 (not released yet)
 
+BUILT_IN_CALLS_UNCAPPED: Final = 7
+"""Only a plug-in's call is limited to 1,000 events and 1,000 timers. Built-in contracts limit their input."""
+
+BUILT_IN_TIMERS_KEPT: Final = 7
+"""A built-in timer that fails is suspended, and those that earlier rules have deleted are scheduled again.
+
+A book that settles after its bills pays for no energy twice, and a grid event's proof waits for its gate.
+"""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"
