@@ -20,7 +20,7 @@ from market.households.household import Household
 from market.households.kinds import LOADS
 from market.portal.gain import Gain
 from market.portal.home.house_card import HouseCard, house_card
-from market.portal.today.ahead import prices_ahead, with_sharing
+from market.portal.today.ahead import Ahead, prices_ahead, with_sales, with_sharing
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import home_day, live_days
 from market.portal.today.why import LATE_SLOTS
@@ -110,7 +110,7 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
         now=None if seen is None else _moment(seen),
         price_nano_per_wh=prices,
         saving=None,
-        ahead=with_sharing(prices_ahead(source.tariff(), calendar, at_s), source.sharing),
+        ahead=_ahead(source, at_s),
     )
     if figures.car is not None and (taken_wh := source.car_wh()) is not None:
         figures = replace(figures, car=replace(figures.car, taken_wh=taken_wh))
@@ -128,6 +128,18 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
         has_battery=household.battery is not None and "battery" not in status.read_only,
         house=house_card(household, source.store),
     )
+
+
+def _ahead(source: PageBackend, at_s: int) -> Ahead:
+    """Return the next 24 hours. The page cannot wait for the ledger, so this slot's sale is the plan's."""
+    ahead = with_sharing(prices_ahead(source.tariff(), source.calendar, at_s), source.sharing)
+    desk = None if source.private is None else source.private().desk
+    ahead = with_sales(ahead, [], desk, at_s)
+    plan = source.store.plans(source.home).get(source.home)
+    if plan is None or plan.course is None or plan.course.start_s != ahead.start_s:
+        return ahead
+    sold_now_w = max(round(-plan.course.firm_w), ahead.sold_w[0])  # both include the held private sales
+    return replace(ahead, sold_w=[sold_now_w, *ahead.sold_w[1:]])
 
 
 def _overruled(figures: TodayPage, override: Override) -> TodayPage:

@@ -8,9 +8,12 @@ import msgspec
 from msgspec.structs import replace
 
 from market.agents.forecast.sharing_prices import SharingEstimate
+from market.agents.position import NO_ORDERS, read_positions
+from market.agents.private.desk import PrivateTradeStore
 from market.agents.store import Plan
 from market.households.household import Household
 from market.local_time import SlotCalendar
+from market.negotiation.errors import Unreadable
 from market.portal.today.battery import LEAST_W
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from wattloom import DAY_S
@@ -26,6 +29,7 @@ class Ahead(msgspec.Struct, frozen=True, kw_only=True):
     sharing : what the home probably pays and gets without a trade; empty without a market
     stored_wh : what the battery will hold at the end of each slot
     battery_from_grid_w, car_from_grid_w : the part of their charging power that the home's sun does not cover
+    sold_w : the power that the home has sold, or has offered in private
     """
 
     start_s: int
@@ -37,6 +41,12 @@ class Ahead(msgspec.Struct, frozen=True, kw_only=True):
     battery_from_grid_w: list[int] = []
     car_from_grid_w: list[int] = []
     sharing: list[SharingEstimate] = []
+    sold_w: list[int] = []
+
+    @property
+    def starts(self) -> range:
+        """When each slot begins."""
+        return range(self.start_s, self.start_s + self.slots * self.slot_s, self.slot_s)
 
     @property
     def is_estimated(self) -> bool:
@@ -78,6 +88,16 @@ def with_sharing(ahead: Ahead, estimates_of: Callable[[range], Mapping[int, Shar
     starts = range(ahead.start_s, ahead.start_s + ahead.known_prices * ahead.slot_s, ahead.slot_s)
     estimates = estimates_of(starts)
     return replace(ahead, sharing=[estimates[each] for each in takewhile(estimates.__contains__, starts)])
+
+
+def with_sales(ahead: Ahead, traded_wh: Sequence[int], desk: PrivateTradeStore | None, now_s: int) -> Ahead:
+    """Add what the home has promised to sell. `traded_wh` are its trades on the ledger in the first slots."""
+    positions = [replace(NO_ORDERS, selling_wh=max(-energy_wh, 0)) for energy_wh in traded_wh]
+    positions += [NO_ORDERS] * (ahead.slots - len(positions))
+    if desk is not None:
+        with suppress(Unreadable):  # the page of trades reports a damaged file
+            positions = read_positions(desk, ahead.starts, positions, now_s=now_s)
+    return replace(ahead, sold_w=[position.selling_wh * 3_600 // ahead.slot_s for position in positions])
 
 
 def with_plan(

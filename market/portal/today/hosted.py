@@ -2,14 +2,17 @@
 
 from msgspec.structs import replace
 
+from chaincode.metering.records import Trades
 from market.households.household import Household
 from market.households.readings import Reading
 from market.portal.context import Portal
+from market.portal.today.ahead import with_sales
 from market.portal.today.figures import PowerNow, TodayPage, TradeNow
 from market.portal.today.home_day import heard_until, home_day, live_days, loads_wh
 from market.portal.today.saving import saving_of
 from market.portal.today.sharing import expected_shared_w
 from market.portal.trading.sharing import price_ahead
+from market.service.private_trading import desk_of
 
 
 def hosted_day(portal: Portal, household: Household) -> TodayPage:
@@ -19,6 +22,9 @@ def hosted_day(portal: Portal, household: Household) -> TodayPage:
     day = calendar.day(at_s)
     days = live_days(household, portal.records, calendar, at_s)
     heard_s = heard_until(days, calendar.slot_s)
+    ahead = price_ahead(portal, household)
+    trades = portal.views.firm_trades(portal.town.party(household.home), ahead.starts)
+    desk = desk_of(portal.town, household.home)
     figures = home_day(
         household,
         portal.records,
@@ -28,19 +34,15 @@ def hosted_day(portal: Portal, household: Household) -> TodayPage:
         now=None if heard_s is None else _moment(portal, household, days[max(days)], heard_s),
         price_nano_per_wh=portal.prices(calendar.slots_of(day)).utility.tolist(),
         saving=saving_of(portal, household, day),
-        ahead=price_ahead(portal, household),
+        ahead=with_sales(ahead, trades.energy_wh.values, desk, at_s),
     )
-    return replace(figures, traded=_trade_now(portal, household, calendar.start_of(at_s)))
+    return replace(figures, traded=_trade_now(portal, trades, ahead.start_s))
 
 
-def _trade_now(portal: Portal, household: Household, start_s: int) -> TradeNow | None:
-    slot_s = portal.town.settings.slot_s
-    trades = portal.views.firm_trades(
-        portal.town.party(household.home), range(start_s, start_s + slot_s, slot_s)
-    )
+def _trade_now(portal: Portal, trades: Trades, start_s: int) -> TradeNow | None:
     # A request also pays the fee and the utility's part in advance, and neither is a neighbour's price.
-    paid_nano = trades.paid_nano[0] - sum(trades.prepaid_nano or ())
-    if not (energy_wh := trades.energy_wh[0] - sum(trades.grid_wh or ())):
+    paid_nano = trades.paid_nano[0] - (trades.prepaid_nano[0] if trades.prepaid_nano else 0)
+    if not (energy_wh := trades.energy_wh[0] - (trades.grid_wh[0] if trades.grid_wh else 0)):
         return None
     day = portal.slots_of(portal.local(start_s).date())
     fee_nano_per_wh = int(portal.prices(day).neighbours[day.index(start_s)]) if energy_wh > 0 else 0

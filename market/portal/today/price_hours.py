@@ -6,6 +6,8 @@ from itertools import groupby
 from statistics import fmean, median
 from typing import Final, NamedTuple
 
+from chaincode.services.delivery import calls_of
+from chaincode.services.records import Call
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.local_time import local_time
 from market.portal.formats import clock, date_of, short_price, the_place
@@ -22,6 +24,9 @@ NOTABLE_NANO_PER_WH: Final = 20_000
 
 SPARE_W: Final = 500
 """The solar surplus from which it is worth starting an appliance."""
+
+RUN_S: Final = 3_600
+"""An appliance is assumed to run this long, s."""
 
 
 class Level(StrEnum):
@@ -95,16 +100,34 @@ def advice(figures: TodayPage, hours: Sequence[PriceHour]) -> str:
     published = [hour for hour in hours if hour.is_published]
     if not published:
         return ""
-    if sentence := _advice_on_sun(figures, published):
-        return sentence
+    if (call := _call_during_run(figures, figures.at_s)) is not None:
+        return gettext(
+            "If you can, let appliances wait until %(time)s, because your home has promised the grid "
+            "operator to draw less.",
+            time=clock(call.end_s),
+        )
+    later = [hour for hour in published[1:] if _call_during_run(figures, hour.from_s) is None]
+    free = [published[0], *later]
+    return _advice_on_sun(figures, free) or _advice_on_price(published, free)
+
+
+def _call_during_run(figures: TodayPage, start_s: int) -> Call | None:
+    """Return the call on the home's promises that an appliance would disturb if it started at a time."""
+    calls = (call for pledge in figures.why.pledges if pledge.power_w for call in calls_of(pledge.event))
+    disturbed = [call for call in calls if call.start_s - RUN_S < start_s < call.end_s]
+    return max(disturbed, key=lambda call: call.end_s, default=None)
+
+
+def _advice_on_price(published: Sequence[PriceHour], free: Sequence[PriceHour]) -> str:
+    """Recommend a time by its price. `free` are the hours without a call of the grid operator."""
     now = published[0]
     change = next((hour for hour in published if hour.level is not now.level), None)
     if change is None:
         return gettext("The price hardly changes, so run appliances whenever you like.")
     if now.level is Level.CHEAP:
         return gettext("Run appliances now, because energy is cheap until %(time)s.", time=_when(change, now))
-    cheap = next((hour for hour in published if hour.level is Level.CHEAP), None)
-    better = change if now.level is Level.EXPENSIVE else cheap
+    lower = (Level.CHEAP, Level.USUAL) if now.level is Level.EXPENSIVE else (Level.CHEAP,)
+    better = next((hour for hour in free if hour.level in lower), None)
     if better is not None and now.nano_per_wh - better.nano_per_wh >= NOTABLE_NANO_PER_WH:
         return gettext(
             "If you can, let appliances wait until %(time)s, when a kWh costs %(price)s.",
@@ -121,7 +144,7 @@ def advice(figures: TodayPage, hours: Sequence[PriceHour]) -> str:
 
 
 def _advice_on_sun(figures: TodayPage, hours: Sequence[PriceHour]) -> str:
-    """Recommend the home's own surplus, unless selling it earns more than the cheapest hour costs."""
+    """Recommend the home's unsold surplus, unless selling it earns more than the cheapest hour costs."""
     curve, now = figures.curve, figures.now
     lowest = min(hour.nano_per_wh for hour in hours)
 
@@ -130,13 +153,21 @@ def _advice_on_sun(figures: TodayPage, hours: Sequence[PriceHour]) -> str:
         return (hour.estimate.sell_nano_per_wh if hour.estimate else 0) <= lowest
 
     is_fresh = now is not None and figures.at_s - now.until_s < 2 * curve.slot_s
-    if now and is_fresh and min(now.sun_w - now.use_w, -now.grid_w - now.neighbours_w) >= SPARE_W:
+    sold_w = figures.ahead.sold_w
+    spare_now_w = min(now.sun_w - now.use_w, -now.grid_w - now.neighbours_w) if now and is_fresh else 0
+    if spare_now_w >= SPARE_W:
+        if spare_now_w - sum(sold_w[:1]) < SPARE_W:
+            return gettext(
+                "Your spare solar power is promised to neighbours, so using it now can cost about as much "
+                "as your tariff."
+            )
         is_best = is_cheapest(hours[0])
         return gettext("Run appliances now, because you have solar power to spare.") if is_best else ""
     spare_w = [sun - use for sun, use in zip(curve.expected_sun_w, curve.expected_use_w, strict=True)]
     for hour in hours:
         place = (hour.from_s - curve.start_s) // curve.slot_s
-        if place < len(spare_w) and spare_w[place] >= SPARE_W and is_cheapest(hour):
+        needed_w = SPARE_W + max(sold_w[hour.slots], default=0)
+        if place < len(spare_w) and spare_w[place] >= needed_w and is_cheapest(hour):
             if hour is hours[0]:  # the forecast has promised a surplus that is not there
                 return ""
             return gettext(

@@ -10,10 +10,12 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
+from chaincode.services.records import Call
 from market.agents.agent import Agent
 from market.agents.control.levels import Levels
 from market.agents.control.targets import BatteryTargets, SlotTargets
 from market.agents.forecast.sharing_prices import SharingEstimate
+from market.agents.grid.promises import AgentPromise
 from market.agents.ports import Weather
 from market.agents.store import Plan
 from market.at_home.alone.tariff import OwnFacts, OwnTariff
@@ -21,6 +23,7 @@ from market.at_home.page.status import SessionDay
 from market.households.readings import Reading, Source
 from market.tariffs.errors import NoPrice
 from market.transactive.participant import Standing
+from tests.market.agents.grid_promises import RESERVE, grid_of
 from tests.market.at_home.page.family import DAY, HOUSEHOLD, Family, at
 from tests.market.portal.walks import mentions_of_sharing, text_of
 
@@ -205,3 +208,26 @@ def test_a_device_that_is_only_read_says_so():
     family = Family().lived()
     family.report(read_only=("car",))
     assert "read it, but not steer it" in family.browser().get("/today").text
+
+
+def sunny_family(*, firm_w=0, pledges=()):
+    """Return a family that feeds in 2 kW of solar power."""
+    family = planning_family()
+    plan = family.store.plans()["ours"]
+    course = replace(plan.course, start_s=family.source.calendar.start_of(family.at_s), firm_w=firm_w)
+    family.store.put_plans({"ours": replace(plan, course=course, pledges=list(pledges))})
+    family.report(telemetry=replace(family.status.telemetry, grid_w=-2_000, sun_w=7_200))
+    return family
+
+
+def test_solar_power_that_is_sold_is_not_advised():
+    assert "you have solar power to spare" in advice_of(sunny_family(firm_w=-1_400))
+    assert "is promised to neighbours" in advice_of(sunny_family(firm_w=-1_600))
+
+
+@pytest.mark.parametrize(("hour", "power_w", "waits"), [(12, 900, True), (12, 0, False), (14, 900, False)])
+def test_appliances_wait_for_the_end_of_a_call_on_the_homes_promise(hour, power_w, waits):
+    span = {"start_s": at(hour), "end_s": at(15)}
+    event = replace(grid_of(RESERVE, range(hour, 15)).event, **span, calls=[Call(**span)])
+    sentence = advice_of(sunny_family(pledges=[AgentPromise(event=event, power_w=power_w, most_w=900)]))
+    assert ("wait until 15:00, because your home has promised" if waits else "Run appliances now") in sentence
