@@ -1,6 +1,7 @@
 """A ledger in memory for tests and simulations of contracts: no engine, no signatures, the same rules."""
 
-from collections.abc import Iterable
+import logging
+from collections.abc import Iterable, Mapping
 from functools import partial
 from hashlib import shake_256
 from typing import NamedTuple, TypeVar, cast
@@ -14,20 +15,26 @@ from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import MISTAKES, Outcome, apply, execute, resume_timers, run_timers
 from chaincode.api.history import Journal, read_page
 from chaincode.api.plugin_share import STEPS_PER_TIMER, PluginShare
-from chaincode.api.private import WithPayloads, find_entry, seal
+from chaincode.api.private import WithPayloads, find_entry, salts_of, seal
 from chaincode.api.recall import Recall
 from chaincode.api.records import MAX_INT, Record, decode, encode, organisation_of
 from chaincode.api.state import MemoryReader, Overlay
-from chaincode.api.versions import NEWEST_RULES, PLUGIN_RIGHTS_DECLARED, PLUGINS_SHARE_BLOCKS
+from chaincode.api.versions import (
+    NEWEST_RULES,
+    PLUGIN_RESULTS_CHECKED,
+    PLUGIN_RIGHTS_DECLARED,
+    PLUGINS_SHARE_BLOCKS,
+)
 from chaincode.governance import plugins as plugin_rules
 from chaincode.governance.messages import SetPluginBudget
 from chaincode.governance.plugin_rights import Grant, grant_key
 from chaincode.governance.rules import OWN_NAMES
-from chaincode.plugins.guard import GuardedPlugin, with_plugins
+from chaincode.plugins.guard import GuardedPlugin, reloads_of, with_plugins
 from chaincode.plugins.trial import messages
 from chaincode.plugins.trial.errors import NotDeterministic as NotDeterministic
 from chaincode.plugins.trial.errors import Overrun as Overrun
-from chaincode.plugins.trial.runner import TrialRunner
+from chaincode.plugins.trial.errors import WorkerUnavailable
+from chaincode.plugins.trial.runner import TrialRunner, can_be_tried
 from wattloom.moved import MOVED_FUNCTIONS
 
 R = TypeVar("R", bound=Record)
@@ -57,6 +64,31 @@ def _is_built_in(contract: Contract) -> bool:
     return contract.name in OWN_NAMES or all(module.startswith("chaincode.") for module in modules)
 
 
+class _TimerTurnedAway(BaseException):
+    """Carries a trial's error past the ledger, which would take an `Exception` for the timer's outcome."""
+
+
+class _TriedTimers(Contract):
+    """Stands in for a plug-in, and tries each of its timers on the state in which it fires."""
+
+    is_plugin = True
+
+    def __init__(self, name: str, contracts: Mapping[str, Contract], runner: TrialRunner) -> None:
+        super().__init__(name, summary="")
+        self._contracts = contracts
+        self._runner = runner
+
+    def invoke(self, ctx: Context, name: str, arguments: bytes, *, kind: Kind) -> bytes:
+        call = messages.Call(f"{self.name}:{name}", arguments, kind, ctx.caller, ctx.block, ctx.tx_id)
+        try:
+            reason = self._runner.try_calls(self._contracts, ctx.overlay, [call])[0]
+        except WorkerUnavailable as error:
+            reason = error
+        if isinstance(reason, NotDeterministic | Overrun | WorkerUnavailable):  # a node suspends the others
+            raise _TimerTurnedAway(reason)
+        return self._contracts[self.name].invoke(ctx, name, arguments, kind=kind)
+
+
 class MemoryLedger:
     """An in-memory ledger for tests, with a manual clock; each call outside `run_block` is one block.
 
@@ -64,14 +96,18 @@ class MemoryLedger:
     `rules_version` Wattloom's own contracts behave as under earlier rules. With `keeps_dropped` queries
     find dropped records, as on a solo ledger or an archive node; else they are answered as by a pruned node.
     The histories of plug-ins' keys are always complete.
-    It reads private fields for all organisations, like a solo ledger. `payloads` has their values by ID.
+    It reads private fields for all organisations, like a solo ledger. `payloads` has their values by ID,
+    and `salts` their salts by hash.
 
     With `trial`, each call of a plug-in first runs twice in worker processes, as at a gateway. `submit`,
-    `run_block` and `evaluate` then raise the error with which a gateway would turn the call away.
+    `run_block` and `evaluate` then raise the error with which a gateway would turn the call away. Unlike a
+    gateway, it also tries each timer when it fires. If that raises `NotDeterministic` or `Overrun`, no block
+    is made. It logs a warning for each of the `reloads`.
 
     Without `trial`, a plug-in in `contracts` that declares no `uses` counts as installed before rules 6,
     and may use all contracts. With it, and after `upgrade`, a plug-in may use only those that it declares.
-    Without `trial`, timers also count only their own steps, so that 1,000 light ones fit into one block.
+    Without `trial`, timers also count only their own steps, so that 1,000 light ones fit into one block,
+    and the results of the plug-ins in `contracts` are not checked.
     """
 
     def __init__(
@@ -86,6 +122,8 @@ class MemoryLedger:
         self.rules_version = rules_version
         self._installed = {contract.name: contract for contract in contracts}
         self._with_all_rights = [each for each in self._installed.values() if not trial and not each.uses]
+        self._with_unchecked_results = [] if trial else list(self._installed.values())
+        self._logged_reloads: dict[str, str] = {}
         self.contracts = self._contracts_in_force()
         self._overruns: set[str] = set()
         self._plugin_share = PluginShare()
@@ -96,11 +134,17 @@ class MemoryLedger:
         self.dropped = MemoryReader()
         self._history = MemoryReader()
         self.payloads: dict[str, bytes] = {}
+        self.salts: dict[str, bytes] = {}
         self._salts_drawn = 0
         self.events: list[Event] = []
         self.timer_outcomes: list[Outcome] = []
         self.height = 0
         self.time_s = time_s
+
+    @property
+    def reloads(self) -> dict[str, str]:
+        """The plug-ins whose modules must be loaded again after calls, each with the value that causes it."""
+        return reloads_of(self.contracts)
 
     def upgrade(self, *plugins: Contract, rules_version: int | None = None) -> None:
         """Begin new plug-ins, new versions or later rules with the next block, as the members' vote would.
@@ -119,11 +163,13 @@ class MemoryLedger:
                 )
             for code in MISTAKES:
                 resume_timers(overlay, code, plugin.name)
-        if self.rules_version < PLUGIN_RIGHTS_DECLARED <= rules_version:
-            for contract in self.contracts.values():
-                if contract.is_plugin:
-                    key = grant_key(contract.name, contract.version)
-                    overlay.put("governance", key, encode(Grant(contracts=None)))
+        for contract in self.contracts.values():
+            if contract.is_plugin and self.rules_version < PLUGIN_RIGHTS_DECLARED <= rules_version:
+                key = grant_key(contract.name, contract.version)
+                overlay.put("governance", key, encode(Grant(contracts=None)))
+            if contract.is_plugin and self.rules_version < PLUGIN_RESULTS_CHECKED <= rules_version:
+                key = plugin_rules.first_rules_key(contract.name, contract.version)
+                overlay.put("governance", key, encode(plugin_rules.FirstRules(version=self.rules_version)))
         self.committed.apply(overlay.changes)
         self.rules_version = rules_version
         self._installed |= {plugin.name: plugin for plugin in plugins}
@@ -182,7 +228,7 @@ class MemoryLedger:
 
     def evaluate(self, who: Caller, function: str, argument: Record | None, result: type[R]) -> R:
         """Run a query on committed state."""
-        state = WithPayloads(self.committed, self.payloads.get)
+        state = WithPayloads(self.committed, self.payloads.get, set())
         ctx = self._context(who, Overlay(state), read_only=True)
         if runner := self._runner_for(function):
             try:
@@ -200,6 +246,7 @@ class MemoryLedger:
             return None
         data, payloads = seal(argument, function=function, client_id=who.client_id, draw_salt=self._draw_salt)
         self.payloads |= {payload.payload_id: payload.content for payload in payloads}
+        self.salts |= salts_of(payloads)
         return cast("Record", Raw(data))
 
     def _draw_salt(self, size: int) -> bytes:
@@ -245,6 +292,8 @@ class MemoryLedger:
         for name, contract in contracts.items():
             if contract.is_plugin and self._installed[name] in self._with_all_rights:
                 contract.uses = tuple(OWN_NAMES.union(contracts))
+            if isinstance(contract, GuardedPlugin):
+                contract.checks_results = self._installed[name] not in self._with_unchecked_results
         return contracts
 
     def _run(self, overlay: Overlay, index: int, call: Call) -> Outcome:
@@ -258,12 +307,30 @@ class MemoryLedger:
         overlay = Overlay(self.committed)
         if plugins := [name for name, contract in self.contracts.items() if contract.is_plugin]:
             overlay.journal = Journal(dict.fromkeys(plugins))  # all keys, as a later version may declare any
-        for _, outcome in run_timers(self.contracts, overlay, self._block(), timer_steps=self._timer_steps):
+        for outcome in self._run_timers(overlay):
             self.timer_outcomes.append(outcome)
             self.events += outcome.events
         return overlay
 
+    def _run_timers(self, overlay: Overlay) -> list[Outcome]:
+        contracts = self.contracts
+        if self._runner is not None:
+            tried = [name for name in contracts if can_be_tried(contracts, name)]
+            contracts = contracts | {name: _TriedTimers(name, self.contracts, self._runner) for name in tried}
+        try:
+            timers = run_timers(contracts, overlay, self._block(), timer_steps=self._timer_steps)
+            return [outcome for _, outcome in timers]
+        except _TimerTurnedAway as turned_away:
+            raise turned_away.args[0] from None
+
+    def _log_reloads(self) -> None:
+        for name, reason in self.reloads.items() - self._logged_reloads.items():
+            logging.getLogger(__name__).warning("%s is slow: %s", name, reason)
+            self._logged_reloads[name] = reason
+
     def _commit(self, overlay: Overlay) -> None:
+        if self._runner is not None:
+            self._log_reloads()
         self.committed.apply(overlay.changes)
         if overlay.journal is not None:
             self._history.apply(overlay.journal.rows())

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from chaincode.api.errors import BeyondMandate, Forbidden, InvalidArgument
 from chaincode.api.plugin_share import PluginShare
+from chaincode.api.private_call import PrivateCall
 from chaincode.api.recall import Recall, WithDropped
 from chaincode.api.records import EnergyWh, PriceNanoPerWh, Record, TimeS, encode
 from chaincode.api.state import Overlay, State
@@ -199,6 +200,8 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
     """How many timers in a row have led to this one, each due at once."""
     private_entries: dict[str, bytes] = msgspec.field(default_factory=dict)
     """The entries of the private fields that this call has brought or erased, by payload ID."""
+    private_call: PrivateCall | None = None
+    """Set in the transactions and timers of plug-ins, from rules 7 on."""
 
     @property
     def state(self) -> State:

@@ -134,6 +134,9 @@ def read_page(
         raise InvalidArgument(reason=f"limit is between 1 and {MAX_PAGE}")
     if not is_complete(request.contract, prefix):
         raise HistoryUnavailable(contract=request.contract, prefix=prefix)
+    stem = _stem(request.key)
+    if request.key.endswith(keys.SEPARATOR) and not any(index.scan(request.contract, stem, stem + "~")):
+        raise InvalidArgument(reason=f"a history belongs to one whole key, such as {prefix}/NAME")
     items: list[msgspec.Raw] = []
     size_bytes = 0
     for position, row in _changes(index, request):

@@ -24,9 +24,10 @@ from chaincode.api.errors import (
     PrivateDataMalformed,
     PrivateDataUnavailable,
 )
+from chaincode.api.private_call import PrivateCall, SentValue, has_field
 from chaincode.api.records import HexDigest, MalformedRecord, Name, Record, TimeS, decode, encode, to_wire
 from chaincode.api.state import LEDGER, Reader
-from chaincode.api.versions import PRIVATE_DATA
+from chaincode.api.versions import PRIVATE_DATA, STORED_VALUES_KEPT
 
 T = TypeVar("T", bound=Record)
 
@@ -34,6 +35,12 @@ SALT_BYTES: Final = 32
 MAX_VALUE_BYTES: Final = 64 * 1024
 MAX_FIELDS: Final = 16
 """The most private fields in one argument."""
+
+MAX_OVERWRITTEN: Final = 500
+"""The most overwritten values that one call erases."""
+
+LONGEST_DURATION_S: Final = 10**9
+"""As a time, this is in the year 2001, before any ledger began."""
 
 PREFIX: Final = "private/"
 """The prefix of the entries' keys in the ledger's own part of the state. A payload's ID follows it."""
@@ -53,7 +60,7 @@ class PrivateEntry(Record, frozen=True, kw_only=True):
     Fields
     ------
     stored_at_s, erase_at_s : by the contracts' time. The payload is erased by the first block at or after
-        `erase_at_s`, which can only be brought forward.
+        `erase_at_s`, which can only be brought forward, unless the sender replaces the value by itself.
     """
 
     payload_id: HexDigest
@@ -104,8 +111,8 @@ class Private(Record, Generic[T], frozen=True, kw_only=True):
     def of(value: T, *, readers: Iterable[str], salt: bytes | None = None) -> "Private[T]":
         """Return a stand-in for an argument, which `client.submit` or a `MemoryLedger` turns into a field.
 
-        The client draws the salt. To let a contract compare two parties' values, they agree on 32 random
-        bytes, and both pass them as `salt`.
+        The client draws the salt, and returns it in the receipt. To let a contract compare two parties'
+        values, they agree on 32 random bytes, and both pass them as `salt`.
 
         Raises
         ------
@@ -123,6 +130,13 @@ class Private(Record, Generic[T], frozen=True, kw_only=True):
             raise ValueError("readers: list 1 to 100 organisations, such as ['north', 'south']") from error
         return cast("Private[T]", UnsentPrivateValue(names, data, salt))
 
+    @staticmethod
+    def hash_of(value: Record, salt: bytes) -> str:
+        """Return the hash of a field with this value and salt; raise `InvalidArgument` for a bad salt."""
+        if len(salt) != SALT_BYTES:
+            raise InvalidArgument(reason=f"a salt has {SALT_BYTES} bytes, this has {len(salt)}")
+        return sha256(salt + encode(value)).hexdigest()
+
     def read(self, ctx: Context, kind: type[T], *, for_outsiders: bool = False) -> T:
         """Return the value. Only a query may call this, because a secret must not decide a public result.
 
@@ -131,7 +145,8 @@ class Private(Record, Generic[T], frozen=True, kw_only=True):
         Raises
         ------
         Forbidden : the caller's organisation is no reader
-        PrivateDataErased, PrivateDataUnavailable, PrivateDataMalformed : see `errors`
+        PrivateDataErased, PrivateDataUnavailable, PrivateDataMalformed : the value is erased, is not on this
+            node, or is no record of this kind
         """
         if not ctx.read_only:
             raise TypeError("only a query can read a private field; a transaction can compare its hash")
@@ -149,13 +164,40 @@ class Private(Record, Generic[T], frozen=True, kw_only=True):
             raise PrivateDataMalformed(payload_id=self.payload_id, expected=kind.__name__) from None
 
     def erase(self, ctx: Context, *, at_s: int | None = None) -> None:
-        """Make all readers delete the value and its salt, now or at `at_s`. The earliest time counts."""
+        """Make all readers delete the value and its salt, now or at the Unix time `at_s`.
+
+        The earliest time counts. If the call's argument repeats this value, and the call stores it, it stays.
+        """
         if ctx.read_only:
             raise TypeError("a query cannot erase a private field")
         entry = self._entry(ctx)
-        erase_at_s = ctx.block_time_s if at_s is None else max(at_s, ctx.block_time_s)
-        if entry.erase_at_s is None or erase_at_s < entry.erase_at_s:
-            _save(ctx, replace(entry, erase_at_s=erase_at_s))
+        is_duration = at_s is not None and at_s <= LONGEST_DURATION_S and at_s < entry.stored_at_s
+        if is_duration and ctx.rules_version >= STORED_VALUES_KEPT:
+            raise InvalidArgument(reason=f"at_s is a Unix time: write ctx.block_time_s + {at_s}")
+        _erase(ctx, entry, ctx.block_time_s if at_s is None else max(at_s, ctx.block_time_s), self)
+
+    @staticmethod
+    def erase_overwritten(ctx: Context, key: str) -> bool:
+        """Erase the values that a key has held under rules 7 or later, and that no record holds any more.
+
+        Call it after `put` or `delete`. One transaction or timer handles up to 500 values. The result is
+        False if more are left for a later call.
+        """
+        call = ctx.private_call
+        if call is None:
+            raise TypeError(f"erase_overwritten needs a transaction or timer, and rules {STORED_VALUES_KEPT}")
+        record = ctx.overlay.get(ctx.contract, key)
+        for payload_id in call.payloads_of(ctx.contract, key):
+            if has_field(record, payload_id):
+                continue
+            if call.overwritten_count == MAX_OVERWRITTEN:
+                return False
+            call.remove_from_index(ctx.contract, key, payload_id)
+            others = (ctx.overlay.get(ctx.contract, other) for other in call.keys_of(payload_id))
+            entry = _current_entry(ctx, payload_id)
+            if entry is not None and not any(has_field(other, payload_id) for other in others):
+                _erase(ctx, entry, ctx.block_time_s, None)
+        return True
 
     def is_erased(self, ctx: Context) -> bool:
         """Tell whether the value has been erased."""
@@ -174,11 +216,57 @@ def _current_entry(ctx: Context, payload_id: str) -> PrivateEntry | None:
 
 
 def _save(ctx: Context, entry: PrivateEntry) -> None:
-    if len(ctx.private_entries) >= MAX_EVENTS:
+    is_counted = ctx.private_call is not None and entry.payload_id in ctx.private_entries
+    if len(ctx.private_entries) >= MAX_EVENTS and not is_counted:
         raise InvalidArgument(reason=f"a transaction changes at most {MAX_EVENTS} private fields")
     data = encode(entry)
     decode(data, PrivateEntry)  # a time that is out of range fails this call, and not the entry's readers
     ctx.private_entries[entry.payload_id] = data
+
+
+def _erase(ctx: Context, entry: PrivateEntry, at_s: int, private: Private[Any] | None) -> None:
+    sent = ctx.private_call.sent.get(entry.payload_id) if ctx.private_call else None
+    if sent is not None and sent.is_repeated:
+        is_new_value = any(private is argument for argument in sent.fields)
+        # A later time makes no sense for a value that is already erased, so it is meant for the new one.
+        if not is_new_value and not (sent.was_erased and at_s > ctx.block_time_s):
+            sent.erase_earlier_at_s.append(at_s)  # `finish_call` decides
+            return
+        sent.erase_at_s.append(at_s)
+    if entry.erase_at_s is None or at_s < entry.erase_at_s:
+        _save(ctx, replace(entry, erase_at_s=at_s))
+
+
+def index_fields(ctx: Context, call: PrivateCall, key: str, record: Record) -> None:
+    """Note the private fields of a record that a call stores, for `Private.erase_overwritten`."""
+    for private in _fields_in(record):
+        entry = _current_entry(ctx, private.payload_id)
+        if entry is not None and entry.contract == ctx.contract:
+            call.add_to_index(ctx.contract, key, private.payload_id)
+
+
+def finish_call(ctx: Context, call: PrivateCall) -> list[str]:
+    """Settle the values that a call has received again; return the IDs of those that it stores as erased."""
+    lost = []
+    for payload_id, sent in call.sent.items():
+        entry = decode(ctx.private_entries[payload_id], PrivateEntry)
+        is_stored = _is_stored(ctx, payload_id)
+        earlier_s = min(sent.erase_earlier_at_s, default=None)
+        if earlier_s is not None and not is_stored:
+            entry = replace(entry, erase_at_s=min(earlier_s, entry.erase_at_s or earlier_s))
+        elif earlier_s == ctx.block_time_s:  # the earlier value is gone, and its deadline with it
+            entry = replace(entry, erase_at_s=min(sent.erase_at_s, default=None))
+        _save(ctx, entry)
+        if is_stored and entry.is_erased(ctx.block_time_s):
+            lost.append(payload_id)
+    call.index.merge_into(ctx.overlay)
+    return lost
+
+
+def _is_stored(ctx: Context, payload_id: str) -> bool:
+    records = [data for changes in ctx.overlay.changes.values() for data in changes.values()]
+    timers = [due.arguments for due in ctx.scheduled]
+    return any(has_field(data, payload_id) for data in [*records, *timers])
 
 
 def write_entries(ctx: Context) -> None:
@@ -199,7 +287,7 @@ def accept_fields(ctx: Context, argument: object) -> None:
     Raises
     ------
     InvalidArgument : a field was made by another client, for another contract, or for other readers
-    PrivateDataErased : the same payload has been erased before
+    PrivateDataErased : the same payload has been erased before, under rules 6
     """
     found = _fields_in(argument)
     if found and ctx.rules_version < PRIVATE_DATA:
@@ -215,8 +303,19 @@ def accept_fields(ctx: Context, argument: object) -> None:
 
 
 def _record(ctx: Context, private: Private[Any]) -> None:
+    call = ctx.private_call
     entry = _current_entry(ctx, private.payload_id)
-    if entry is None:
+    was_erased = entry is not None and entry.is_erased(ctx.block_time_s)
+    if call is not None:
+        sent = call.sent.setdefault(private.payload_id, SentValue(entry is not None, was_erased))
+        sent.fields.append(private)
+        if was_erased:  # it comes back only if the call stores it
+            sent.erase_earlier_at_s.append(ctx.block_time_s)
+    elif was_erased:
+        raise PrivateDataErased(payload_id=private.payload_id)
+    elif entry is not None:
+        return
+    if entry is None or was_erased:
         entry = PrivateEntry(
             payload_id=private.payload_id,
             contract=ctx.contract,
@@ -224,9 +323,7 @@ def _record(ctx: Context, private: Private[Any]) -> None:
             readers=private.readers,
             stored_at_s=ctx.block_time_s,
         )
-        _save(ctx, entry)
-    elif entry.is_erased(ctx.block_time_s):
-        raise PrivateDataErased(payload_id=private.payload_id)
+    _save(ctx, entry)
 
 
 def _fields_in(argument: object) -> list[Private[Any]]:
@@ -247,9 +344,13 @@ def _fields_in(argument: object) -> list[Private[Any]]:
 
 
 class WithPayloads:
-    """A query's reader of the state, which also finds the payloads that its node holds."""
+    """A query's reader of the state, which also finds the payloads that its node holds.
 
-    def __init__(self, state: Reader, load: Callable[[str], bytes | None]) -> None:
+    It adds the IDs of the others to `missed`.
+    """
+
+    def __init__(self, state: Reader, load: Callable[[str], bytes | None], missed: set[str]) -> None:
+        self._missed = missed
         self._state = state
         self._load = load
         self.was_opened = False
@@ -259,7 +360,10 @@ class WithPayloads:
         if contract != PAYLOADS:
             return self._state.get(contract, key)
         self.was_opened = True
-        return self._load(key)
+        payload = self._load(key)
+        if payload is None:
+            self._missed.add(key)
+        return payload
 
     def scan(self, contract: str, start: str, stop: str) -> Iterator[tuple[str, bytes]]:
         """Yield a range of the state."""
@@ -282,6 +386,11 @@ class Payload:
     payload_id: str
     readers: list[str]
     content: bytes = field(repr=False)
+
+
+def salts_of(payloads: Iterable[Payload]) -> dict[str, bytes]:
+    """Return the salts of payloads by the hashes of their fields."""
+    return {sha256(payload.content).hexdigest(): payload.content[:SALT_BYTES] for payload in payloads}
 
 
 def seal(

@@ -211,6 +211,18 @@ BUILT_IN_TIMERS_KEPT: Final = 7
 A book that settles after its bills pays for no energy twice, and a grid event's proof waits for its gate.
 """
 
+
+STORED_VALUES_KEPT: Final = 7
+"""A private value that is sent again survives the erasure of the earlier one, and a duration is refused as
+the time of an erasure. A contract can erase the values that it has overwritten.
+"""
+
+PLUGIN_RESULTS_CHECKED: Final = 7
+"""A new version of a plug-in must return what it declares, and cannot store a new private value as erased."""
+
+PLUGIN_RISKS_ACCEPTED: Final = 7
+"""The commands declare a new plug-in that a trial cannot guard only if the operator accepts it by name."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

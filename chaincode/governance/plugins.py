@@ -7,11 +7,12 @@ from msgspec import Meta
 from chaincode.api import Context, Record
 from chaincode.api.errors import BudgetExceeded
 from chaincode.api.execution import resume_timers
+from chaincode.api.keys import join, number
 from chaincode.api.records import Name, decode
 from chaincode.api.state import Reader
 from chaincode.governance import keys, seats
 from chaincode.governance.messages import SetPluginBudget
-from chaincode.governance.records import InstalledPlugin, Software
+from chaincode.governance.records import InstalledPlugin, Rules, Software
 
 
 class PluginBudget(Record, frozen=True, kw_only=True):
@@ -41,6 +42,26 @@ def set_plugin_budget(ctx: Context, action: SetPluginBudget) -> None:
     ctx.state.put(keys.PLUGIN_BUDGET, budget)
     resume_timers(ctx.overlay, BudgetExceeded.code)
     ctx.emit("plugin_budget_set", budget)
+
+
+class FirstRules(Record, frozen=True, kw_only=True):
+    """The version of the rules under which a plug-in began, on the ledger that this one continues."""
+
+    version: int
+
+
+def first_rules_key(plugin: str, version: int) -> str:
+    """`first_rules/<plugin>/<version>`: the `FirstRules` of a version."""
+    return join("first_rules", plugin, number(version))
+
+
+def first_rules(reader: Reader, plugin: str, version: int) -> int | None:
+    """Return the version of the rules under which a version of a plug-in began, if the state lists it."""
+    state = seats.governance_of(reader)
+    if carried := state.find(first_rules_key(plugin, version), FirstRules):
+        return carried.version
+    with_plugin = (rules for _, rules in state.range(Rules, "rules") if rules.plugins.get(plugin) == version)
+    return next((rules.version for rules in with_plugin), None)
 
 
 class Packages(Record, frozen=True, kw_only=True):

@@ -71,7 +71,7 @@ class Budget:
         try:
             decode(data, kind)
         except MalformedRecord as error:
-            self.reject(what, f"{kind.__name__}: {error}")
+            self.reject(what, f"{getattr(kind, '__name__', kind)}: {error}")
         except (TypeError, NameError):
             return  # msgspec can write this type but never read it, so it has no ranges to check
 

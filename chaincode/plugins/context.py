@@ -7,10 +7,12 @@ from msgspec import structs
 
 from chaincode.api import keys
 from chaincode.api.context import Context
+from chaincode.api.private import index_fields, may_have_fields
+from chaincode.api.private_call import PrivateCall
 from chaincode.api.recall import WithDropped
 from chaincode.api.records import Record
 from chaincode.api.state import HistoryRequest, Overlay, State
-from chaincode.api.versions import ALL_KEYS_LISTED
+from chaincode.api.versions import ALL_KEYS_LISTED, STORED_VALUES_KEPT
 from chaincode.plugins.budget import Budget
 from chaincode.plugins.rights import Rights
 from chaincode.plugins.set_order import require_sortable
@@ -45,6 +47,8 @@ class PluginContext(Context, frozen=True, kw_only=True):
     @classmethod
     def of(cls, ctx: Context, budget: Budget, built_in: frozenset[str]) -> "PluginContext":
         """Return a context that shares the writes, events and timers of `ctx`."""
+        if ctx.rules_version >= STORED_VALUES_KEPT and not ctx.read_only:
+            ctx = structs.replace(ctx, private_call=PrivateCall(ctx.overlay))
         return cls(**structs.asdict(ctx), budget=budget, built_in=built_in)
 
     @property
@@ -118,7 +122,10 @@ class _CheckedState(State):
         if not is_text(key) or len(f"{ctx.contract}{key}".encode()) > MAX_ROW_BYTES:
             ctx.budget.reject("record", "its key must be a short string; build it with keys.join")
         State.put(self, key, record)
-        ctx.check_written("record", record, ctx.overlay.changes[ctx.contract][key] or b"")
+        data = ctx.overlay.changes[ctx.contract][key] or b""
+        ctx.check_written("record", record, data)
+        if ctx.private_call is not None and may_have_fields(data):
+            index_fields(ctx, ctx.private_call, key, record)
 
     def _read_history(self, request: HistoryRequest) -> bytes:
         page = State._read_history(self, request)  # noqa: SLF001 - the base class

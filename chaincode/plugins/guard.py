@@ -3,7 +3,8 @@
 import errno
 from collections.abc import Callable, Container, Iterable, Mapping
 from contextlib import nullcontext
-from typing import Final, TypeVar
+from types import NoneType, UnionType
+from typing import Final, TypeVar, Union, get_args, get_origin
 
 from msgspec.structs import replace
 
@@ -18,15 +19,17 @@ from chaincode.api.errors import (
     UnreadableTimer,
 )
 from chaincode.api.execution import LEDGER, MAX_RESULT_BYTES, Refusal, is_bug, refused
+from chaincode.api.private import finish_call
 from chaincode.api.records import Record, decode, encode
 from chaincode.api.state import Reader
 from chaincode.api.versions import (
+    PLUGIN_RESULTS_CHECKED,
     PLUGIN_RIGHTS_DECLARED,
     PLUGINS_GUARDED,
     PLUGINS_ISOLATED,
     UNREADABLE_TIMERS_SUSPENDED,
 )
-from chaincode.governance.plugins import plugin_budget
+from chaincode.governance.plugins import first_rules, plugin_budget
 from chaincode.governance.rules import OWN_NAMES
 from chaincode.plugins import running
 from chaincode.plugins.blueprint import Blueprint
@@ -52,6 +55,12 @@ def with_plugins(built_in: Mapping[str, Contract], plugins: Iterable[Contract]) 
     return {**built_in, **{name: GuardedPlugin(name, by_name, built_in) for name in by_name}}
 
 
+def reloads_of(contracts: Mapping[str, Contract]) -> dict[str, str]:
+    """Return why the modules of plug-ins have to be loaded again, by the name of the plug-in."""
+    plugins = [contract for contract in contracts.values() if isinstance(contract, GuardedPlugin)]
+    return {plugin.name: reason for plugin in plugins if (reason := plugin.isolation.reload_reason)}
+
+
 class _ByName:
     """Functions, which are also recognised in another copy of their module."""
 
@@ -73,6 +82,8 @@ class GuardedPlugin(Contract):
     """
 
     is_plugin = True
+    checks_results = True
+    """A `MemoryLedger` clears this for a plug-in that it takes to be from before rules 7."""
 
     def __init__(
         self,
@@ -159,6 +170,9 @@ class GuardedPlugin(Contract):
         result = self._run_within_rights(plugin, ctx, name, arguments, kind)
         data = b"{}" if result is None else encode(result)
         require_sortable(ctx.budget, "result", result, data)
+        declared = plugin.functions[name].result if name in plugin.functions else None
+        if declared is not None and kind is not Kind.TIMER and self.checks_results and self._is_strict(ctx):
+            _check_result(ctx.budget, declared, result, data)
         for store in ctx.overlay.changes:
             if store not in self._stores:
                 ctx.budget.reject("record", f"this ledger has no contract named {store}")
@@ -167,7 +181,18 @@ class GuardedPlugin(Contract):
         if "accounts" in ctx.overlay.changes:
             for fault in faults_of_changes(ctx.overlay):
                 ctx.budget.reject("payment", fault)
+        lost = [] if ctx.private_call is None else finish_call(ctx, ctx.private_call)
+        if lost and self._is_strict(ctx):
+            reason = "the call erases the private value that it stores: give a later at_s, or store its hash"
+            ctx.budget.reject("record", reason)
         return data
+
+    def _is_strict(self, ctx: Context) -> bool:
+        """Tell whether this version began under rules 7 or later. Earlier versions must keep working."""
+        if ctx.rules_version < PLUGIN_RESULTS_CHECKED:
+            return False
+        began_under = first_rules(ctx.overlay, self.name, self.version)
+        return began_under is None or began_under >= PLUGIN_RESULTS_CHECKED
 
     def _run_within_rights(
         self, plugin: Contract, ctx: PluginContext, name: str, arguments: bytes, kind: Kind
@@ -197,6 +222,15 @@ class GuardedPlugin(Contract):
             timer.admit(Caller.LEDGER, arguments)
         except ChaincodeError as error:
             budget.reject("timer", f"{function} would be refused, because {error}")
+
+
+def _check_result(budget: Budget, declared: type, result: object, data: bytes) -> None:
+    """Refuse a result that a client could not read as the declared type."""
+    options = get_args(declared) if get_origin(declared) in (Union, UnionType) else (declared,)
+    if result is None and NoneType in options:
+        return
+    is_subclass = any(base in options for base in type(result).__mro__)
+    budget.require_readable("result", data, type(result) if is_subclass and result is not None else declared)
 
 
 def _budget(function: str, state: Reader, other_plugins: Container[object]) -> Budget:

@@ -60,6 +60,8 @@ class Isolation:
         self._is_imported_by_user = False
         self.obstacle = ""
         """Why the modules cannot be loaded again, once that is known. All calls then use the originals."""
+        self.reload_reason = ""
+        """A sentence for the author about the first value that has made the modules load again."""
         if blueprint is None:
             with LOCK:  # otherwise another thread's copy could stand in `sys.modules`
                 modules = [
@@ -110,6 +112,7 @@ class Isolation:
                     return call(self._contract)
             finally:
                 if not watch.is_unchanged():
+                    self._note_reload(watch)
                     _changed_by_calls.update(filter(source_of, self._originals.values()))
         copy = self._current_copy()
         return call(self._contract) if copy is None else self._run_in(copy, call)
@@ -133,7 +136,15 @@ class Isolation:
                 self.obstacle = str(error)
             else:
                 self._copy = _Copy(contract, modules, ModuleWatch(contract, modules), decimal_context)
+                if self._copy.watch.is_opaque:
+                    self._note_reload(self._copy.watch)
         return self._copy
+
+    def _note_reload(self, watch: ModuleWatch) -> None:
+        if not self.reload_reason:
+            self.reload_reason = (
+                f"its modules are loaded again after a call, because {watch.describe_change()}"
+            )
 
     def _run_in(self, copy: _Copy, call: Callable[[Contract], T]) -> T:
         # Imports inside of functions, and annotations that are strings, find their modules by name.
@@ -148,6 +159,7 @@ class Isolation:
         finally:
             restore_modules(copy.modules, hidden)
             if not copy.watch.is_unchanged():
+                self._note_reload(copy.watch)
                 self._copy = None
 
     def _give_original_class(self, refusal: ChaincodeError) -> None:

@@ -58,6 +58,12 @@ _BORDER: Final = (None, object())
 """Separates two containers, so that an item that moves from one to the next is noticed."""
 
 
+class _Owner(str):
+    """The name of the module's variable through which a value was reached."""
+
+    __slots__ = ()
+
+
 class ModuleWatch:
     """Remembers what a contract can reach in its modules."""
 
@@ -70,6 +76,10 @@ class ModuleWatch:
         self._views: list[Iterable[object]] = []
         self._containers: list[object] = []
         self._classes: list[Mapping[str, object]] = []
+        self._owner = _Owner("a value")
+        self._container_owners: list[str] = []
+        self._view_owners: list[str] = []
+        self._class_owners: list[str] = []
         self._looked_up: set[str] = set()
         values = [value for namespace in self._namespaces for value in list(namespace.values())]
         self._walk([*contract.callables(), *filter(_is_record_class, values)])
@@ -90,6 +100,28 @@ class ModuleWatch:
         self._whole_state = whole_state
         return True
 
+    def describe_change(self) -> str:
+        """Name the value because of which `is_unchanged` is false."""
+        if self.is_opaque:
+            return f"{self._owner} cannot be compared"
+        start = 0
+        for owner, state in self._states_by_owner():
+            if not _are_identical(state, self._own_state[start : start + len(state)]):
+                return f"a call changes {owner}"
+            start += len(state)
+        return "a call adds or removes a variable"
+
+    def _states_by_owner(self) -> Iterator[tuple[str, list[object]]]:
+        """Yield the parts of the state, in the order of `_read`."""
+        for owner, container in zip(self._container_owners, self._containers, strict=False):
+            yield owner, gc.get_referents(container)
+        for home, name in zip(self._variable_homes, self._variable_names, strict=False):
+            yield f"{home.get('__name__')}.{name}", [home.get(name)]
+        for owner, view in zip(self._view_owners, self._views, strict=False):
+            yield owner, list(view)
+        for owner, attributes in zip(self._class_owners, self._classes, strict=False):
+            yield owner, list(chain(*_own_attributes(attributes)))
+
     def _read(self, class_views: Iterable[Iterable[object]]) -> list[object]:
         state = gc.get_referents(*self._containers)
         state += map(dict.get, self._variable_homes, self._variable_names)
@@ -97,16 +129,33 @@ class ModuleWatch:
         return state
 
     def _class_attributes(self) -> Iterator[tuple[str, object]]:
-        items = (item for attributes in self._classes for item in attributes.items())
-        return (item for item in items if not _BOOKKEEPING.fullmatch(item[0]))
+        return chain.from_iterable(map(_own_attributes, self._classes))
 
     def _walk(self, waiting: list[Any]) -> None:
+        names = {
+            id(value): f"{module_name}.{name}"
+            for module_name, module in self._modules.items()
+            for name, value in list(vars(module).items())
+        }
         seen = {}
         while waiting and not self.is_opaque:
             value = waiting.pop()
-            if id(value) not in seen and type(value) not in _CONSTANT:
+            if type(value) is _Owner:
+                self._change_owner(value)
+            elif id(value) not in seen and type(value) not in _CONSTANT:
                 seen[id(value)] = value
+                if id(value) in names:
+                    waiting.append(self._owner)  # it returns after all that this variable refers to
+                    self._change_owner(_Owner(names[id(value)]))
                 waiting += self._watch(value)
+        self._change_owner(self._owner)
+
+    def _change_owner(self, owner: _Owner) -> None:
+        """Attribute all that has been watched since the last change to the present owner."""
+        self._container_owners += [self._owner] * (len(self._containers) - len(self._container_owners))
+        self._view_owners += [self._owner] * (len(self._views) - len(self._view_owners))
+        self._class_owners += [self._owner] * (len(self._classes) - len(self._class_owners))
+        self._owner = owner
 
     def _watch(self, value: Any) -> Iterable[object]:
         """Watch one value, and return the values that it refers to."""
@@ -183,6 +232,10 @@ class ModuleWatch:
                     self._variable_homes.append(namespace)
                     self._variable_names.append(name)
                     yield namespace[name]
+
+
+def _own_attributes(attributes: Mapping[str, object]) -> Iterator[tuple[str, object]]:
+    return (item for item in attributes.items() if not _BOOKKEEPING.fullmatch(item[0]))
 
 
 def _are_identical(left: list[object], right: list[object]) -> bool:

@@ -16,7 +16,7 @@ CAR = NewAsset(asset_id="car", color="red", size=5, appraised_nano=300_000_000_0
 @pytest.fixture
 def ledger():
     """Return a ledger on which Ann has a red car."""
-    ledger = MemoryLedger([assets])
+    ledger = MemoryLedger([assets], trial=True)
     ledger.submit(ANN, "assets:create_asset", CAR)
     return ledger
 

@@ -17,7 +17,7 @@ PRODUCTION = Production(**JUNE, source="solar", energy_wh=420_000)
 @pytest.fixture
 def ledger():
     """Ann offers her guarantee for 300 nano, and Ben has 1,000."""
-    ledger = MemoryLedger([accounts, origin])
+    ledger = MemoryLedger([accounts, origin], trial=True)
     for home in (ANN, BEN):
         ledger.submit(home, "accounts:open", Party(party_id=home.party_id))
     ledger.let_issue("south")

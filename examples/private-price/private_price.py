@@ -10,6 +10,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from chaincode.api import ChaincodeError, Context, Contract, Forbidden, InvalidArgument, Private, Record, keys
+from chaincode.api.errors import PrivateDataErased, PrivateDataMalformed, PrivateDataUnavailable
 from chaincode.api.records import EnergyWh, HexDigest, Name, PriceNanoPerWh
 
 deliveries = Contract("deliveries", summary="Deliveries at a private price.", history=["delivery"])
@@ -62,12 +63,13 @@ class Delivery(Record, frozen=True, kw_only=True):
 
 
 class Step(Record, frozen=True, kw_only=True):
-    """Who has done what, and the price that stood in the delivery afterwards."""
+    """Who has done what, and the price that stood in the delivery afterwards, or why it cannot be read."""
 
     time_s: int
     caller: str
     function: str
-    price: Price
+    price: Price | None = None
+    problem: str = ""
 
 
 class Story(Record, frozen=True, kw_only=True):
@@ -137,10 +139,14 @@ def read_story(ctx: Context, request: DeliveryId) -> Story:
     steps = []
     for change in reversed(ctx.state.history(_key(request), Delivery).items):
         if change.value is not None:
-            price = change.value.offer.price.read(ctx, Price)
-            steps.append(
-                Step(time_s=change.time_s, caller=change.caller, function=change.function, price=price)
-            )
+            step = Step(time_s=change.time_s, caller=change.caller, function=change.function)
+            try:
+                steps.append(replace(step, price=change.value.offer.price.read(ctx, Price)))
+            except (PrivateDataErased, PrivateDataMalformed, PrivateDataUnavailable) as refusal:
+                # A seller can garble or withhold a price. That must not hide the other steps.
+                steps.append(replace(step, problem=refusal.code))
+    if steps and not any(step.price for step in steps):
+        read_price(ctx, request)  # its refusal gives the reason, and can lead the client to another gateway
     return Story(steps=steps)
 
 

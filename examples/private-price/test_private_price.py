@@ -35,7 +35,7 @@ def read_price(ledger, who):
 
 @pytest.fixture
 def ledger():
-    return MemoryLedger([deliveries], keeps_dropped=True)
+    return MemoryLedger([deliveries], keeps_dropped=True, trial=True)
 
 
 def test_only_the_two_utilities_read_the_price(ledger):
@@ -87,3 +87,17 @@ def test_a_forgotten_price_is_erased_after_its_time(ledger):
     assert ledger.payloads == {}
     with pytest.raises(NotOpen):
         ledger.submit(SOUTH, "deliveries:accept", acceptance)
+
+
+def test_a_garbled_or_withheld_price_does_not_hide_the_other_steps(ledger):
+    offer(ledger, 91_000)
+    ledger.payloads.clear()
+    garbled = Private.of(DeliveryId(**JUNE), readers=["north", "south"])
+    ledger.submit(NORTH, "deliveries:offer", Offer(**JUNE, buyer="south", energy_wh=1, price=garbled))
+    offer(ledger, 95_000)
+    story = ledger.evaluate(SOUTH, "deliveries:read_story", DeliveryId(**JUNE), Story)
+    assert [(step.price, step.problem) for step in story.steps] == [
+        (None, "PRIVATE_DATA_UNAVAILABLE"),
+        (None, "PRIVATE_DATA_MALFORMED"),
+        (Price(price_nano_per_wh=95_000), ""),
+    ]

@@ -113,6 +113,7 @@ class Question:
     recall: Recall = field(default_factory=Recall)
     function: str = ""
     run_in: Callable[[TrialRunner], tuple[bytes, int]] | None = None
+    missed_payloads: set[str] = field(default_factory=set)
 
 
 @dataclass(slots=True)
@@ -482,10 +483,11 @@ class Application:
             caller = self._judge(overlay, tx, kind=Kind.QUERY, time_s=self.time_s()).caller()
         recall = Recall()
         seen = None if tx.creator in state_alone and not self.is_plugin_call(tx) else recall
-        answer = partial(self._answer, tx, caller, overlay.changes, seen)
+        missed: set[str] = set()
+        answer = partial(self._answer, tx, caller, overlay.changes, seen, missed)
         if self.needs_trial(tx):
-            return Question(tx.creator, partial(answer, self._runner), recall, tx.function, answer)
-        return Question(tx.creator, answer, recall, tx.function)
+            return Question(tx.creator, partial(answer, self._runner), recall, tx.function, answer, missed)
+        return Question(tx.creator, answer, recall, tx.function, missed_payloads=missed)
 
     def _admit_history_query(self, tx: SignedTransaction) -> Question:
         with self._committed() as overlay:
@@ -515,12 +517,13 @@ class Application:
         caller: Caller,
         introduced: Changes,
         recall: Recall | None,
+        missed: set[str],
         runner: TrialRunner | None = None,
     ) -> tuple[bytes, int]:
         """Run a query; `introduced` holds the registry entries for a certificate used the first time."""
         with self._store.snapshot() as snapshot:
             state = self._world.reader(snapshot)
-            payloads = WithPayloads(state, self.load_payload) if self.is_plugin_call(tx) else None
+            payloads = WithPayloads(state, self.load_payload, missed) if self.is_plugin_call(tx) else None
             overlay = Overlay(payloads or state)
             overlay.changes = introduced
             height = self._world.height_of(snapshot)

@@ -157,6 +157,7 @@ class AsyncClient:
     ) -> AsyncIterator[Event]:
         """Stream events, up to a height or indefinitely; see `Client.events`."""
         from_height = from_height or await self._run(self._steps.next_height())
+        await self._run(self._steps.warn_of_unknown(contract))
         cursor = EventCursor(from_height, to_height=to_height, contract=contract, name=name)
         async for event in self._follow(cursor):
             yield event

@@ -33,6 +33,7 @@ class Receipt(Generic[T]):
     block_time_s : Unix seconds, UTC
     data : canonical JSON of the result
     result : the same, read as the type that was asked for; None where none was
+    salts : the secret salts of the argument's private fields, by each field's hash
     """
 
     tx_id: str
@@ -41,6 +42,7 @@ class Receipt(Generic[T]):
     block_time_s: int
     data: bytes
     result: T
+    salts: Mapping[str, bytes] = field(default_factory=dict, repr=False, compare=False)
 
 
 class State(StrEnum):

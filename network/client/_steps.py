@@ -6,6 +6,7 @@ everything: what is safe to repeat, and which error the caller sees.
 
 import secrets
 import time
+import warnings
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -25,14 +26,16 @@ from chaincode.api.errors import (
     ResultTooLarge,
     UnknownFunction,
 )
-from chaincode.api.private import Payload, require_sealed, seal
+from chaincode.api.private import Payload, require_sealed, salts_of, seal
 from chaincode.api.records import Record, encode
 from chaincode.api.versions import NEWEST_RULES
+from chaincode.governance.rules import LATER_NAMES, OWN_NAMES
 from chaincode.registry.errors import UnknownCreator
 from network.client import _answers as records
 from network.client._answers import Description, Receipt, TransactionStatus
 from network.client._failover import BEHIND, Effect, Failure, RetryBudget
 from network.client._moved import successor_of
+from network.client._schemas import require_sealed_by_schema
 from network.client.errors import CommitUnknown, NotAnswered, NotSubmitted, Refused
 from network.transactions import (
     MAX_VALIDITY_S,
@@ -250,7 +253,13 @@ def _why_undelivered(payload: Payload, failures: list[Failure]) -> str:
     )
 
 
+def _contracts_by_name(ledger: Description) -> dict[str, dict[str, Any]]:
+    return {contract["contract"]: contract for contract in ledger.contracts}
+
+
 MAX_WAIT_S = 30.0
+DESCRIPTION_KEPT_S = 60.0
+BUILT_IN_NAMES = OWN_NAMES.union(dict(LATER_NAMES))
 
 READING_FOR_S = MAX_VALIDITY_S // 2
 """How long a signed read request is valid, s; clocks may be minutes off. It is renewed at half time."""
@@ -282,6 +291,8 @@ class ClientSteps:
         self._clock = clock
         self._introduces = {wire.SubmitRequest: True, wire.EvaluateRequest: False}
         self._reader: SignedTransaction | None = None
+        self._description: Description | None = None
+        self._described_s = 0.0
 
     def of(self, identity: Signer) -> "ClientSteps":
         """Return a `ClientSteps` with the same settings for another member."""
@@ -319,14 +330,51 @@ class ClientSteps:
                 arguments, function=function, client_id=client_id, draw_salt=secrets.token_bytes
             )
             require_sealed(arguments, data)
+            if isinstance(arguments, Mapping):
+                yield from self._require_sealed_mapping(function, data, budget)
             arguments = cast("Record", msgspec.Raw(data))
         while True:
-            committed = yield from self._commit(function, arguments, payloads, valid_for_s, budget)
             try:
-                return records.read_receipt(committed, result_type)
+                committed = yield from self._commit(function, arguments, payloads, valid_for_s, budget)
+            except CommitUnknown as unknown:
+                unknown.salts = salts_of(payloads)
+                raise
+            try:
+                receipt = records.read_receipt(committed, result_type)
+                return replace(receipt, salts=salts_of(payloads)) if payloads else receipt
             except Refused as refused:
                 if refused.code != PluginBlockFull.code or budget.is_spent():
                     raise
+
+    def _require_sealed_mapping(self, function: str, data: bytes, budget: RetryBudget) -> Steps[None]:
+        """Check a dict against the ledger's description, because it does not say which fields are private."""
+        try:
+            plugin = yield from self._find_plugin(function, budget)
+        except NotAnswered as error:
+            raise NotSubmitted(str(error)) from error
+        if plugin is not None:
+            require_sealed_by_schema(plugin, function, data)
+
+    def _find_plugin(self, function: str, budget: RetryBudget) -> Steps[dict[str, Any] | None]:
+        """Return the metadata of a function's plug-in, from a description that is at most a minute old."""
+        name = function.partition(":")[0]
+        if name in BUILT_IN_NAMES:
+            return None
+        ledger = self._description
+        is_old = time.monotonic() > self._described_s + DESCRIPTION_KEPT_S
+        if ledger is None or is_old or name not in _contracts_by_name(ledger):
+            ledger = yield from self.describe(budget)
+        return _contracts_by_name(ledger).get(name)
+
+    def warn_of_unknown(self, contract: str) -> Steps[None]:
+        """Warn if a stream of events names no contract. That is no error, because a vote may still add it."""
+        if contract and contract not in BUILT_IN_NAMES:
+            ledger = yield from self.describe()
+            names = list(_contracts_by_name(ledger))
+            if contract not in [*names, *(name for name, _ in ledger.plugins)]:
+                warnings.warn(
+                    f"the ledger has no contract {contract!r}, only {', '.join(names)}", stacklevel=4
+                )
 
     def _commit(
         self,
@@ -339,7 +387,8 @@ class ClientSteps:
         introduces = self._introduces[wire.SubmitRequest] or bool(payloads)
         try:
             tx = yield from self._signed(function, arguments, valid_for_s, introduce=introduces)
-            for payload in payloads:
+            # In one order, so that two calls do not wait for each other's places at two gateways.
+            for payload in sorted(payloads, key=lambda payload: payload.readers):
                 yield from self._deliver(tx, payload, budget)
         except NotAnswered as error:
             raise NotSubmitted(str(error)) from error
@@ -445,7 +494,7 @@ class ClientSteps:
             wait_s = min(max(ends_s - time.monotonic(), 0.0), 1.0)
             response = yield from self._ask_status(bytes.fromhex(unknown.tx_id), wait_s, self.budget())
             if response.state == wire.CommitStatusResponse.STATE_COMMITTED:
-                return records.read_receipt(response.committed, result_type)
+                return replace(records.read_receipt(response.committed, result_type), salts=unknown.salts)
             if response.latest_block_time_s > unknown.valid_until_s:
                 raise NotSubmitted(f"no block holds {unknown.tx_id}, and none will: its validity has passed")
             if wait_s == 0.0:
@@ -458,12 +507,16 @@ class ClientSteps:
         request = wire.DescribeRequest(reader=(yield from self.reader()), wake=True, without_contracts=True)
         yield Call("Describe", request, self.budget().attempt_s())
 
-    def describe(self) -> Steps[Description]:
+    def describe(self, budget: RetryBudget | None = None) -> Steps[Description]:
         """Ask a gateway for the ledger's description."""
         known_hash, known_json = ClientSteps._known_contracts
         request = wire.DescribeRequest(known_contracts=known_hash)
-        found = yield from ask_until_answered("Describe", request, wire.DescribeResponse, self.budget())
-        return self._read_description(found, known_json)
+        found = yield from ask_until_answered(
+            "Describe", request, wire.DescribeResponse, budget or self.budget()
+        )
+        self._described_s = time.monotonic()
+        self._description = self._read_description(found, known_json)
+        return self._description
 
     def _describe_briefly(self) -> Steps[wire.DescribeResponse]:
         request = wire.DescribeRequest(without_contracts=True)

@@ -222,13 +222,15 @@ class Client:
     def events(
         self, from_height: int = 0, *, to_height: int = 0, contract: str = "", name: str = ""
     ) -> Iterator[Event]:
-        """Stream events, up to a height or indefinitely; height 0 starts after the first `next`.
+        """Stream events, up to a height or indefinitely.
 
+        Height 1 replays all events. Height 0 skips the past, and starts after the first `next`.
         A ledger at rest makes the blocks up to `to_height`, about one a second. Without an end, it may rest.
         A broken stream resumes where it stopped, and a node that lacks a block is passed over. Raises
         `Refused` if no gateway gives a height, and `NotAnswered` once none has answered for `patience_s`.
         """
         from_height = from_height or self._run(self._steps.next_height())
+        self._run(self._steps.warn_of_unknown(contract))
         yield from self._follow(EventCursor(from_height, to_height=to_height, contract=contract, name=name))
 
     def blocks(

@@ -34,6 +34,7 @@ class CommitUnknown(ClientError):
     tx_id : the transaction ID whose status to query
     raw : the signed bytes, which are safe to send again
     valid_until_s : once a block's time has passed it, unknown means never (Unix seconds, UTC)
+    salts : as in a `Receipt`
     """
 
     def __init__(self, reason: str, *, tx_id: str, raw: bytes, valid_until_s: int) -> None:
@@ -41,6 +42,7 @@ class CommitUnknown(ClientError):
         self.tx_id = tx_id
         self.raw = raw
         self.valid_until_s = valid_until_s
+        self.salts: dict[str, bytes] = {}
 
 
 class Refused(ClientError):

@@ -14,11 +14,12 @@ from chaincode.api import private
 from chaincode.api.execution import LEDGER
 from chaincode.api.records import decode, encode
 from chaincode.api.state import Reader
-from chaincode.api.versions import PLUGIN_RIGHTS_DECLARED
+from chaincode.api.versions import PLUGIN_RESULTS_CHECKED, PLUGIN_RIGHTS_DECLARED
 from chaincode.genesis import GenesisEntry
 from chaincode.governance import keys as governance_keys
 from chaincode.governance.consensus import rules_at
 from chaincode.governance.plugin_rights import Grant, grant_key, usable_contracts
+from chaincode.governance.plugins import FirstRules, first_rules, first_rules_key
 from chaincode.governance.records import Rules
 from chaincode.governance.rules import FIRST_RULES
 from chaincode.governance.seats import GOVERNANCE
@@ -156,13 +157,17 @@ def _rules_in_force(rules: Rules) -> list[GenesisEntry]:
 
 
 def _earlier_rights(reader: Reader, rules: Rules) -> Iterator[GenesisEntry]:
-    """Yield the rights of versions from before rules 6, because the list of earlier rules is left behind."""
+    """Yield what plug-ins keep from earlier rules, because the list of those rules is left behind."""
     if rules.version < PLUGIN_RIGHTS_DECLARED:
         return
     for name, version in rules.plugins.items():
         key = grant_key(name, version)
         if reader.get(GOVERNANCE, key) is None and usable_contracts(reader, name, version, ()) is None:
             yield GenesisEntry(contract=GOVERNANCE, key=key, value=encode(Grant(contracts=None)))
+        began_under = first_rules(reader, name, version) or rules.version
+        if began_under < PLUGIN_RESULTS_CHECKED <= rules.version:
+            value = encode(FirstRules(version=began_under))
+            yield GenesisEntry(contract=GOVERNANCE, key=first_rules_key(name, version), value=value)
 
 
 def _organisations(everything: Sequence[tuple[str, str, bytes]]) -> Iterator[tuple[str, bytes]]:

@@ -5,6 +5,7 @@ ChaincodeError
     |-- BadRequest           the call's own fields do not fit
     |-- Busy                 every place for a pending transaction is taken; nothing was taken
     |   |-- TrialBusy        no worker has tried a plug-in's call or query; nothing was taken (same code)
+    |   |-- Fetching         the node is still fetching private data: ask again (same code)
     |   +-- Recovering       the node has just begun to recover dropped records: ask again (same code)
     |-- MemberBusy           the member's own places are taken; nothing was taken
     |-- NotAReader           this node holds no private data for any of a payload's readers
@@ -85,6 +86,15 @@ class Recovering(Busy):
 
     def __init__(self) -> None:
         GatewayRefusal.__init__(self, "this node is executing its old blocks again: ask again in a moment")
+
+
+class Fetching(Busy):
+    """The node is still fetching private data that a query needs."""
+
+    retry_after_s = 0.25
+
+    def __init__(self) -> None:
+        GatewayRefusal.__init__(self, "this node is fetching the private data: ask again in a moment")
 
 
 class Paused(Busy):

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
+from functools import partial
 from hashlib import sha256
 from importlib.metadata import version
 from math import inf
@@ -27,7 +28,7 @@ from network.gateway.errors import (
     Stopping,
 )
 from network.gateway.load import MAX_WAIT_MS, MESSAGE_BYTES, Limits, Metrics, TimerMetrics
-from network.gateway.payloads import payload_status, store_payload
+from network.gateway.payloads import answer_with_payloads, payload_status, store_payload
 from network.gateway.programs import Programs
 from network.gateway.submissions import Submissions, SubmissionStream
 from network.gateway.trials import TrialQueue
@@ -238,8 +239,9 @@ class GatewayService:
         caller = self._callers.member(question.creator)
         self._count_question(caller)
         is_recovering = self._engine.backfill.hurries  # first: it may end while the query runs
+        run = partial(self._answer, question, caller)
         try:
-            data, height = await self._answer(question, caller)
+            data, height = await answer_with_payloads(self._engine.payloads, run, question.missed_payloads)
         except ChaincodeError as refusal:
             if not question.recall.missed:
                 raise

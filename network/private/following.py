@@ -29,6 +29,9 @@ class FollowedEngine(Protocol):
     def latest(self) -> tuple[int, int]:
         """Return the height and the time of the last block."""
 
+    def committed(self, tx_id: bytes) -> object | None:
+        """Return a transaction's result, or None if no stored block has it."""
+
     def time_s(self) -> int:
         """Return the ledger's time, which goes on while it rests."""
 

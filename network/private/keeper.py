@@ -16,10 +16,11 @@ from math import inf
 from time import monotonic
 from typing import Final, NamedTuple
 
-from chaincode.api.errors import Forbidden
-from chaincode.api.private import CHANGED, PrivateEntry, all_entries, find_entry
+from chaincode.api.errors import Forbidden, InvalidArgument
+from chaincode.api.private import CHANGED, MAX_FIELDS, PrivateEntry, all_entries, find_entry
 from chaincode.api.records import decode
 from chaincode.api.state import LEDGER, Reader
+from chaincode.api.versions import STORED_VALUES_KEPT
 from chaincode.governance.readers import reader_nodes
 from chaincode.governance.seats import member_organisations
 from network.private.exchange import Directory, Exchange, PeerUnavailable
@@ -27,15 +28,19 @@ from network.private.files import FOLDER, PAYLOAD_ID, PayloadFiles
 from network.private.following import FollowedBlock, FollowedEngine
 from network.state.history import StateReader
 from network.state.store import Store
+from network.transactions import SignedTransaction
 from network.wire import gateway_pb2 as wire
 from wattloom.logs import log
 
 MAX_AWAITED_PER_MEMBER: Final = 256
-"""The most payloads of one member whose transactions have not arrived."""
+"""The most transactions of one member that have not arrived, although payloads are stored for them."""
 
 LOOK_AGAIN_S: Final = 0.5
 LONGEST_PAUSE_S: Final = 30.0
 """The pause between two attempts to fetch a payload doubles from `LOOK_AGAIN_S` up to this time."""
+
+LONGEST_EXPECTED_PAUSE_S: Final = 4.0
+"""Queries wait for a payload until the pause exceeds this, which is after four failed attempts."""
 
 FETCHED_AT_ONCE: Final = 256
 
@@ -65,7 +70,12 @@ def state_of(
 
 
 class TooManyAwaited(Exception):
-    """A member has too many payloads whose transactions have not arrived."""
+    """A member has stored payloads for too many transactions that have not arrived."""
+
+
+class _Sender(NamedTuple):
+    member: str
+    argument_hash: bytes
 
 
 class _Wanted(NamedTuple):
@@ -88,14 +98,15 @@ class PayloadKeeper:
         self._engine = engine
         self._files = PayloadFiles(store.path.parent / FOLDER)
         self._disk = threading.Lock()
-        self._senders: dict[str, str] = {}
+        self._senders: dict[str, _Sender] = {}
+        self._tx_ids: dict[str, set[bytes]] = {}
         self._news = threading.Condition()
         self._changed: set[str] = set()
         self._must_compare_all = False
         self._is_stopping = False
         self._height = 0
         self._thread: threading.Thread | None = None
-        # Only the keeper's thread uses these.
+        # Only the keeper's thread changes these.
         self._expires_at_s: dict[str, int] = {}
         self._erase_at_s: dict[str, int] = {}
         self._next_erasure_s: float = inf
@@ -140,20 +151,44 @@ class PayloadKeeper:
             return None
         return self._files.load(entry)
 
-    def accept(self, payload_id: str, payload: bytes, *, member: str, valid_until_s: int) -> None:
-        """Store a client's checked payload durably until its transaction arrives; raise `TooManyAwaited`."""
+    def is_expected(self, payload_id: str) -> bool:
+        """Tell whether a payload that a query has missed is here by now, or is likely to be fetched soon."""
+        if not self.declared_for() or self._engine.is_stalled():
+            return False
+        wanted = self._wanted.get(payload_id)
+        is_overdue = wanted is not None and wanted.pause_s > LONGEST_EXPECTED_PAUSE_S
+        return not is_overdue and self.state(payload_id) in (PayloadState.HELD, PayloadState.MISSING)
+
+    def accept(self, payload_id: str, payload: bytes, *, member: str, tx: SignedTransaction) -> None:
+        """Store a client's checked payload durably until its transaction arrives.
+
+        Raises
+        ------
+        TooManyAwaited, InvalidArgument : the member has too many transactions, or this one too many payloads
+        """
+        can_return = self._engine.rules()[0].version >= STORED_VALUES_KEPT
         with self._disk:
-            if self.state(payload_id) in (PayloadState.ERASING, PayloadState.ERASED):
+            state = self.state(payload_id)
+            if state in (PayloadState.ERASING, PayloadState.ERASED) and not can_return:
                 return  # the ledger will refuse its transaction
-            awaited = Counter(self._senders.values())[member]
-            if payload_id not in self._senders and awaited >= MAX_AWAITED_PER_MEMBER:
-                raise TooManyAwaited
-            until_s = max(valid_until_s, self._files.awaited_until_s(payload_id))
-            self._senders[payload_id] = member
+            if payload_id not in self._senders:
+                self._admit(payload_id, _Sender(member, sha256(tx.arguments).digest()))
+            self._tx_ids.setdefault(payload_id, set()).add(tx.tx_id)
+            until_s = max(tx.valid_until_s, self._files.awaited_until_s(payload_id))
+            is_sent_again = can_return and (state is not PayloadState.UNKNOWN or self._files.has(payload_id))
             try:
-                self._files.save(payload_id, payload, awaited_until_s=until_s)
+                self._files.save(payload_id, payload, awaited_until_s=until_s, is_sent_again=is_sent_again)
             finally:
                 self._examine_soon({payload_id})
+
+    def _admit(self, payload_id: str, sender: _Sender) -> None:
+        """Give one place to all payloads of a call. Otherwise calls would wait for each other's places."""
+        awaited = Counter(other for other in self._senders.values() if other.member == sender.member)
+        if sender not in awaited and len(awaited) >= MAX_AWAITED_PER_MEMBER:
+            raise TooManyAwaited
+        if awaited[sender] >= MAX_FIELDS:
+            raise InvalidArgument(reason=f"an argument has at most {MAX_FIELDS} private fields")
+        self._senders[payload_id] = sender
 
     def answer_fetch(self, request: wire.FetchPayloadsRequest) -> list[bytes]:
         """Return the payloads that another node asks for and may read; raise as `Exchange.authenticate`."""
@@ -264,13 +299,19 @@ class PayloadKeeper:
     def _examine(self, payload_id: str) -> None:
         """Erase one payload if that is due, or else note when it needs attention again."""
         block_time_s = self._engine.latest()[1]  # first: the state below must include that block
+        have_arrived = self._have_arrived(payload_id)  # and these transactions
         entry, state = self._look_up(payload_id)
         self._expires_at_s.pop(payload_id, None)
         self._erase_at_s.pop(payload_id, None)
-        wanted = self._wanted.pop(payload_id, None)
-        if entry is None and (until_s := self._files.awaited_until_s(payload_id)) >= block_time_s:
+        if state is not PayloadState.MISSING:
+            self._wanted.pop(payload_id, None)
+        until_s = self._files.awaited_until_s(payload_id)
+        if until_s >= block_time_s and (entry is None or self._files.was_sent_again(payload_id)):
             self._expires_at_s[payload_id] = until_s
-            return
+            if entry is None or (state is PayloadState.ERASING and not have_arrived):
+                return  # a transaction that is on its way may store the value
+        else:
+            self._tx_ids.pop(payload_id, None)
         self._senders.pop(payload_id, None)
         if entry is None or state not in (PayloadState.HELD, PayloadState.MISSING):
             if self._files.has(payload_id):
@@ -281,7 +322,12 @@ class PayloadKeeper:
             self._erase_at_s[payload_id] = entry.erase_at_s
             self._next_erasure_s = min(self._next_erasure_s, entry.erase_at_s)
         if state is PayloadState.MISSING:
-            self._wanted[payload_id] = wanted or _Wanted(0.0, LOOK_AGAIN_S, entry)
+            self._wanted.setdefault(payload_id, _Wanted(0.0, LOOK_AGAIN_S, entry))
+
+    def _have_arrived(self, payload_id: str) -> bool:
+        """Tell whether all transactions of a payload are in blocks. After a restart, that is not known."""
+        tx_ids = self._tx_ids.get(payload_id)
+        return tx_ids is not None and all(self._engine.committed(tx_id) is not None for tx_id in tx_ids)
 
     def _fetch_missing(self) -> None:
         """Ask the other readers' nodes in turn for the missing payloads whose pause has ended."""

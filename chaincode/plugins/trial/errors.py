@@ -27,7 +27,8 @@ class NotDeterministic(ChaincodeError):
     def __init__(self, *, function: str, difference: str, is_timer: bool = False) -> None:
         super().__init__(
             f"{function}{_AS_TIMER if is_timer else ''} ran twice, with a difference in its {difference}: "
-            "look for a clock, a random number, the order of a set, or a value that another package keeps",
+            "look for a clock, a random number, the order of a set, a memory address in a text, or a value "
+            "that another package keeps",
             function=function,
             difference=difference,
         )

@@ -40,7 +40,7 @@ class Setup(_Message, frozen=True):
 
 
 class Call(msgspec.Struct, frozen=True, array_like=True):
-    """A transaction or a query. `recall` tells whether the node keeps dropped records, and all of them."""
+    """A call of any kind. `recall` tells whether the node keeps dropped records, and all of them."""
 
     function: str
     arguments: bytes

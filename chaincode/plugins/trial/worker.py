@@ -145,7 +145,7 @@ class _Worker:
 
     def _needs_repetitions(self, call: Call) -> bool:
         plugin = call.function.partition(":")[0]
-        return not self._is_shifted and call.kind is Kind.TRANSACTION and plugin in self._with_randomness
+        return not self._is_shifted and call.kind is not Kind.QUERY and plugin in self._with_randomness
 
     def _repeat(self, call: Call, report: Report) -> Report:
         """Run a call again and again, and add the first repetition that differs to its report."""

@@ -177,7 +177,9 @@ def test_nobody_can_quote_the_field_of_another_caller(ledger, who, name):
         ledger.evaluate(who, "assets:open_any", bid, Appraisal)
 
 
-def test_a_value_is_erased_at_its_time_and_cannot_come_back(ledger):
+def test_a_value_is_erased_at_its_time_and_cannot_come_back_under_rules_6():
+    ledger = MemoryLedger([assets], rules_version=6)
+    ledger.submit(ANN, "assets:create", new_asset())
     ends_s = ledger.time_s + APPRAISAL_LIFE_S
     ledger.advance_to(ends_s - 1)
     ledger.submit(ANN, "assets:agree", Bid(asset_id="one", appraisal=appraisal(ANN)))  # asks for a later end

@@ -1,4 +1,4 @@
-"""A solo ledger with the plug-in of private assets, behind a real gateway."""
+"""A solo ledger with the plug-ins of private assets and bids, behind a real gateway."""
 
 import time
 from contextlib import contextmanager
@@ -19,9 +19,10 @@ from tests.chaincode.plugins.private_assets import (
     Asset,
     assets,
 )
+from tests.chaincode.plugins.private_bids import bids
 from tests.network.private.support import new_asset
 
-BOOK = RuleBook(plugins=[assets])
+BOOK = RuleBook(plugins=[assets, bids])
 
 
 START_S = int(time.time()) - 3_600
@@ -36,7 +37,9 @@ ANN = NORTH.issue_client("ann", role="trader", not_before_s=START_S)
 
 
 def make_ledger(path):
-    return create_ledger(path, chain_id="private", organisations=[NORTH, SOUTH], plugins={"assets": 1})
+    return create_ledger(
+        path, chain_id="private", organisations=[NORTH, SOUTH], plugins={"assets": 1, "bids": 1}
+    )
 
 
 @contextmanager

@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import grpc
@@ -123,6 +124,19 @@ def test_payloads_reach_only_their_readers_and_are_erased_everywhere(network, tm
     ids = [payload_id, asset.appraisal.payload_id]
     assert list(fetch_as(network, south, declared_north, ids)) == [payload_id]
     assert fetch_as(network, west, declared_north, ids) == {}
+
+    # A reader that uses only its own gateway can read a value as soon as it sees its event.
+    with (
+        connect(network, ann, north) as seller,
+        connect(network, sam, south) as buyer,
+        ThreadPoolExecutor(1) as pool,
+    ):
+        events = buyer.events(buyer.describe().height + 1, contract="assets")
+        for name in ("a", "b", "c", "d"):
+            pool.submit(seller.submit, "assets:create", new_asset(name))
+            assert buyer.evaluate(
+                "assets:read_properties", next(events).read(AssetId), Properties
+            ) == properties(name)
 
     # A node that joins from a snapshot gets the payload, although it never sees its block.
     for node in network.nodes():
