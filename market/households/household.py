@@ -96,6 +96,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     leaves_by : the day after it asked for erasure; its last day may be corrected up to this one
     since, until : first and last day on which it takes part; None: no end is known. A home whose
         move-in was taken back has its last day before its first
+    resident_since : since when the customer has lived there; left out of JSON if unset
     trades_from : its agent makes no trades for days before this one; its surplus is still shared
     agent_orders : its agent may order in the books; with orders a home can pay more than its tariff
     orders_follow_sharing : those orders are priced no worse than sharing is expected to be. Unset, they keep
@@ -128,6 +129,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     appliances: tuple[Appliance, ...] | UnsetType = UNSET
     learns_house: bool | UnsetType = UNSET
     orders_follow_sharing: bool | UnsetType = UNSET
+    resident_since: date | UnsetType = UNSET
 
     @property
     def export_limit_w(self) -> float:
@@ -159,6 +161,10 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     def takes_part(self, day: date) -> bool:
         """Tell whether a day lies between the home's first and last day in the market, inclusive."""
         return (self.since or day) <= day <= (self.until or day)
+
+    def is_history(self, day: date) -> bool:
+        """Tell whether the customer lived in the home on a day before its first day in the market."""
+        return (self.resident_since or date.max) <= day < (self.since or date.min)
 
     def trades_on(self, day: date) -> bool:
         """Tell whether the home's agent may trade for a day: the home takes part, has begun and consents."""

@@ -37,6 +37,7 @@ from market.portal.money.home_bills import vat_rates
 from market.portal.notices import page as notices
 from market.portal.office import pages as office
 from market.portal.official_split import in_place_of, is_offered, leave_out_agents, leave_out_trading
+from market.portal.order_status import explain_orders
 from market.portal.people import access, account, homes, sign_in, sign_on, unsent
 from market.portal.people.passwords import WrongPassword
 from market.portal.periods import UnknownPeriod
@@ -146,6 +147,7 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
         leave_out_agents(app, NAVIGATION)
     follow_tariff(app)
     follow_kind(app)
+    explain_orders(app)
     for blueprint in PAGES:
         app.register_blueprint(blueprint)
     app.register_error_handler(HTTPException, _explain)

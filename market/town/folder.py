@@ -423,6 +423,7 @@ class Town:
             transaction.put_households(change.homes, customers)
             log(transaction, change)
             periods.reassign(transaction, change.before, change.days, self.settings.calendar)
+            periods.delete_before_residents(transaction, change, self.settings.calendar)
         return change
 
     def _checked(self, known: Mapping[str, Household], plan: HomesEdit, today: date) -> PeriodChange:

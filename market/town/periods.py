@@ -10,6 +10,7 @@ from datetime import date, timedelta
 from operator import mul
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from market.data.curves.quality import Quality
@@ -76,7 +77,36 @@ def with_days(home: Household, *, until: date | None, since: date | None = None)
         raise ChangeRefused(RefusalReason.ENDS_BEFORE, home=home.home, until=until, since=since)
     if (until or date.max) > home.latest_day:
         raise ChangeRefused(RefusalReason.ERASED, home=home.home, until=home.latest_day)
+    if since != home.since and (home.resident_since or date.min) >= min(
+        since or date.max, home.since or date.max
+    ):
+        home = replace(home, resident_since=UNSET)  # the move-in itself is corrected
     return replace(home, since=since, until=until)
+
+
+def homes_by_meter(homes: Iterable[Household]) -> ByMeter[list[Household]]:
+    """Return the homes that have or have had each meter."""
+    found: dict[str, list[Household]] = {}
+    for household in homes:
+        for meter in {period.meter for period in household.meters_between(0, FOR_EVER_S)}:
+            found.setdefault(meter, []).append(household)
+    return ByMeter(found)
+
+
+def first_stored_day(homes: Iterable[Household]) -> date:
+    """Return the day before which a meter's readings are those of strangers, given all of its homes."""
+    return min((home.resident_since or date.min for home in homes), default=date.min)
+
+
+def delete_before_residents(records: Transaction, change: PeriodChange, calendar: SlotCalendar) -> None:
+    """Delete the readings from before the day since which the customers have lived in their homes."""
+    if not any(home.resident_since for home in change.homes):
+        return
+    before_s = {}
+    for meter, homes in homes_by_meter(records.households().values()).items():
+        if (first_day := first_stored_day(homes)) > date.min:
+            before_s[meter] = calendar.slots_of(first_day).start
+    records.delete_unassigned(before_s)
 
 
 def own_meters(

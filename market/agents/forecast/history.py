@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, TypeVar
 import numpy as np
 
 from market.agents.forecast.area_sun import AreaSun, fit_panels
+from market.agents.forecast.before_joining import history_for
 from market.agents.forecast.forecasts import HISTORY_DAYS, LOAD_DAYS, ForecastProfile, profile_of
 from market.agents.store import Store
 from market.data.curves.quality import Quality
@@ -203,8 +204,12 @@ def counted_days(
         slots = calendar.slots_of(calendar.day(start_s))
         for home in homes:
             reading = metered(home, drawn[start_s], fed_in.get(start_s, {}), slots)
-            limit_wh = int(home.connection_kw * WH_PER_KWH) * calendar.slot_s // 3_600
-            found.setdefault(start_s, {})[home.home] = _as_use_and_sun(reading, limit_wh=limit_wh)
+            found.setdefault(start_s, {})[home.home] = _as_use_and_sun(home, reading, calendar.slot_s)
+    history = history_for(calendar, store, homes, calendar.day(week[0]), day)
+    for home in homes:
+        for earlier_day, reading in history.get(home.home, {}).items():
+            start_s = calendar.slots_of(earlier_day).start
+            found.setdefault(start_s, {})[home.home] = _as_use_and_sun(home, reading, calendar.slot_s)
     return found
 
 
@@ -216,12 +221,13 @@ def _midnight(calendar: SlotCalendar, day: date, days_ago: int) -> int:
     return calendar.slots_of(day - timedelta(days=days_ago)).start
 
 
-def _as_use_and_sun(counted: Reading, *, limit_wh: int) -> Reading:
+def _as_use_and_sun(home: Household, counted: Reading, slot_s: int) -> Reading:
     """Treat a meter's import as load, and its export as sun.
 
     A load above the grid connection limit has no plan, so one wrong file would end the session of all homes.
     Estimates are left out: a home could hand in sun that it never had, and take its neighbours' sales.
     """
+    limit_wh = int(home.connection_kw * WH_PER_KWH) * slot_s // 3_600
     return Reading(
         net_wh=counted.net_wh,
         load_wh=[min(max(wh, 0), limit_wh) for wh in counted.net_wh],

@@ -2,6 +2,7 @@
 
 import time
 from contextlib import closing
+from datetime import datetime
 from pathlib import Path
 from typing import Annotated
 
@@ -10,6 +11,7 @@ import typer
 
 from identity import files
 from market.billing.bank.items import open_items
+from market.households.household import Household
 from market.office.cells import CellProblem, printable
 from market.office.customers.customer_cells import cells_of
 from market.office.customers.home_cells import home_cells
@@ -20,6 +22,7 @@ from market.office.homes.importing import ImportResult, Remark
 from market.office.homes.search import HomeState, find_homes
 from market.office.today import market_now_s, market_today
 from market.town.folder import Town
+from market.town.records import Records
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
@@ -39,6 +42,15 @@ def import_homes(
         bool, typer.Option("--skip-bad-rows", help="Take the good rows of a file that also has bad ones.")
     ] = False,
     as_json: AsJson = False,
+    resident_since: Annotated[
+        datetime | None,
+        typer.Option(
+            formats=["%Y-%m-%d"],
+            metavar="YYYY-MM-DD",
+            help="Day since which the customers have lived in their homes, such as 2026-01-01, for rows "
+            "without resident_since. Readings from then on serve forecasts. Default: unchanged.",
+        ),
+    ] = None,
 ) -> None:
     """Import homes, meters, customers and mandates from a table, or show what that would change.
 
@@ -50,6 +62,10 @@ def import_homes(
         table = read_home_table(file, by_point=town.mode.has_metering_points)
     except CellProblem as problem:
         fail(f"{file}: {problem}")
+    if resident_since is not None:
+        town.require_full_supply("leave out --resident-since")
+        for row in table.rows:
+            row.cells["resident_since"] = row.cells.get("resident_since") or str(resident_since.date())
     with closing(town.records()) as records, show_progress() as shown:
         shown.show(f"{len(table.rows)} rows")
         result = importing.import_homes(
@@ -115,10 +131,12 @@ def homes(
     town = Town(folder)
     with closing(town.records()) as records:
         found = find_homes(town, records, today=market_today(town, records), search=search, state=state)
+        statuses = _order_statuses(town, records, [home.household for home in found.homes])
     for problem in found.problems:
         warn(problem)
     if as_json:
-        show_json([each.pop("household") | each for each in msgspec.to_builtins(found.homes)])
+        listed = [home.pop("household") | home for home in msgspec.to_builtins(found.homes)]
+        show_json([home | {"order_status": statuses.get(home["home"])} for home in listed])
         return
     rows = (
         (
@@ -127,10 +145,21 @@ def homes(
             each.state.value,
             *(day or "" for day in (each.household.since, each.household.until, each.last_reading)),
             _amount(each.open_cents) if each.open_cents else "",
+            *([statuses[each.household.home]] if statuses else []),
         )
         for each in found.homes
     )
-    show_table(("home", "name", "address", "meter", "state", "since", "until", "last reading", "open"), rows)
+    columns = ("home", "name", "address", "meter", "state", "since", "until", "last reading", "open")
+    show_table((*columns, "orders") if statuses else columns, rows)
+
+
+def _order_statuses(town: Town, records: Records, homes: list[Household]) -> dict[str, str]:
+    if town.settings.trading.kind != "peer-to-peer":
+        return {}
+    from market.office.homes.order_status import order_statuses  # it loads the agents' solver
+
+    statuses = order_statuses(town, records, homes, market_now_s(town, records), for_staff=True)
+    return {home: status.value for home, status in statuses.items()}
 
 
 def customer(
@@ -151,7 +180,7 @@ def customer(
     """Show a home's customer and invoices, or change name, address, bank account and mandate."""
     town = Town(folder)
     cells = {}
-    columns = importing.customer_columns(town)
+    columns = [*importing.customer_columns(town), *importing.editable_home_columns(town)]
     for column, equals, text in (each.partition("=") for each in change or ()):
         if not equals or column not in columns:
             fail(f"--set {column}: write COLUMN=TEXT with one of {', '.join(columns)}")

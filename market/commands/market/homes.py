@@ -242,6 +242,9 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
     log_readings(records, command_user(), file.name, taken.homes, len(taken.days))
     typer.echo(f"{file}: {taken.understood}", err=True)
     typer.echo(f"{len(taken.homes)} homes, new readings on {len(taken.days)} days", err=True)
+    if taken.history_days:
+        history = f"{len(taken.history_days)} days from before the homes' first days are not billed"
+        typer.echo(f"{history}; those of the last eight weeks serve forecasts", err=True)
     for sentence in (*taken.left_out, *taken.warnings):
         warn(_with_next_step(sentence))
     if layout is not None and taken.layout != next(described_in([layout]))[1]["name"]:

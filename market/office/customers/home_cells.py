@@ -34,6 +34,7 @@ def household_from(
         "connection_kw": read_connection_kw,
         "since": read_day,
         "until": read_day,
+        "resident_since": _read_resident_since,
     }
     for column, read in readers.items():
         with noting(problems):
@@ -61,13 +62,25 @@ def home_cells(home: Household) -> dict[str, str]:
         "connection_kw": f"{home.connection_kw:.15g}",
         "since": str(home.since or ""),
         "until": str(home.until or ""),
+        "resident_since": str(home.resident_since or ""),
     }
+
+
+def _read_resident_since(cell: str, column: str) -> date | None:
+    """Read a day. People may have moved in before 1990, which is the first year that dates can have."""
+    return date(1990, 1, 1) if re.search(r"\b19[0-8]\d\b", cell) else read_day(cell, column)
 
 
 def _require_sound(home: Household, *, is_new: bool, earliest: date) -> None:
     if home.feed_in_meter == home.meter:
         raise CellProblem(
             "is the home's meter; leave it blank if one meter counts both directions", "feed_in_meter"
+        )
+    if home.resident_since and home.resident_since > (home.since or date.min):
+        raise CellProblem(
+            "%(day)s is after the home's first day in the market; correct one of them",
+            "resident_since",
+            day=home.resident_since,
         )
     if is_new and home.until and home.until < earliest:
         raise CellProblem("%(day)s is over, so the home has left; delete its row", "until", day=home.until)

@@ -57,6 +57,7 @@ HEADINGS: Final = {
     "owes_vat": "umsatzsteuerpflichtig, ust-pflichtig",
     "vat_since": "ust seit",
     "customer_number": "customer no, kundennummer, kunden nr",
+    "resident_since": "lived there since, wohnhaft seit",
 }
 """Each column, and its alternative headings; case, accents, spaces and punctuation are ignored."""
 
@@ -87,7 +88,7 @@ MEMBER_HEADINGS: Final = {
 
 DAYS: Final = (
     *("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since"),
-    *("member_tariff_since", "vat_treatment_since"),
+    *("member_tariff_since", "vat_treatment_since", "resident_since"),
 )
 IDS: Final = ("home", "meter", "feed_in_meter", "mandate_reference", "vat_id", "customer_number")
 VALUES: Final = (*DAYS, "connection_kw", "owes_vat", "joining_fee_paid", "cents_per_kwh")

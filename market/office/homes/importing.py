@@ -59,8 +59,8 @@ from market.town.records.changes import Transaction
 from market.town.records.points import MeteringPoint
 
 HOME_COLUMNS: Final = tuple(home_cells(Household(home="", meter="")))
-COLUMNS: Final = (*HOME_COLUMNS, *cells_of(None))
-"""The columns of an export."""
+COLUMNS: Final = (*HOME_COLUMNS[:-1], *cells_of(None), HOME_COLUMNS[-1])
+"""The columns of an export. `resident_since` is last, so that the older columns keep their places."""
 
 POINT_EXPORT_COLUMNS: Final = (
     *("home", *POINT_COLUMNS),
@@ -183,6 +183,11 @@ def one_row(home: str, cells: Cells) -> HomeTable:
     return HomeTable([Row(1, {**cells, "home": home})], {}, [])
 
 
+def editable_home_columns(town: Town) -> tuple[str, ...]:
+    """Return the columns of the home itself that an edit of one customer may change."""
+    return () if town.mode.has_metering_points else ("connection_kw", "resident_since")
+
+
 def customer_columns(town: Town) -> list[str]:
     """Return the columns that an edit of one customer may change."""
     return [*cells_of(None), *(MEMBER_COLUMNS if town.mode.has_member_terms else ())]
@@ -198,8 +203,15 @@ def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes
             for each in points
         )
         return write_table(POINT_EXPORT_COLUMNS, by_point, separator=separator)
-    rows = (home_cells(each) | cells_of(customers.get(each.home)) for each in records.households())
-    return write_table(COLUMNS, rows, separator=separator)
+    rows = (
+        home_cells(home)
+        | cells_of(customers.get(home.home))
+        | {"agent_orders": "yes" if home.agent_orders else "no"}
+        for home in records.households()
+    )
+    trading = town.settings.trading
+    has_orders = trading.kind == "peer-to-peer" or trading.market
+    return write_table((*COLUMNS, "agent_orders") if has_orders else COLUMNS, rows, separator=separator)
 
 
 def template(*, separator: str = ",", by_point: bool = False) -> bytes:
@@ -460,6 +472,13 @@ class _ImportPlan:
         gets_english = self._language is Language.ENGLISH and "language" not in self._table.headings
         if self._added and self.customers and gets_english:
             yield CellProblem("there is no column language, so new customers get English invoices")
+        if town.settings.trading.kind == "peer-to-peer" and not all(
+            home.resident_since for home in self._added
+        ):
+            yield CellProblem(
+                "agents can use earlier readings, and trade from the first day, only if the column "
+                "resident_since says since when the customer has lived there"
+            )
         if self._added and self.customers and not (town.path / CUSTOMERS).is_file():
             yield CellProblem(
                 "invoices need the utility's name, address and IBAN in customers.yaml", remedy="community"

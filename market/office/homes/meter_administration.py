@@ -12,7 +12,7 @@ from market.office.changes.change_log import log_action
 from market.office.today import market_now_s
 from market.town.folder import Town
 from market.town.meter_enrolment import MeterRefused, enrol_meters, homes_of_meters, revoke_meter
-from market.town.readings.file_import import homes_by_meter
+from market.town.periods import homes_by_meter
 from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from market.town.records.change_log import ChangeAuthor, ChangeSubject

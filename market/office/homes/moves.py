@@ -251,6 +251,7 @@ def _moved(reported: Move, calendar: SlotCalendar, known: Mapping[str, Household
         raise NameTaken(home=new.home)
     new = replace(new or Household(home=reported.next_home, meter=old.meter), connection_kw=old.connection_kw)
     new = replace(new, meter=old.meter, feed_in_meter=old.feed_in_meter, former_meters=old.former_meters)
+    new = replace(new, resident_since=msgspec.UNSET)  # a reused home may have had another flat
     return [old, with_days(new, since=since, until=None)]
 
 

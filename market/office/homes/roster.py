@@ -238,6 +238,15 @@ class ImportRoster:
                     remedy="move",
                 )
                 return
+            last_day = self.homes[other].until
+            if last_day and home.is_history(last_day) and self.homes[other].takes_part(last_day):
+                yield CellProblem(
+                    "%(home)s had this meter until %(day)s; write a later day",
+                    "resident_since",
+                    home=other,
+                    day=last_day,
+                )
+                return
 
     def _has_past(self, home: Household) -> bool:
         return home.home in self._read or bool(home.former_meters) or self._is_past("since", home.since)

@@ -17,7 +17,14 @@ from market.office.customers.home_table import HomeTable
 from market.office.customers.lookup import customer_of, homes_customers
 from market.office.customers.member_cells import CHOICES, MEMBER_COLUMNS
 from market.office.customers.second_person import waiting_for_approval
-from market.office.homes.importing import HOME_COLUMNS, ImportResult, Remark, customer_columns, one_row
+from market.office.homes.importing import (
+    HOME_COLUMNS,
+    ImportResult,
+    Remark,
+    customer_columns,
+    editable_home_columns,
+    one_row,
+)
 from market.office.homes.member_forms import form_table, new_customer_cells
 from market.portal.api.operations import ApiError, FieldProblem, PageSize, as_json, operation
 from market.portal.context import the_portal
@@ -156,8 +163,7 @@ def change_customer(home: str, body: CustomerChange) -> Response:
     enter moves in the console.
     """
     town = the_portal().town
-    of_home = () if town.mode.has_metering_points else ("connection_kw",)
-    editable = (*of_home, *customer_columns(town))
+    editable = (*editable_home_columns(town), *customer_columns(town))
     stored = home_cells(_household(home)) | cells_of(customer_of(town, the_portal().records, home))
     read_only = {*stored, *EARLIER_CHOICES}.difference(editable)
     cells = _cells(body, (*editable, *read_only))

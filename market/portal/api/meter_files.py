@@ -30,6 +30,7 @@ class MeterFileResult(msgspec.Struct, frozen=True, kw_only=True):
     understood : the format that was detected
     homes : how many homes have readings in the file
     changed_days : the days whose readings differ from those before; empty if the same file is sent again
+    history_days : the days from before a home's first day, which serve its forecasts and are not billed
     left_out : a sentence for each part that was not imported
     warnings : a sentence for each part that was imported, but should be checked
     """
@@ -37,6 +38,7 @@ class MeterFileResult(msgspec.Struct, frozen=True, kw_only=True):
     understood: str
     homes: int
     changed_days: list[date]
+    history_days: list[date]
     left_out: list[str]
     warnings: list[str]
 
@@ -60,6 +62,7 @@ def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
         understood=taken.understood,
         homes=len(taken.homes),
         changed_days=[the_portal().local(start_s).date() for start_s in sorted(taken.days)],
+        history_days=[the_portal().local(start_s).date() for start_s in sorted(taken.history_days)],
         left_out=taken.left_out,
         warnings=taken.warnings,
     )

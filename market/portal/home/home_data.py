@@ -10,6 +10,7 @@ from flask import Blueprint, Response, abort, g, render_template, request, sessi
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
+from market.agents.forecast.before_joining import read_history
 from market.billing.bank.arrears import lines_of
 from market.billing.bank.items import Receivables
 from market.billing.letters.reminders import pdf_of, read_reminders
@@ -140,13 +141,17 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         for each in statements
         if not household.takes_part(portal.local(each.slot_start_s).date())
     ]
+    by_source = {
+        source.value: {str(portal.local(day).date()): homes[name] for day, homes in found.items()}
+        for source, found in readings.items()
+    }
+    history = read_history(portal.town.settings.calendar, records, [household], 0, ALWAYS_S)[name]
+    if history:
+        by_source["history"] = {str(day): reading for day, reading in history.items()}
     return {
         "home": household,
         "registration": registered,
-        "readings": {
-            source.value: {str(portal.local(day).date()): homes[name] for day, homes in found.items()}
-            for source, found in readings.items()
-        },
+        "readings": by_source,
         "plan": records.plans(name),
         "appliance_runs": records.appliance_runs([name]).get(name, ()),
         "day_plans": _day_plans(portal, name),

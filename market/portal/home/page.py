@@ -9,10 +9,12 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.households.household import Household
+from market.office.homes.order_status import OrderStatus
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.language import gettext, locale
 from market.portal.market_kind import asks_for_orders
+from market.portal.order_status import own_order_status
 from market.portal.people.access import sign_in_names
 
 bp = Blueprint("home", __name__)
@@ -27,6 +29,7 @@ class MyHomePage(msgspec.Struct, frozen=True, kw_only=True):
     household: Household
     people: list[str]
     has_order_books: bool
+    order_status: OrderStatus | None
 
     @property
     def is_away(self) -> bool:
@@ -83,6 +86,7 @@ def _settings(portal: Portal, household: Household) -> MyHomePage:
         household=household,
         people=sign_in_names(household.home),
         has_order_books=bool(portal.town.settings.trading.market) or asks_for_orders(portal),
+        order_status=own_order_status(),
     )
 
 

@@ -17,13 +17,15 @@ from market.local_time import local_time
 from market.office.customers.customer_cells import cells_of
 from market.office.customers.lookup import customer_of
 from market.office.customers.second_person import waiting_for_approval
-from market.office.homes.importing import customer_columns, one_row
+from market.office.homes.importing import customer_columns, editable_home_columns, one_row
+from market.office.homes.order_status import OrderStatus
 from market.office.homes.search import HomeState, state_of
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import language
 from market.portal.office.importing import preview_or_apply, status_of, to_saved_home
+from market.portal.order_status import statuses_of
 from market.tariffs.tariff import TariffError
 
 bp = Blueprint("customer", __name__)
@@ -38,6 +40,8 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
     last_reading : the last day with meter readings
     read_until : the last such day that has ended
     invited_on : when it was last invited to the portal, unless that invitation has been used
+    resident_since : since when the customer has lived there; readings from then on serve forecasts
+    order_status : whether its agent can place orders, or why not; None unless the market is peer-to-peer
     """
 
     home: str
@@ -55,6 +59,8 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
     open_cents: int
     has_account: bool
     invited_on: date | None
+    resident_since: date | None
+    order_status: OrderStatus | None
 
 
 @bp.get("/office/homes/<name>", endpoint="show")
@@ -81,7 +87,7 @@ def _lead_to_new_home() -> ResponseReturnValue | None:
 def change(name: str) -> ResponseReturnValue:
     """Preview the form's changes, or apply them if the request has the digest of that preview."""
     household = opened_home(name)
-    cells = typed_cells(() if the_portal().town.mode.has_metering_points else ("connection_kw",))
+    cells = typed_cells(editable_home_columns(the_portal().town))
     result = preview_or_apply(one_row(name, cells))
     if result.is_applied or result.unchanged:
         return to_saved_home(name, result)
@@ -170,4 +176,6 @@ def _figures(home: Household) -> CustomerPage:
         open_cents=sum(each.open_cents for each in invoices),
         has_account=name in portal.accounts.homes_with_accounts(),
         invited_on=day_of(portal.accounts.invited_homes().get(name)),
+        resident_since=home.resident_since or None,
+        order_status=statuses_of([home]).get(name),
     )

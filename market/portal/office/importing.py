@@ -147,6 +147,7 @@ def column_name(column: str) -> str:
         "feed_in_meter": gettext("Feed-in meter ID"),
         "connection_kw": gettext("Connection limit in kW"),
         "since": gettext("First day"),
+        "resident_since": gettext("Has lived there since"),
         "until": gettext("Last day"),
         "name": gettext("Name"),
         "address": gettext("Postal address"),

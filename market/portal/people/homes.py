@@ -8,10 +8,12 @@ from flask import Blueprint, Response, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.households.consent import Purpose
+from market.office.homes.order_status import OrderStatus
 from market.office.homes.search import FoundHome, HomeState, find_homes
 from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.context import the_portal
+from market.portal.order_status import statuses_of
 from market.portal.people.access import guests_too, look_at, require_office, sees_customer
 from market.portal.people.visits import Visit
 
@@ -32,6 +34,7 @@ class ListedHome(msgspec.Struct, frozen=True, kw_only=True):
     last_reading : the last day with meter readings
     read_until : the last such day that has ended
     open_cents : what its invoices still ask for, negative if it is owed; None if they cannot be read
+    order_status : whether its agent can place orders, or why not; None unless the market is peer-to-peer
     """
 
     home: str
@@ -47,6 +50,7 @@ class ListedHome(msgspec.Struct, frozen=True, kw_only=True):
     last_reading: date | None
     read_until: date | None
     open_cents: int | None
+    order_status: OrderStatus | None
 
 
 class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,6 +59,7 @@ class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     found : how many homes fit the search, on all pages
+    agreed : how many of those let their agents place orders
     problems : why some columns are empty
     """
 
@@ -62,6 +67,7 @@ class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
     listed: list[ListedHome]
     visits: list[Visit]
     found: int
+    agreed: int
     page: int
     pages: int
     problems: list[str]
@@ -89,11 +95,14 @@ def homes() -> PageResponse[HomesPage]:
     size = PAGE_SIZE if is_paged else len(found.homes) + 1
     pages = max(-(-len(found.homes) // size), 1)
     page = min(max(asked.get("page", 1, type=int), 1), pages)
-    listed = list(map(_listed, found.homes[(page - 1) * size : page * size]))
+    shown = found.homes[(page - 1) * size : page * size]
+    statuses = statuses_of([home.household for home in shown])
+    listed = [_listed(home, statuses.get(home.household.home)) for home in shown]
     figures = HomesPage(
         homes=[(each.home, each.meter) for each in listed],
         listed=listed,
         found=len(found.homes),
+        agreed=sum(home.household.agent_orders for home in found.homes),
         page=page,
         pages=pages,
         problems=found.problems,
@@ -121,7 +130,7 @@ def choose() -> ResponseReturnValue:
     return redirect(url_for("today.show" if household.allows(Purpose.SUPPORT) else "money.show"), code=303)
 
 
-def _listed(found: FoundHome) -> ListedHome:
+def _listed(found: FoundHome, order_status: OrderStatus | None) -> ListedHome:
     home = found.household
     return ListedHome(
         home=home.home,
@@ -137,4 +146,5 @@ def _listed(found: FoundHome) -> ListedHome:
         last_reading=found.last_reading,
         read_until=found.read_until,
         open_cents=found.open_cents,
+        order_status=order_status,
     )

@@ -2,7 +2,7 @@
 
 import shlex
 import time
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from functools import partial
@@ -27,7 +27,14 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import Ints
 from market.town.folder import SETTINGS, Town
-from market.town.periods import CORRECTION, FOR_EVER_S, METERS, keep_readings, own_meters
+from market.town.periods import (
+    CORRECTION,
+    METERS,
+    first_stored_day,
+    homes_by_meter,
+    keep_readings,
+    own_meters,
+)
 from market.town.readings.messages import KeptMessages, keep_messages
 from market.town.readings.split_import import take_split_file
 from market.town.records import Records
@@ -73,6 +80,7 @@ class ImportedFile:
     understood : a description of the detected format
     homes : the homes that got readings
     days : the start of each day whose readings have changed
+    history_days : the start of each day that serves the forecasts of a home from before its first day
     left_out : a sentence for each part that was not imported
     warnings : a sentence for each part that was imported, but should be checked
     layout : name of the layout by which it was read; empty if none
@@ -86,6 +94,7 @@ class ImportedFile:
     warnings: list[str] = field(default_factory=list)
     layout: str = ""
     is_split: bool = False
+    history_days: set[int] = field(default_factory=set)
 
     @property
     def is_taken(self) -> bool:
@@ -160,6 +169,8 @@ def take_file(
         town, records, by_day, _one_way_meters(read), uploaded_by=uploaded_by, replaces=replaces
     )
     _store_messages(town, records, read, wanted_s, imported)
+    if town.mode.has_agents and not uploaded_by:
+        _report_history(town, read, wanted_s, imported)
     _report_not_stored(town, file, halves, imported)
     return imported
 
@@ -304,6 +315,27 @@ def _store_messages(
         imported.warnings.append(f"{read.path}: {problem}; the earlier readings count until the other comes")
 
 
+def _report_history(town: Town, read: _ReadFile, wanted_s: range, imported: ImportedFile) -> None:
+    """Report the readings from before the homes' first days: those for forecasts, and those not stored."""
+    too_early = []
+    for meter in (metered.home_id for metered in read.ours):
+        homes = read.by_meter[meter]
+        meter_days = read.days[meter]
+        if isinstance(meter_days, DataError) or not any(home.resident_since for home in homes):
+            continue
+        starts_s = [day.day_start_s for day in meter_days if day.day_start_s in wanted_s]
+        days = {start_s: town.settings.calendar.day(start_s) for start_s in starts_s}
+        if min(days.values(), default=date.max) < first_stored_day(homes):
+            too_early.append(meter)
+        for home in homes:
+            if history_days := {start_s for start_s, day in days.items() if home.is_history(day)}:
+                imported.homes.add(home.home)
+                imported.history_days |= history_days
+    if too_early:
+        problem = f"readings of {_named(too_early)} from before the customer lived there are not stored"
+        imported.warnings.append(f"{read.path}: {problem}")
+
+
 def _report_not_stored(town: Town, file: Path, halves: Collection[str], imported: ImportedFile) -> None:
     """Report the meters that lack a direction, and report if no reading of the file was stored."""
     if halves:
@@ -311,6 +343,11 @@ def _report_not_stored(town: Town, file: Path, halves: Collection[str], imported
         imported.left_out.append(f"{file}: {problem}; hand in the files of both directions in one zip file")
     if not imported.homes and not imported.left_out:
         remedy = f"see their first and last days: wattloom market homes {town.path}"
+        if town.mode.has_agents:
+            remedy += (
+                "; to use earlier readings for forecasts, state since when the customers have lived there, "
+                "in the column resident_since of the list of homes"
+            )
         imported.left_out.append(f"{file}: none of its homes takes part on its days; {remedy}")
 
 
@@ -339,15 +376,6 @@ def _wanted_days(
         remedy = "if you need them, hand them in as a file of their own"
         sentences.append(f"{file}: {problem}; {remedy}")
     return range(first_s, end_s), sentences
-
-
-def homes_by_meter(homes: Iterable[Household]) -> ByMeter[list[Household]]:
-    """Return the homes that have or have had each meter."""
-    found: dict[str, list[Household]] = {}
-    for household in homes:
-        for meter in {period.meter for period in household.meters_between(0, FOR_EVER_S)}:
-            found.setdefault(meter, []).append(household)
-    return ByMeter(found)
 
 
 def _has_gaps(town: Town, meter: MeteredHome, by_meter: ByMeter[list[Household]]) -> bool:
@@ -419,7 +447,11 @@ def _keep(
                     and not period.feed_in
                     and _erases(rows.get(Owner(Source.METER, each.home)), meters[meter], one_way[meter])
                 }
-                whole = {meter: reading for meter, reading in meters.items() if meter not in lacking}
+                whole = {
+                    meter: reading
+                    for meter, reading in meters.items()
+                    if meter not in lacking and day >= first_stored_day(by_meter.get(meter, ()))
+                }
                 halves |= lacking
                 found |= keep_readings(
                     rows, whole, homes.values(), day, slots, is_homes_own=bool(uploaded_by), replaces=replaces

@@ -23,7 +23,8 @@ from market.data.file_formats import stated_date_s
 from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.table import DataError, shortened
 from market.town.folder import Town
-from market.town.readings.file_import import UNKNOWN, ImportedFile, homes_by_meter, take_file
+from market.town.periods import homes_by_meter
+from market.town.readings.file_import import UNKNOWN, ImportedFile, take_file
 from market.town.records import Records
 from wattloom.logs import log
 from wattloom.processes import check_stop

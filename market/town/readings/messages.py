@@ -18,7 +18,7 @@ from market.data.tables.zones import Bools
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import Ints, SlotCalendar
-from market.town.periods import METERS, keep_readings, own_meters, withdraw_readings
+from market.town.periods import METERS, first_stored_day, keep_readings, own_meters, withdraw_readings
 from market.town.records.changes import DayRows, Owner, Transaction
 from wattloom.processes import check_stop
 
@@ -59,7 +59,7 @@ def keep_messages(
     for day, of_day in _by_day(deliveries, calendar):
         check_stop()
         slots = calendar.slots_of(day)
-        if slots.start not in wanted_s:
+        if slots.start not in wanted_s or day < first_stored_day(homes):
             continue
         owners = [
             each.home

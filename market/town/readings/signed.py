@@ -16,8 +16,7 @@ from market.households.household import Household, MeterPeriod
 from market.households.readings import Reading, Source, whole_day
 from market.town.folder import Town
 from market.town.meter_enrolment import MeterRefused, genuine_meter
-from market.town.periods import CORRECTION, METERS, earliest_day, keep_readings
-from market.town.readings.file_import import homes_by_meter
+from market.town.periods import CORRECTION, METERS, earliest_day, homes_by_meter, keep_readings
 from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter, FindingKind, MeterFinding, SignedDay
 from market.units import WH_PER_KWH

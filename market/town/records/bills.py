@@ -41,6 +41,12 @@ _READINGS: Final = select(readings.c.day_start_s, readings.c.home, readings.c.re
 )
 _HOME_READINGS: Final = _READINGS.where(readings.c.home == bindparam("home"))
 _SOME_READINGS: Final = _READINGS.where(readings.c.home.in_(bindparam("homes", expanding=True)))
+_UNASSIGNED: Final = select(set_aside.c.day_start_s, set_aside.c.meter, set_aside.c.reading).where(
+    _within(set_aside.c.day_start_s),
+    set_aside.c.source == Source.METER.value,
+    set_aside.c.home == "",
+    set_aside.c.meter.in_(bindparam("homes", expanding=True)),
+)
 _LAST_READ: Final = select(  # one look into the index for each home; `max` by group would read all of it
     households.c.home,
     select(readings.c.day_start_s)
@@ -85,6 +91,16 @@ class BillRecords(RecordsPart):
             rows = self._database.rows(_READINGS if home is None else _HOME_READINGS, home=home, **span)
         for day_start_s, name, reading in rows:
             found.setdefault(day_start_s, {})[name] = _READING.decode(reading)
+        return found
+
+    def unassigned_readings(
+        self, first_s: int, end_s: int, meters: Collection[str]
+    ) -> dict[int, dict[str, Reading]]:
+        """Return what meters have counted while they belonged to no home, by day and meter ID."""
+        found: dict[int, dict[str, Reading]] = {}
+        span = {"first_s": first_s, "end_s": end_s}
+        for day_start_s, meter, reading in self._rows_of(meters, _UNASSIGNED, span):
+            found.setdefault(day_start_s, {})[meter] = _READING.decode(reading)
         return found
 
     def last_read_days(self, *, before_s: int = 2**62) -> dict[str, int]:

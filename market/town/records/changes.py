@@ -83,6 +83,16 @@ class Transaction:
         """Mark a day for billing."""
         count_change(self._connection, day_start_s)
 
+    def delete_unassigned(self, before_s: Mapping[str, int]) -> None:
+        """Delete the readings that belong to no home, up to a time for each meter ID."""
+        for table in (set_aside, delivered_days):
+            unassigned = table.c.home == ""
+            stored = self._connection.execute(select(*table.primary_key).where(unassigned))
+            rows = [row._asdict() for row in stored if row.day_start_s < before_s.get(row.meter, 0)]
+            if rows:
+                same = [column == bindparam(column.name) for column in table.primary_key]
+                self._connection.execute(delete(table).where(*same), rows)
+
     def delivered(self, meter: str, day_start_s: int) -> dict[str, bytes]:
         """Return a meter's packed curves of one day from grid operators' dated messages, by direction."""
         asked = select(delivered_days).filter_by(meter=meter, day_start_s=day_start_s)

@@ -111,3 +111,20 @@ def test_a_guest_cannot_answer_for_the_family(browser, portal):  # noqa: F811
             browser.post(link, data={"name": "gus", "password": PASSWORD, "orders": "no"}).status_code == 303
         )
     assert portal.records.household("home0002").agent_orders
+
+
+def test_the_family_and_staff_see_why_an_agent_places_no_orders(app, portal, sign_in):  # noqa: F811
+    portal.records.choose_orders("home0003", allowed=False)
+    family = sign_in("home0002")
+    assert "places no orders" not in text_of(family.get("/market/trades"))
+    family.post("/home/away", data={"until": "2024-06-20"})
+    for path in ("/market/trades", "/home"):
+        assert "because you have paused it" in text_of(family.get(path))
+    with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+        staff = signed_in(app, portal, Role.STAFF)
+    statuses = [home["order_status"] for home in staff.get("/homes.json").json["listed"]]
+    assert statuses == ["ready", "paused", "not-agreed"]
+    assert "Agreed to orders: 2." in text_of(staff.get("/homes"))
+    assert "has not agreed" in text_of(staff.get("/office/homes/home0003"))
+    exported = staff.get("/office/homes.csv").text.splitlines()
+    assert [row.rpartition(",")[2] for row in exported] == ["agent_orders", "yes", "yes", "no"]
