@@ -223,6 +223,9 @@ PLUGIN_RESULTS_CHECKED: Final = 7
 PLUGIN_RISKS_ACCEPTED: Final = 7
 """The commands declare a new plug-in that a trial cannot guard only if the operator accepts it by name."""
 
+NEIGHBOURS_STAND_IN: Final = 7
+"""A peer-to-peer period can let homes cover each other's missed trades, and compensate those let down."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

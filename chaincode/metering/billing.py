@@ -2,10 +2,10 @@
 
 Everything public stands on the ledger: prices, the community's key and sums, firm trades. The home adds its
 own readings. Periods opened under rules 2 are billed `by_meter`. In older ones a trade counts as energy, and
-the bill is for the deviation from it (`costs`).
+the bill is for the deviation from it (`costs`). A peer-to-peer period can add the rule of `stand_ins`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -24,11 +24,13 @@ from chaincode.metering.by_meter import (
 )
 from chaincode.metering.firm_trades import Prepaid, Trade
 from chaincode.metering.joint_sharing import NO_SHARE, JointAllocation, JointShare
+from chaincode.metering.pool_sums import lack_spare_energy, sum_up_pools
 from chaincode.metering.prices import FREE as FREE
 from chaincode.metering.prices import Prices as Prices
 from chaincode.metering.prices import prices_of as prices_of
 from chaincode.metering.records import GainCap, Missed, Period, Sums, Trades
 from chaincode.metering.sharing import NANO_KWH_PER_WH
+from chaincode.metering.stand_ins import Delivery, HomeSlot, bill_pooled, pooled_position, terms_of
 
 NO_TRADE = Trade(0, 0)
 """A shared value for the many slots without a trade, which saves memory in large communities."""
@@ -87,6 +89,9 @@ def sums_of(period: Period, homes: Sequence[HomeEnergy], others: Missed | None =
     if not period.by_meter:
         return sharing.sum_up([_deviations(home) for home in homes], parts, rules)
     prices = prices_of(period)
+    if period.stand_ins:
+        slots = zip(*(_home_slots(home, prices) for home in homes), strict=True)
+        return sum_up_pools(slots, prices, others)
     metered_wh = [home.metered_wh for home in homes]
     agreed_wh = [_agreed(home) for home in homes]
     untraded = [_untraded(*home, prices) for home in zip(metered_wh, agreed_wh, strict=True)]
@@ -145,7 +150,7 @@ class Billing:
 
     def slots(self, home: HomeEnergy) -> list[SlotBill]:
         """Return a home's energy and money in each slot of a period that is billed by the meter."""
-        bills = self._within_utility(home)
+        bills = [bill for bill, _ in self._within_utility(home)]
         if self._joint is None:
             return bills
         return [
@@ -157,23 +162,29 @@ class Billing:
             for bill, joint in zip(bills, self.joint_shares(home), strict=True)
         ]
 
-    def _within_utility(self, home: HomeEnergy) -> list[SlotBill]:
-        """Return a home's slots as they are without a joint community, which can only reduce them."""
-        private: Sequence[Trade] = [NO_TRADE] * len(home.metered_wh)
-        if any(home.private_wh) or any(home.private_nano):
-            private = list(map(Trade, _private(home), purses_nano(home, self.prices)))
-        own = (home.metered_wh, home.with_neighbours(), private)
-        rows = (*own, self.shares(home), self._shortages)
-        bills = [
-            bill_slot(metered_wh, trade, in_private, shared_nano_kwh=shared, short=short, price=price)
-            for metered_wh, trade, in_private, shared, short, price in zip(*rows, self.prices, strict=True)
-        ]
-        if home.gain_cap is None:
-            return bills
-        return [
-            cap_gain(bill, metered_wh, trade, in_private, price=price, cap=home.gain_cap)
-            for bill, metered_wh, trade, in_private, price in zip(bills, *own, self.prices, strict=True)
-        ]
+    def deliveries(self, home: HomeEnergy) -> list[Delivery | None]:
+        """Return what became of a home's firm trade in each slot; None where the home is in no pool."""
+        if not self.sums.stand_ins:
+            return [None] * self.period.slots
+        return [delivery for _, delivery in self._within_utility(home)]
+
+    def _within_utility(self, home: HomeEnergy) -> Iterator[tuple[SlotBill, Delivery | None]]:
+        """Yield a home's slots as they are without a joint community, which can only reduce them."""
+        pools = self.sums.stand_ins
+        rows = zip(
+            _home_slots(home, self.prices), self.shares(home), self._shortages, self.prices, strict=True
+        )
+        for slot, (own, shared, short, price) in enumerate(rows):
+            delivery = None
+            if pools and (position := pooled_position(own, price)):
+                terms = terms_of(pools, slot, position.side)
+                bill, delivery = bill_pooled(own, position, terms, short=short, price=price)
+            else:
+                bill = bill_slot(*own, shared_nano_kwh=shared, short=short, price=price)
+            if home.gain_cap is not None:
+                pooled_nano_kwh = None if delivery is None else delivery.earning_nano_kwh
+                bill = cap_gain(bill, *own, price=price, cap=home.gain_cap, pooled_nano_kwh=pooled_nano_kwh)
+            yield bill, delivery
 
     def is_cut_by(self, cap: GainCap, home: HomeEnergy) -> bool:
         """Tell whether a cap on gains changes a home's bill."""
@@ -194,7 +205,10 @@ def leave_out(sums: Sums, home: HomeEnergy, period: Period | None = None) -> boo
     """
     if period is None or not period.by_meter:
         return _lack(sums, _deviations(home))
-    return _lack(sums, _untraded(home.metered_wh, _agreed(home), prices_of(period)))
+    prices = prices_of(period)
+    if sums.stand_ins:
+        return lack_spare_energy(sums.stand_ins, _home_slots(home, prices), prices)
+    return _lack(sums, _untraded(home.metered_wh, _agreed(home), prices))
 
 
 def shares_of(period: Period, sums: Sums, home: HomeEnergy) -> list[int]:
@@ -210,6 +224,13 @@ def costs_of(period: Period, sums: Sums, home: HomeEnergy) -> list[int]:
 def purses_nano(home: HomeEnergy, prices: Sequence[Prices]) -> Sequence[int]:
     """Return what a home's private trades have cost it in each slot."""
     return home.private_nano or [wh * price.inside for wh, price in zip(_private(home), prices, strict=True)]
+
+
+def _home_slots(home: HomeEnergy, prices: Sequence[Prices]) -> Iterator[HomeSlot]:
+    private: Sequence[Trade] = [NO_TRADE] * len(home.metered_wh)
+    if any(home.private_wh) or any(home.private_nano):
+        private = list(map(Trade, _private(home), purses_nano(home, prices)))
+    return map(HomeSlot._make, zip(home.metered_wh, home.with_neighbours(), private, strict=True))
 
 
 def _are_official(homes: Sequence[HomeEnergy]) -> bool:

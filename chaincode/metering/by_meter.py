@@ -32,7 +32,8 @@ class SlotBill(NamedTuple):
     shared_nano_kwh : what it has got from neighbours beyond that, or given to them
     tariff_nano : the utility's price of all that the meter has counted
     rebate_nano : what shared energy saves or earns beside the tariff; never negative
-    trade_gain_nano : the same of trades that have flowed; negative if their price is worse than the tariff
+    trade_gain_nano : the same of trades that have flowed, with any compensation for those that have not;
+        negative if their price is worse than the tariff
     unkept_nano : what trades that did not flow cost; never negative
     private_nano : reverses private trades that did not flow, which purses have paid for
     total_nano : what the slot costs, with the money that trades have moved on the ledger before
@@ -119,7 +120,7 @@ def bill_slot(
     if agreed_wh:
         agreed = agreed_wh * NANO_KWH_PER_WH
         kept = kept_wh(metered_wh, agreed_wh)
-        flowed = _flowed(kept, short)
+        flowed = flowed_nano_kwh(kept * NANO_KWH_PER_WH, short)
         worth = price.highest if agreed_wh > 0 else price.surplus
         gain = (worth * agreed_wh - paid_nano) * flowed // agreed
         flowed_purses = purses_nano * flowed // agreed
@@ -129,15 +130,27 @@ def bill_slot(
 
 
 def cap_gain(
-    bill: SlotBill, metered_wh: int, trade: Trade, private: Trade, *, price: Prices, cap: GainCap
+    bill: SlotBill,
+    metered_wh: int,
+    trade: Trade,
+    private: Trade,
+    *,
+    price: Prices,
+    cap: GainCap,
+    pooled_nano_kwh: int | None = None,
 ) -> SlotBill:
     """Return a slot's bill with the home's gain from trades limited to `_most_gain_nano`.
 
     Trades are netted, so a few Wh can carry the money of thousands that cancel each other, and the partner
-    may have paid by credit. Payments from purses are the payer's own money, and are left alone.
+    may have paid by credit. Payments from purses are the payer's own money, and are left alone. For a home
+    in a pool (`stand_ins`), `pooled_nano_kwh` is the energy that it kept or covered, which counts as flowed.
     """
     gained_nano = bill.tariff_nano - bill.rebate_nano - bill.total_nano
-    most_nano = _most_gain_nano(bill, metered_wh, trade, private, price=price, cap=cap)
+    kept_nano_kwh = abs(kept_wh(metered_wh, trade.energy_wh)) * NANO_KWH_PER_WH
+    firm_nano_kwh = min(abs(bill.flowed_nano_kwh), kept_nano_kwh)
+    if pooled_nano_kwh is not None:
+        firm_nano_kwh = abs(pooled_nano_kwh)
+    most_nano = _most_gain_nano(bill, metered_wh, firm_nano_kwh, private, price=price, cap=cap)
     excess_nano = gained_nano - most_nano
     if excess_nano <= 0:
         return bill
@@ -150,16 +163,13 @@ def cap_gain(
 
 
 def _most_gain_nano(
-    bill: SlotBill, metered_wh: int, trade: Trade, private: Trade, *, price: Prices, cap: GainCap
+    bill: SlotBill, metered_wh: int, firm_nano_kwh: int, private: Trade, *, price: Prices, cap: GainCap
 ) -> int:
     """Return the most that a home may gain from trades in a slot, compared with paying its tariff.
 
     A Wh of a firm trade that has flowed may gain the spread. One of a private trade may be free of the
     utility's price. Each metered Wh counts once, and not if it has earned a rebate.
     """
-    firm_nano_kwh = min(
-        abs(bill.flowed_nano_kwh), abs(kept_wh(metered_wh, trade.energy_wh)) * NANO_KWH_PER_WH
-    )
     private_nano_kwh = abs(kept_wh(metered_wh, private.energy_wh)) * NANO_KWH_PER_WH
     parts = (
         (max(price.highest - price.surplus, 0) + cap.margin_nano_per_wh, firm_nano_kwh),
@@ -173,12 +183,13 @@ def _most_gain_nano(
     return most // NANO_KWH_PER_WH
 
 
-def _flowed(kept: int, short: Shortage) -> int:
-    """Return how much of a home's kept trade was actually exchanged with a counterpart, in 1e-9 kWh."""
-    if kept * short.unmatched_wh <= 0:
-        return kept * NANO_KWH_PER_WH
-    flowed = (short.kept_wh - abs(short.unmatched_wh)) * NANO_KWH_PER_WH + short.covered_nano_kwh
-    return (abs(kept) * flowed // short.kept_wh) * (1 if kept > 0 else -1)
+def flowed_nano_kwh(kept_nano_kwh: int, short: Shortage) -> int:
+    """Return how much of a home's kept trade was actually exchanged with a counterpart."""
+    if kept_nano_kwh * short.unmatched_wh <= 0:
+        return kept_nano_kwh
+    all_flowed = (short.kept_wh - abs(short.unmatched_wh)) * NANO_KWH_PER_WH + short.covered_nano_kwh
+    flowed = abs(kept_nano_kwh) * all_flowed // (short.kept_wh * NANO_KWH_PER_WH)
+    return flowed if kept_nano_kwh > 0 else -flowed
 
 
 def _unkept(agreed_wh: int, paid_nano: int, *, kept: int, flowed: int, short: Shortage, price: Prices) -> int:

@@ -3,7 +3,8 @@
 The buyers' utility refunds its homes, while the sellers' utility charges its own homes at least its own price
 for the missing energy. It passes that price on, minus the members' price, which it already owes for the
 energy. It reports both the price and the missing energy itself. The buyers' utilities divide the sum in
-proportion to the undelivered purchases that they report, and never get more than that sum.
+proportion to the undelivered purchases that they report, and never get more than that sum. Where
+neighbours stand in, a charge that the sellers are spared is not passed on.
 """
 
 from collections.abc import Iterator
@@ -74,6 +75,9 @@ def _by_day(ctx: Context, period: Period, sums: Sums) -> Iterator[tuple[int, Let
         min(wh * max(price.highest - exchange, 0), MAX_NANO)
         for wh, price in zip(sales_wh, prices_of(period), strict=True)
     ]
+    if sums.stand_ins:
+        pairs = zip(sales_nano, sums.stand_ins.waived_nano, strict=True)
+        sales_nano = [max(owed_nano - waived_nano, 0) for owed_nano, waived_nano in pairs]
     purchases_wh = [max(wh, 0) for wh in sums.across.let_down_wh]
     rows = [firm_trades.by_day(slots, row) for row in (sales_wh, sales_nano, purchases_wh)]
     for day in firm_trades.days_of(slots):

@@ -15,6 +15,7 @@ from chaincode.metering.errors import PeriodHasBegun, PeriodOverlaps, PricesFina
 from chaincode.metering.kept import load_period
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import (
+    MAX_STAND_IN_SLOTS,
     Latest,
     OpenPeriod,
     Period,
@@ -36,7 +37,8 @@ def open_period(ctx: Context, request: OpenPeriod) -> Period:
     PeriodOverlaps : an earlier period of the organisation ends after it
     InvalidArgument : prices are not one or one per slot; neighbours' energy costs more than the utility's or
         earns less; parts are missing, another organisation's or twice the same home's; or bills are awaited
-        longer than they may be corrected, or than the market holds sellers' earnings
+        longer than they may be corrected, or than the market holds sellers' earnings; or `stand_ins` is set
+        in a period that shares or has more than 1,000 slots
     PriceTooHigh : a price exceeds the market's highest price
     NotFound : the caller has no account
     """
@@ -77,6 +79,7 @@ def period_of(ctx: Context, request: OpenPeriod, *, previous_end_s: int) -> Peri
         by_meter=True if ctx.rules_version >= TRADES_BILLED_BY_METER else UNSET,
         provisional=request.provisional or UNSET,
         tariff_digest=request.tariff_digest,
+        stand_ins=request.stand_ins or UNSET,
     )
 
 
@@ -92,6 +95,10 @@ def check_terms(ctx: Context, period: Period) -> None:
             raise InvalidArgument(reason="a key without parts shares nothing: leave out community_price")
     elif period.sharing is not None:
         _check_parts(period.sharing, period.organisation)
+    if period.stand_ins and (not is_peer_to_peer(period) or period.slots > MAX_STAND_IN_SLOTS):
+        raise InvalidArgument(
+            reason=f"stand_ins needs a peer-to-peer period of at most {MAX_STAND_IN_SLOTS} slots"
+        )
     transfers.free_nano(ctx, period.utility)
 
 

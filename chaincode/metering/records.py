@@ -12,7 +12,7 @@ from msgspec import UNSET, Meta, UnsetType
 from chaincode.api import Int64Array, Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import MAX_INT, HexDigest, Name, PartyId, TimeS
-from chaincode.api.versions import JOINT_COMMUNITIES, since
+from chaincode.api.versions import JOINT_COMMUNITIES, NEIGHBOURS_STAND_IN, since
 from chaincode.registry.records import Signature
 
 MAX_SLOTS = 2_980
@@ -22,6 +22,9 @@ MAX_HOMES = 1_000
 """Maximum number of homes that have fixed parts, and of homes billed in one transaction."""
 
 MAX_ROUNDS = 3
+
+MAX_STAND_IN_SLOTS = 1_000
+"""Maximum slots in a period in which neighbours stand in, so that its sums fit into one transaction."""
 
 SlotS = Literal[60, 300, 900, 1800, 3600]
 Slots = Annotated[int, Meta(ge=1, le=MAX_SLOTS)]
@@ -87,6 +90,7 @@ class Period(Record, frozen=True, kw_only=True):
     provisional : whether the prices are a fallback, which `set_prices` may replace once
     session_id, plan_nano_per_wh : the one session that plans the period, and its dual variable in each slot
     tariff_digest : SHA-256 of the whole tariff with its spot prices, VAT, fixed and peak charges
+    stand_ins : whether neighbours stand in for missed trades, which only a peer-to-peer period can choose
     """
 
     organisation: Name
@@ -105,6 +109,7 @@ class Period(Record, frozen=True, kw_only=True):
     session_id: Annotated[Name | UnsetType, since(2)] = UNSET
     plan_nano_per_wh: Row = UNSET
     tariff_digest: Digest = UNSET
+    stand_ins: Annotated[bool | UnsetType, since(NEIGHBOURS_STAND_IN)] = UNSET
 
     @property
     def has_community_price(self) -> bool:
@@ -325,6 +330,39 @@ class JointSums(Record, frozen=True, kw_only=True):
     rebate_nano: Int64Array
 
 
+class PoolSums(Record, frozen=True, kw_only=True):
+    """How the buyers or the sellers of each slot stood in for each other; `stand_ins` explains the terms.
+
+    Fields
+    ------
+    missed_wh, spare_wh, covered_wh : their missed trades, their metered energy beyond their trades, and the
+        part of that which covered missed trades; all are zero where nobody stood in
+    gain_nano_per_kwh : what covered energy gains against the tariff
+    charge_nano_per_kwh : what missed energy costs
+    """
+
+    missed_wh: Int64Array
+    spare_wh: Int64Array
+    covered_wh: Int64Array
+    gain_nano_per_kwh: Int64Array
+    charge_nano_per_kwh: Int64Array
+
+
+class StandInSums(Record, frozen=True, kw_only=True):
+    """The further sums of a period in which neighbours stand in.
+
+    Fields
+    ------
+    bonus_nano_per_kwh : what delivered energy gains beyond its price, where different prices leave money over
+    waived_nano : what sellers are not charged, because their buyers at other utilities have missed too
+    """
+
+    buyers: PoolSums
+    sellers: PoolSums
+    bonus_nano_per_kwh: Int64Array
+    waived_nano: Int64Array
+
+
 class Sums(Record, frozen=True, kw_only=True):
     """The community's sums in each slot of a period, by which its surplus was shared.
 
@@ -337,6 +375,7 @@ class Sums(Record, frozen=True, kw_only=True):
     agreed : in a period by the meter, if some trades are unmatched
     across : in a period by the meter, if the homes' trades do not add up to zero
     joint : in a joint community, once the day is matched; so never in the first version of the sums
+    stand_ins : if the period has `stand_ins`; `agreed` and `across` then count covered energy as kept
     """
 
     surplus_wh: Int64Array
@@ -345,6 +384,7 @@ class Sums(Record, frozen=True, kw_only=True):
     agreed: Annotated[AgreedSums | UnsetType, since(2)] = UNSET
     across: Annotated[AcrossSums | UnsetType, since(2)] = UNSET
     joint: Annotated[JointSums | UnsetType, since(JOINT_COMMUNITIES)] = UNSET
+    stand_ins: Annotated[StandInSums | UnsetType, since(NEIGHBOURS_STAND_IN)] = UNSET
 
 
 class HomeBill(Record, frozen=True, kw_only=True):
@@ -408,6 +448,7 @@ class OpenPeriod(Record, frozen=True, kw_only=True):
     provisional: Flag = UNSET
     tariff_digest: Digest = UNSET
     gain_cap: Annotated[GainCap | UnsetType, since(3)] = UNSET
+    stand_ins: Annotated[bool | UnsetType, since(NEIGHBOURS_STAND_IN)] = UNSET
 
 
 class SetPrices(Record, frozen=True, kw_only=True):

@@ -26,6 +26,7 @@ from chaincode.metering.by_meter import kept_wh
 from chaincode.metering.errors import AlreadyMeasured, AmountTooLarge, NothingDue
 from chaincode.metering.kept import closes_s, is_dropped, load_period, require_kept
 from chaincode.metering.periods import own_period
+from chaincode.metering.prices import prices_of
 from chaincode.metering.readings import check_time
 from chaincode.metering.records import (
     AcrossSums,
@@ -40,6 +41,7 @@ from chaincode.metering.records import (
     Period,
     Quality,
     Reconciled,
+    StandInSums,
     StateSums,
     Summed,
     Sums,
@@ -48,6 +50,7 @@ from chaincode.metering.records import (
     is_peer_to_peer,
 )
 from chaincode.metering.sharing import NANO_KWH_PER_WH, offers_wh, rounds_of
+from chaincode.metering.stand_ins import spread_of
 from chaincode.registry import homes
 from wattloom import DAY_S
 
@@ -260,6 +263,10 @@ def _check_sums(period: Period, sums: Sums) -> None:
         _check_agreed(period, sums.agreed)
     if sums.across:
         _check_across(period, sums.across)
+    if bool(period.stand_ins) != bool(sums.stand_ins):
+        raise InvalidArgument(reason="sums have stand_ins if, and only if, their period has")
+    if sums.stand_ins:
+        _check_stand_ins(period, sums.stand_ins)
     for slot, offered_wh in enumerate(offers_wh(sums)):
         if sum(each.given_nano_kwh[slot] for each in sums.rounds) > offered_wh * NANO_KWH_PER_WH:
             raise InvalidArgument(reason=f"in slot {slot} more is shared than homes had to spare")
@@ -283,6 +290,24 @@ def _check_across(period: Period, stated: AcrossSums) -> None:
     for slot, (agreed_wh, *parts) in enumerate(zip(*rows, strict=True)):
         if abs(agreed_wh) > MAX_ACROSS_WH or any(kept_wh(part, agreed_wh) != part for part in parts):
             raise InvalidArgument(reason=f"in slot {slot} more is missed than was agreed, or too much agreed")
+
+
+def _check_stand_ins(period: Period, stated: StandInSums) -> None:
+    pools = (stated.buyers, stated.sellers)
+    rates = [stated.bonus_nano_per_kwh]
+    amounts = [stated.waived_nano]
+    for pool in pools:
+        rates += [pool.gain_nano_per_kwh, pool.charge_nano_per_kwh]
+        amounts += [pool.missed_wh, pool.spare_wh, pool.covered_wh]
+    if any(len(row) != period.slots or min(row) < 0 for row in rates + amounts):
+        raise InvalidArgument(
+            reason=f"each row of stand_ins has {period.slots} numbers, none of them negative"
+        )
+    for slot, price in enumerate(prices_of(period)):
+        if any(pool.covered_wh[slot] > min(pool.missed_wh[slot], pool.spare_wh[slot]) for pool in pools):
+            raise InvalidArgument(reason=f"in slot {slot} more is covered than homes missed or had to spare")
+        if any(row[slot] > spread_of(price) for row in rates):
+            raise InvalidArgument(reason=f"in slot {slot} a charge, gain or bonus exceeds the prices' spread")
 
 
 def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highest: int) -> HomeBill:

@@ -33,7 +33,7 @@ def find_misfit(client: Client, settings: MarketSettings, at_s: int) -> str:
     has_cap: dict[str, bool] = {}
     for ref in _days(settings, market, at_s):
         with _if_found():
-            client.evaluate("metering:read_period", ref, whole(Period))
+            client.evaluate("metering:read_period", ref, Period)
             has_cap[ref.organisation] = False
             client.evaluate("metering:read_gain_cap", ref, whole(GainCap))
             has_cap[ref.organisation] = True
@@ -52,7 +52,7 @@ async def ask_misfit(client: AsyncClient, settings: MarketSettings, at_s: int) -
     has_cap: dict[str, bool] = {}
     for ref in _days(settings, market, at_s):
         with _if_found():
-            await client.evaluate("metering:read_period", ref, whole(Period))
+            await client.evaluate("metering:read_period", ref, Period)
             has_cap[ref.organisation] = False
             await client.evaluate("metering:read_gain_cap", ref, whole(GainCap))
             has_cap[ref.organisation] = True

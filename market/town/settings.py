@@ -164,6 +164,8 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
         `"firm"`, sessions make binding trades.
     cap_gains : Whether a home's gain from trades is capped at what its metered energy can be worth. This
         prevents homes from turning their credit into cash.
+    stand_ins : Whether the homes of a peer-to-peer market cover each other's missed trades, and are
+        compensated if their partners fail. It needs rules 7, and applies from the next day that is opened.
     battery_resale : Whether batteries may buy energy and sell it to neighbours. Otherwise they sell only
         energy from the home's own panels.
     may_raise_peak : Whether joint plans may have a higher peak than the same homes would have if each planned
@@ -184,6 +186,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     coordination: Literal["second-order", "admm", "none"] = "second-order"
     settlement: Literal["metered", "firm"] = "metered"
     cap_gains: bool = False
+    stand_ins: bool = False
     battery_resale: bool = False
     may_raise_peak: bool = False
     mask_in_circles: bool = False

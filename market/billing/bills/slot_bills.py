@@ -3,7 +3,8 @@
 The contract's own formula for the rebate is in `chaincode.metering.by_meter`.
 """
 
-from dataclasses import dataclass, fields
+from collections.abc import Sequence
+from dataclasses import dataclass, fields, replace
 from functools import lru_cache
 from typing import Final
 
@@ -13,6 +14,7 @@ from chaincode.metering.billing import Billing, HomeEnergy, purses_nano
 from chaincode.metering.by_meter import kept_wh
 from chaincode.metering.records import Period, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH
+from chaincode.metering.stand_ins import Delivery
 from market.billing.bills.community import whole_wh
 from market.local_time import Ints
 from market.tariffs.private_energy import PrivateSlot
@@ -43,6 +45,14 @@ class SlotBills:
     has_private_price : 1 where `purses_nano` is known, else 0
     joint_wh, joint_nano_per_wh : the part of `shared_wh` that is with other utilities' homes, and its mean
         price without the fee
+    traded_wh : firm trades with neighbours, whether or not they flowed. The delivered energy `agreed_wh` is
+        `traded_wh - own_missed_wh + covered_wh - let_down_wh`
+    own_missed_wh, replaced_wh : the part of them that the home's meter does not show, and the part of that
+        for which neighbours stood in
+    covered_wh : the further energy with which the home stood in for neighbours
+    let_down_wh : the energy that the home kept or covered, but for which the other side failed
+    pool_charge_nano, compensation_nano : where neighbours stand in, the part of `unkept_nano` that is for
+        firm trades, and what the home gets for `let_down_wh`; never negative
     """
 
     metered_wh: Ints
@@ -67,6 +77,13 @@ class SlotBills:
     has_private_price: Ints
     joint_wh: Ints
     joint_nano_per_wh: Ints
+    traded_wh: Ints
+    own_missed_wh: Ints
+    replaced_wh: Ints
+    covered_wh: Ints
+    let_down_wh: Ints
+    pool_charge_nano: Ints
+    compensation_nano: Ints
 
     @property
     def shared_nano(self) -> Ints:
@@ -100,7 +117,7 @@ class SlotBills:
                 returned_nano=int(self.private_nano[at]),
                 missed_wh=int(self.missed_wh[at]),
                 unmatched_wh=int(self.unmatched_wh[at]),
-                loss_nano=int(self.unkept_nano[at]),
+                loss_nano=int(self.unkept_nano[at] - self.pool_charge_nano[at]),
             )
             for at in np.flatnonzero(self.declared_wh | self.purses_nano)
         )
@@ -139,7 +156,8 @@ def slot_bills(period: Period, sums: Sums, home: HomeEnergy) -> SlotBills:
     billing, price_rows = _common_to_homes(_Basis(period, sums))
     if period.by_meter and not _has_trades(home):
         return _without_trades(billing, price_rows, home)
-    return _by_contract(billing, price_rows, home)
+    bills = _by_contract(billing, price_rows, home)
+    return _with_pools(bills, billing.deliveries(home)) if sums.stand_ins else bills
 
 
 def _has_trades(home: HomeEnergy) -> bool:
@@ -180,6 +198,13 @@ def _without_trades(billing: Billing, price_rows: Ints, home: HomeEnergy) -> Slo
         has_private_price=np.full_like(metered, bool(home.private_nano)),
         joint_wh=_joint_wh(joint, shared + joint, shared_wh),
         joint_nano_per_wh=joint_price,
+        traded_wh=nothing,
+        own_missed_wh=nothing,
+        replaced_wh=nothing,
+        covered_wh=nothing,
+        let_down_wh=nothing,
+        pool_charge_nano=nothing,
+        compensation_nano=nothing,
     )
 
 
@@ -190,11 +215,13 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
     metered = np.array(home.metered_wh, dtype=np.int64)
     private = declared = np.array(home.private_wh or [0] * period.slots, dtype=np.int64)
     agreed, paid = np.array(home.trades, dtype=np.int64).T
+    firm = np.array([trade.energy_wh for trade in home.with_neighbours()], dtype=np.int64)
+    nothing = np.zeros_like(metered)
     if period.by_meter:
         flowed, shared, _, rebate, gain, unkept, undone, total = np.array(
             billing.slots(home), dtype=np.int64
         ).T
-        traded = np.array([trade.energy_wh for trade in home.with_neighbours()]) + private
+        traded = firm + private
         neighbours_wh = whole_wh(flowed + shared)
         flowed_wh = np.where(shared == 0, neighbours_wh, _within(whole_wh(flowed), neighbours_wh))
         worth = np.where(flowed > 0, shortfall - fee, surplus)
@@ -206,6 +233,7 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
             for each in (kept, flowed_wh)
         )
         missed, unmatched = declared - kept_private, kept_private - flowed_private
+        own_missed = traded - kept - missed
         private = _within(flowed_private, flowed_wh)
         agreed, shared_wh, cost = flowed_wh - private, neighbours_wh - flowed_wh, total - paid
     else:
@@ -214,7 +242,7 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
         agreed_nano = paid
         shared_wh = whole_wh(shared)
         cost = np.array(billing.costs_nano(home))
-        unkept = undone = missed = unmatched = np.zeros_like(metered)
+        unkept = undone = missed = unmatched = own_missed = nothing
     joint, _, joint_price = _joint(billing, price_rows, home)
     return SlotBills(
         metered_wh=metered,
@@ -239,6 +267,41 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
         has_private_price=np.full_like(metered, bool(home.private_nano)),
         joint_wh=_joint_wh(joint, shared, shared_wh),
         joint_nano_per_wh=joint_price,
+        traded_wh=firm,
+        own_missed_wh=own_missed,
+        replaced_wh=nothing,
+        covered_wh=nothing,
+        let_down_wh=firm - own_missed - agreed,
+        pool_charge_nano=nothing,
+        compensation_nano=nothing,
+    )
+
+
+def _with_pools(bills: SlotBills, deliveries: Sequence[Delivery | None]) -> SlotBills:
+    """Itemise the slots in which the home was in a pool. There, private trades have the first claim."""
+    is_pooled = np.array([delivery is not None for delivery in deliveries])
+    rows = np.array([delivery or Delivery() for delivery in deliveries], dtype=np.int64).T
+    kept, missed, replaced, covered, let_down, charge_nano, compensation_nano = rows
+    flowed_wh = bills.agreed_wh + bills.private_wh
+    kept_private_wh = _within(bills.declared_wh, bills.metered_wh)
+    firm_wh = whole_wh(kept * NANO_KWH_PER_WH + covered - let_down)
+    private_wh = _within(_within(flowed_wh - firm_wh, kept_private_wh), flowed_wh)
+    agreed_wh = flowed_wh - private_wh
+    # The rounding goes into the covered energy if there is any, so that nobody seems let down by it.
+    covered_wh = np.where(covered == 0, 0, _within(agreed_wh + whole_wh(let_down) - kept, bills.metered_wh))
+    return replace(
+        bills,
+        agreed_wh=np.where(is_pooled, agreed_wh, bills.agreed_wh),
+        private_wh=np.where(is_pooled, private_wh, bills.private_wh),
+        missed_wh=np.where(is_pooled, bills.declared_wh - kept_private_wh, bills.missed_wh),
+        unmatched_wh=np.where(is_pooled, kept_private_wh - private_wh, bills.unmatched_wh),
+        own_missed_wh=np.where(is_pooled, missed, bills.own_missed_wh),
+        let_down_wh=np.where(is_pooled, kept + covered_wh - agreed_wh, bills.let_down_wh),
+        replaced_wh=_within(whole_wh(replaced), missed),
+        covered_wh=covered_wh,
+        agreed_nano=bills.agreed_nano + compensation_nano,
+        pool_charge_nano=charge_nano,
+        compensation_nano=compensation_nano,
     )
 
 

@@ -25,6 +25,7 @@ from market.service.duties.settlement_mode import (
     key_to_open,
     with_community_price,
     with_gain_cap,
+    with_stand_ins,
 )
 from market.service.market import Market, submit_once
 from market.tariffs.marketable import require_marketable, require_rules
@@ -182,6 +183,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
         if not period.provisional:
             await set_book_prices(market, day, market.tariff)
         period = await with_gain_cap(market, await with_community_price(market, period))
+        period = await with_stand_ins(market, period)
         await market.utility.submit("metering:open_period", period)
     except Refused:
         if await market.period(day) is None:  # otherwise an earlier attempt has succeeded

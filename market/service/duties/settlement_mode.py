@@ -6,7 +6,12 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from chaincode.api.versions import COMMUNITY_PRICE_BILLED, GAINS_CAPPED, PEER_TO_PEER_PERIODS
+from chaincode.api.versions import (
+    COMMUNITY_PRICE_BILLED,
+    GAINS_CAPPED,
+    NEIGHBOURS_STAND_IN,
+    PEER_TO_PEER_PERIODS,
+)
 from chaincode.metering.joint_records import Community
 from chaincode.metering.records import GainCap, OpenPeriod, Period, PeriodRef, is_peer_to_peer
 from market.agents.forecast.community import find_record
@@ -14,6 +19,7 @@ from market.billing.bills.key import NO_SHARING, BillingError, SharingKey
 from market.service.market import Market
 from market.tariffs.charges import CENT_PER_KWH
 from market.town.settings import TradingSettings
+from wattloom.logs import log
 
 
 def plans_only(trading: TradingSettings, period: Period) -> bool:
@@ -76,6 +82,17 @@ async def with_gain_cap(market: Market, period: OpenPeriod) -> OpenPeriod:
     return replace(period, gain_cap=GainCap(margin_nano_per_wh=margin))
 
 
+async def with_stand_ins(market: Market, period: OpenPeriod) -> OpenPeriod:
+    """Return the request to open a day on which neighbours stand in, if settings and rules allow."""
+    trading = market.settings.trading
+    if trading.kind != "peer-to-peer" or not trading.stand_ins:
+        return period
+    if (await market.utility.describe()).rules_version < NEIGHBOURS_STAND_IN:
+        log.warning(f"stand_ins has no effect until the members vote for rules {NEIGHBOURS_STAND_IN}")
+        return period
+    return replace(period, stand_ins=True)
+
+
 async def change_over(market: Market, day: date) -> list[str]:
     """Return a note if a day that has just been opened is settled differently from the day before."""
     periods = {each: await market.period(each) for each in (day - timedelta(days=1), day)}
@@ -93,6 +110,8 @@ def _describe(trading: TradingSettings, period: Period) -> str:
     sharing = f"neighbours share at {_price(period)}"
     if is_peer_to_peer(period):
         sharing = "homes trade peer-to-peer, and pay their tariff for the rest"
+    if period.stand_ins:
+        sharing += "; neighbours stand in for missed trades"
     if not period.by_meter:
         return "bills follow rules 1: a trade counts as energy even if it does not flow"
     if trading.coordination == "none":

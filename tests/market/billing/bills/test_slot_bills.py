@@ -82,3 +82,16 @@ def test_whole_wh_round_the_running_totals_of_each_direction(shared):
         for sign in (1, -1):
             exact, counted = (sum(max(sign * each, 0) for each in row[:end]) for row in (shared, found))
             assert counted == (exact + NANO_KWH_PER_WH // 2) // NANO_KWH_PER_WH
+
+
+@settings(max_examples=60, deadline=None)
+@given(st.lists(TRADING, min_size=4, max_size=8))
+def test_the_energy_and_money_of_pooled_trades_add_up_in_whole_wh(homes):
+    for billed in billed_day(TARIFF, *homes, sharing=None, stand_ins=True):
+        bills = slot_bills(billed.period, billed.sums, billed.statement.energy(billed.trades))
+        delivered_wh = bills.traded_wh - bills.own_missed_wh + bills.covered_wh - bills.let_down_wh
+        assert bills.agreed_wh.tolist() == delivered_wh.tolist()
+        price = np.where(bills.metered_wh > 0, bills.shortfall_nano_per_wh, bills.surplus_nano_per_wh)
+        undelivered_nano = bills.unkept_nano + bills.private_nano - bills.compensation_nano
+        named_nano = bills.utility_wh * price + bills.agreed_nano + undelivered_nano
+        assert (abs(bills.total_nano - named_nano) <= price).all()  # the price of one rounded Wh
