@@ -16,6 +16,7 @@ from typing import Annotated
 
 import numpy as np
 import typer
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from benchmarks.savings import Sessions, TownInMemory
@@ -78,6 +79,7 @@ class TradingTown(TownInMemory):
         for agent in self.agents:
             agent.ledger = self.ledger
         self.orders = 0
+        self.stand_ins = self.settings.trading.stand_ins
         self._mandates = [
             usual_mandate(home, self.ledger.tariff, now_s=replayed.start_s) for home in self.homes
         ]
@@ -146,7 +148,9 @@ class TradingTown(TownInMemory):
             slot_s=self.settings.slot_s,
             organisation=organisation,
         )
-        return replace(super()._period(day, plan_nano_per_wh), sharing=opened.sharing)
+        return replace(
+            super()._period(day, plan_nano_per_wh), sharing=opened.sharing, stand_ins=self.stand_ins or UNSET
+        )
 
     def _add_day(self, totals: Totals, day: date) -> None:
         """Bill a day by the contract's arithmetic, and add it to the totals."""

@@ -73,6 +73,7 @@ async def find_orders(
                 mandate=mandates[row],
                 slot_s=period.slot_s,
                 share=homes[row].boldness.share,
+                stand_ins=bool(period.stand_ins),
                 most_orders=MAX_ORDERS // len(agents),
             )
             for row, meters_wh in zip(rows, wanted, strict=True)

@@ -76,3 +76,20 @@ def test_a_large_market_has_one_order_for_each_home_so_that_all_fit_into_the_boo
 
 def test_nothing_is_ordered_where_the_fee_leaves_no_gain():
     assert orders(prices=PRICES._replace(surplus=26 * CENT)) == []
+
+
+def test_steps_that_a_price_limit_makes_equal_become_one_order():
+    tight = Mandate(limit_wh=14_000, highest_nano_per_wh=19 * CENT, lowest_nano_per_wh=20 * CENT)
+    assert orders(mandate=tight) == [(Side.BUY, 1_000, 19), (Side.BUY, 300, 17)]
+    assert orders(-DEMANDS_WH, mandate=tight) == [(Side.SELL, 1_300, 20)]
+
+
+@pytest.mark.parametrize("count", [1, 3, 14, 224])
+def test_the_ordered_energy_is_a_quantile_of_the_scenarios(count):
+    sizes_wh = np.random.default_rng(count).uniform(100, 5_000, count)
+    assert orders(sizes_wh)[0][1] == round(np.quantile(sizes_wh, 0.1, method="weibull"))
+
+
+def test_a_home_orders_more_at_its_first_limits_where_neighbours_stand_in():
+    assert orders(stand_ins=True) == [(Side.BUY, 790, 28), (Side.BUY, 360, 20), (Side.BUY, 135, 17)]
+    assert [energy_wh for _, energy_wh, _ in orders(-DEMANDS_WH, stand_ins=True)] == [790, 360, 135]
