@@ -14,12 +14,14 @@ from pathlib import Path
 from typing import Any
 
 from chaincode.accounts.contract import accounts
-from chaincode.accounts.records import Amount, Party
+from chaincode.accounts.records import Account, Amount, Party
 from chaincode.api import Caller, Int64Array
+from chaincode.api.state import Overlay, State
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.auction.contract import auction
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, PlaceOffer, PlaceOrder, RequestEnergy, SetTariff
-from chaincode.auction.records import OrderTerms, Request, Side
+from chaincode.auction.records import OrderTerms, Request, RequestStatus, Side, Slot, SlotStatus
 from chaincode.genesis import GenesisEntry, GenesisState, Organisation
 from chaincode.installed import RULES
 from chaincode.metering.contract import metering
@@ -30,6 +32,7 @@ from identity.certificates import Authority
 from network.application.application import Application
 from network.application.execution import DecidedBlock
 from network.application.rules import RuleBook
+from network.state.history import StateReader
 from network.state.store import Store
 
 DAY_S = 86_400 * 20_000
@@ -170,9 +173,26 @@ def _blocks(books: Books, due_s: int) -> tuple[list[float], list[float]]:
                 took_s = time.perf_counter() - began_s
                 used_s = time.process_time() - cpu_s
             if executed.app_hash == info.app_hash:
+                _require_settled(store)
                 return wall_ms, cpu_ms
             wall_ms.append(took_s * 1e3)
             cpu_ms.append(used_s * 1e3)
+
+
+def _require_settled(store: Store) -> None:
+    """Raise `RuntimeError` unless every book and request has traded, and no money is still locked."""
+    with store.snapshot() as view:
+        overlay = Overlay(StateReader(view))
+        books = State(overlay, "auction", read_only=True)
+        for key, slot in books.range(Slot, "slot"):
+            if slot.orders and not (slot.status is SlotStatus.SETTLED and slot.volume_wh):
+                raise RuntimeError(f"{key} is {slot.status}, and has traded {slot.volume_wh} Wh")
+        for key, request in books.range(Request, "request"):
+            if not (request.status is RequestStatus.SETTLED and request.neighbours_wh):
+                raise RuntimeError(f"{key} is {request.status}, and has traded {request.neighbours_wh} Wh")
+        for key, account in State(overlay, "accounts", read_only=True).range(Account, "account"):
+            if account.locked_nano:
+                raise RuntimeError(f"{key} still has {account.locked_nano} nano locked")
 
 
 @contextmanager
@@ -185,7 +205,7 @@ def _application(books: Books) -> Iterator[tuple[Application, Store]]:
         for key, value in values.items()
     ]
     organisation = Organisation(organisation="bench", ca_certificate=authority.certificate)
-    state = GenesisState(organisations=[organisation], carried=carried)
+    state = GenesisState(organisations=[organisation], carried=carried, rules_version=NEWEST_RULES)
     with (
         tempfile.TemporaryDirectory(prefix="wattloom-bench-") as scratch,
         Store(Path(scratch) / "data") as store,

@@ -19,6 +19,7 @@ from typing import Annotated, Final
 import numpy as np
 import typer
 
+from benchmarks.outcome import require_no_failed_timers
 from chaincode.services.delivery import asked_wh, calls_of
 from chaincode.services.messages import Announce, CallReserve, OpenProgramme
 from chaincode.services.records import EventRef, GridEvent, Promise, Service, Terms
@@ -116,6 +117,7 @@ async def live(replayed: Replayed, *, with_services: bool) -> Lived:
     homes = [each.home for each in records.households()]
     script = script_of(replayed, homes) if with_services else None
     result = await replay(replayed, speed=0, on_duty=lambda *_: None, grid=script)
+    require_no_failed_timers(town.ledger())
     if script is not None and script.refused:
         raise SystemExit(f"the ledger has refused {script.refused}")
     async with (

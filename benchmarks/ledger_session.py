@@ -8,6 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from benchmarks.outcome import require_no_failed_timers
 from chaincode.transactive.messages import SessionView
 from chaincode.transactive.records import Phase
 from market.communities.synthetic import synthetic_community
@@ -100,6 +101,7 @@ def hold(homes: int, *, slots: int = 24) -> dict[str, Any]:
         started = time.perf_counter()
         traded = trade_on(ledger, community, solvers, terms, tell=lambda _: None, progress=phases)
         seconds = time.perf_counter() - started
+        require_no_failed_timers(LedgerFolder(Path(folder) / "ledger"))
         stored = _stored(LedgerFolder(Path(folder) / "ledger"))
     iterations = len(traded.residuals)
     first, last = phases.began[Phase.ITERATING], phases.began[Phase.CONFIRMING]

@@ -25,8 +25,10 @@ from typing import Annotated, Any, Final
 import typer
 
 from benchmarks import mixed_town
+from benchmarks.outcome import require_no_failed_timers
 from benchmarks.processes import HERE, call, calling, end_of, usage_of
 from market.agents.forecast.forecasts import LOAD_DAYS
+from network.solo.folder import LedgerFolder
 
 WARM_UP: Final = "market.homes.community_solver.compile_solvers"
 """A machine compiles the solvers once, which is not the town's cost."""
@@ -81,6 +83,7 @@ def _replay(
             time.sleep(0.5)
     if child.returncode:
         return {"peak_mb": peak_mb, "failed": end_of(log) or child.returncode}
+    require_no_failed_timers(LedgerFolder(town / "ledger"))
     probed = json.loads(Path(f"{town}.steps.json").read_bytes())
     steps = probed["steps"]
     return {

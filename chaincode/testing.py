@@ -20,6 +20,7 @@ from chaincode.api.recall import Recall
 from chaincode.api.records import MAX_INT, Record, decode, encode, organisation_of
 from chaincode.api.state import MemoryReader, Overlay
 from chaincode.api.versions import (
+    BUILT_IN_TIMERS_KEPT,
     NEWEST_RULES,
     PLUGIN_RESULTS_CHECKED,
     PLUGIN_RIGHTS_DECLARED,
@@ -29,6 +30,7 @@ from chaincode.governance import plugins as plugin_rules
 from chaincode.governance.messages import SetPluginBudget
 from chaincode.governance.plugin_rights import Grant, grant_key
 from chaincode.governance.rules import OWN_NAMES
+from chaincode.lost_timers import restore_lost_timers
 from chaincode.plugins.guard import GuardedPlugin, reloads_of, with_plugins
 from chaincode.plugins.trial import messages
 from chaincode.plugins.trial.errors import NotDeterministic as NotDeterministic
@@ -170,6 +172,9 @@ class MemoryLedger:
             if contract.is_plugin and self.rules_version < PLUGIN_RESULTS_CHECKED <= rules_version:
                 key = plugin_rules.first_rules_key(contract.name, contract.version)
                 overlay.put("governance", key, encode(plugin_rules.FirstRules(version=self.rules_version)))
+        if self.rules_version < BUILT_IN_TIMERS_KEPT <= rules_version:
+            names = [name for name, contract in self.contracts.items() if contract.is_plugin]
+            restore_lost_timers(overlay, names, height=self.height + 1)
         self.committed.apply(overlay.changes)
         self.rules_version = rules_version
         self._installed |= {plugin.name: plugin for plugin in plugins}

@@ -180,7 +180,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     from chaincode.api.records import decode
     from chaincode.genesis import GenesisState, stated_clock
     from chaincode.governance.consensus import rules_at
-    from network.application.timer_alarms import suspended_timers
+    from network.application.timer_alarms import TimerMonitor
     from network.block_records import BLOCKS, TRANSACTIONS
     from network.chain.block import Block
     from network.solo.folder import LedgerFolder
@@ -195,7 +195,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
         version = read_version(view)
         rules = rules_at(StateReader(view), version.height + 1) if version else None
         transactions = sum(1 for _ in view.items(TRANSACTIONS))
-        suspended = suspended_timers(store) if version else Counter()
+        alarms = list(TimerMonitor(store).failed_timers().alarms("vote for a correction")) if version else []
     facts: dict[str, Any] = {
         "chain_id": genesis.chain_id,
         "engine": "solo",
@@ -213,8 +213,8 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     if leap := ledger.clock_guard().failing_check():
         facts["paused"] = f"{leap.sentence}. {leap.remedy}"
     show_facts(facts, as_json=as_json)
-    for function, count in sorted(suspended.items()):
-        warn(f"{function} has failed as a timer, and is suspended (timers: {count}); vote for a correction")
+    for alarm in alarms:
+        warn(alarm)
 
 
 @app.command()

@@ -22,7 +22,6 @@ from network.application.application import Application, Question
 from network.application.backfill import Backfill
 from network.application.execution import BlockResult, DecidedBlock
 from network.application.rules import RuleBook
-from network.application.timer_alarms import suspended_timers
 from network.chain.genesis import Genesis
 from network.chain.validators import ValidatorSet
 from network.private.keeper import PayloadKeeper
@@ -253,8 +252,9 @@ class Engine(ABC):
             raise Behind(now_s - self.latest()[1]) from refusal
 
     def suspended_timers(self) -> Mapping[str, int]:
-        """Return the number of suspended timers of each function."""
-        return suspended_timers(self._store)
+        """Return the number of failed timers of each function."""
+        failed = self._application.timer_monitor.failed_timers()
+        return failed.built_in | failed.plugins
 
     def is_plugin_call(self, transaction: SignedTransaction) -> bool:
         """Tell whether a transaction calls a member's own contract."""

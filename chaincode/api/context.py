@@ -12,7 +12,7 @@ from chaincode.api.private_call import PrivateCall
 from chaincode.api.recall import Recall, WithDropped
 from chaincode.api.records import EnergyWh, PriceNanoPerWh, Record, TimeS, encode
 from chaincode.api.state import Overlay, State
-from chaincode.api.versions import NEWEST_RULES
+from chaincode.api.versions import BUILT_IN_CALLS_UNCAPPED, NEWEST_RULES
 
 MAX_EVENTS = 1_000
 MAX_SCHEDULED = 1_000
@@ -257,15 +257,19 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
         """Raise `Forbidden` unless the caller has one of the roles."""
         self.caller.require_role(*roles)
 
+    def _is_capped(self) -> bool:
+        """Tell whether the limits on a call's events and timers apply."""
+        return self.rules_version < BUILT_IN_CALLS_UNCAPPED
+
     def emit(self, name: str, payload: Record) -> None:
         """Emit an event; it is discarded if the transaction is refused."""
-        if len(self.events) >= MAX_EVENTS:
+        if len(self.events) >= MAX_EVENTS and self._is_capped():
             raise InvalidArgument(reason=f"a transaction has at most {MAX_EVENTS} events")
         self.events.append(Event(contract=self.contract, name=name, payload=encode(payload)))
 
     def schedule(self, at_s: int, function: str, arguments: Record) -> None:
         """Schedule this contract's timer `function` for the first block past `at_s`."""
-        if len(self.scheduled) >= MAX_SCHEDULED:
+        if len(self.scheduled) >= MAX_SCHEDULED and self._is_capped():
             raise InvalidArgument(reason=f"a transaction schedules at most {MAX_SCHEDULED} calls")
         due = Scheduled(at_s=at_s, function=f"{self.contract}:{function}", arguments=encode(arguments))
         self.scheduled.append(due)

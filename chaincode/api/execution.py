@@ -30,6 +30,7 @@ from chaincode.api.records import Record, decode, encode
 from chaincode.api.state import LEDGER as LEDGER
 from chaincode.api.state import Overlay
 from chaincode.api.versions import (
+    BUILT_IN_TIMERS_KEPT,
     EACH_CONTRACT_RUNS_A_TIMER,
     PLUGIN_RIGHTS_DECLARED,
     PLUGIN_TIMERS_LIMITED,
@@ -282,6 +283,8 @@ def run_timers(
     has used up its budget, the plug-in's other timers wait for the next block.
 
     From rules 6 on, the timers of plug-ins have a share of the block, and a budget of work of their own.
+
+    From rules 7 on, a built-in timer that fails in any way is suspended.
     """
     exhausted = set[str]()
     built_in_work = TimerWork()
@@ -314,9 +317,11 @@ def run_timers(
             continue
         overlay.put(LEDGER, key, None)
         if is_plugin and _is_suspended(outcome.code, block.rules_version):
-            outcome = _suspend_timer(overlay, key, due, outcome)
+            outcome = _suspend_timer(overlay, key, due, outcome, group=outcome.code)
         elif is_plugin:
             plugin_timers.remove_pending(overlay, contract, encode(due))
+        elif outcome.status is not Status.OK and block.rules_version >= BUILT_IN_TIMERS_KEPT:
+            outcome = _suspend_timer(overlay, key, due, outcome, group=BUILT_IN)
         if outcome.code == BudgetExceeded.code:
             exhausted.add(contract)
         yield due, outcome
@@ -369,18 +374,21 @@ def _is_suspended(code: str, rules_version: int) -> bool:
 SUSPENDED = "suspended"
 """The prefix of a suspended timer's key, which continues with the error code and the timer's former key."""
 
+BUILT_IN = "BUILT_IN"
+"""Stands in place of the error code in the key of a built-in contract's suspended timer."""
+
 
 class TimerSuspended(Record, frozen=True, kw_only=True):
-    """Event: a plug-in's timer has failed, and waits for a new version of the plug-in or a new budget."""
+    """Event: a timer has failed, and waits for a correction; see `resume_timers`."""
 
     function: str
     at_s: int
     code: str
 
 
-def _suspend_timer(overlay: Overlay, key: str, due: Scheduled, outcome: Outcome) -> Outcome:
+def _suspend_timer(overlay: Overlay, key: str, due: Scheduled, outcome: Outcome, *, group: str) -> Outcome:
     key = key.partition(plugin_timers.REPEATS_MARK)[0]  # once it is resumed, it begins a new row
-    overlay.put(LEDGER, f"{SUSPENDED}/{outcome.code}/{key}", encode(due))
+    overlay.put(LEDGER, f"{SUSPENDED}/{group}/{key}", encode(due))
     report = TimerSuspended(function=due.function, at_s=due.at_s, code=outcome.code)
     event = Event(contract=LEDGER, name="timer_suspended", payload=encode(report))
     return msgspec.structs.replace(outcome, events=[event])

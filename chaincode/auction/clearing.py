@@ -14,6 +14,7 @@ from chaincode.api import keys as api_keys
 from chaincode.api.context import WORK_PER_BLOCK
 from chaincode.api.versions import BOOK_FEES_RECORDED, BOOK_RESULTS_ANNOUNCED
 from chaincode.auction import guests, keys, markets, prices, results, slots
+from chaincode.auction.late_settlement import without_billed_trades
 from chaincode.auction.matching import Trade, match_orders
 from chaincode.auction.merit import Quote
 from chaincode.auction.messages import BookCleared, BookSettled, ClearSlot
@@ -195,6 +196,7 @@ def clear(ctx: Context, due: ClearSlot) -> None:
         key = keys.batch(due.market_id, due.slot_start_s, due.batch)
         dues = ctx.state.get(key, Batch).dues
         ctx.state.delete(key)
+        dues = without_billed_trades(ctx, market, slot, dues)
     slot = settle_homes(ctx, market, slot, dues)
     if ctx.state.exists(following_key):
         ctx.schedule(ctx.block_time_s, "clear", following)

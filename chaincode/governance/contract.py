@@ -4,7 +4,13 @@ The vote that passes a proposal also carries it out.
 """
 
 from chaincode.api import Context, Contract, Page
-from chaincode.api.versions import CAS_REPLACEABLE, MANUFACTURERS_REMOVABLE, PLUGINS_GUARDED, PRIVATE_DATA
+from chaincode.api.versions import (
+    BUILT_IN_TIMERS_KEPT,
+    CAS_REPLACEABLE,
+    MANUFACTURERS_REMOVABLE,
+    PLUGINS_GUARDED,
+    PRIVATE_DATA,
+)
 from chaincode.governance import (
     admission,
     authorities,
@@ -153,6 +159,7 @@ governance.transaction(roles=[ADMIN], since=CAS_REPLACEABLE)(authorities.approve
 governance.transaction(roles=[ADMIN], since=PLUGINS_GUARDED)(plugins.declare_packages)
 governance.transaction(roles=[ADMIN], since=PRIVATE_DATA)(readers.declare_reader)
 governance.transaction(roles=[ADMIN], since=PRIVATE_DATA)(readers.withdraw_reader)
+governance.transaction(roles=[ADMIN], since=BUILT_IN_TIMERS_KEPT)(rules.retry_timers)
 governance.timer(proposals.expire)
 governance.timer(validators.lapse)
 governance.query()(read_proposal)

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from itertools import product
 
 from chaincode.api import Context, InvalidArgument, State
-from chaincode.api.execution import MISTAKES, resume_timers
+from chaincode.api.execution import BUILT_IN, MISTAKES, resume_timers
 from chaincode.governance import keys, seats
 from chaincode.governance.errors import NothingPlanned, TooFarAhead, UpgradePlanned, UpgradeTooSoon
 from chaincode.governance.messages import CancelUpgrade, SetParameters, Support, Upgrade
@@ -109,7 +109,7 @@ def planned_rules(state: State, height: int) -> Rules | None:
 
 
 def announce_rules(ctx: Context) -> None:
-    """In the first block under new rules, emit an event and resume the timers of upgraded plug-ins."""
+    """In the first block under new rules, emit an event and resume the timers of upgraded contracts."""
     rules = rules_in_force(ctx.state, ctx.block.height)
     if rules.from_height == ctx.block.height:
         _emit_upgraded(ctx, rules)
@@ -117,6 +117,13 @@ def announce_rules(ctx: Context) -> None:
         upgraded = [name for name, version in rules.plugins.items() if version != before.plugins.get(name)]
         for name, code in product(upgraded, MISTAKES):
             resume_timers(ctx.overlay, code, name)
+        if rules.version != before.version:
+            retry_timers(ctx)
+
+
+def retry_timers(ctx: Context) -> None:
+    """Let the suspended timers of built-in contracts run again. One that fails again is suspended again."""
+    resume_timers(ctx.overlay, BUILT_IN)
 
 
 def plan_upgrade(ctx: Context, action: Upgrade) -> None:

@@ -56,6 +56,9 @@ class PluginContext(Context, frozen=True, kw_only=True):
         """The records of the context's contract."""
         return _CheckedState(self)
 
+    def _is_capped(self) -> bool:
+        return True
+
     def emit(self, name: str, payload: Record) -> None:
         """Emit an event that every follower can read."""
         if not is_text(name) or len(name) > MAX_NAME_CHARS:

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import AlreadyExists, Context
 from chaincode.api import keys as key_parts
-from chaincode.api.versions import SERVICES_COUNT_ALL_HOMES
+from chaincode.api.versions import BUILT_IN_TIMERS_KEPT, SERVICES_COUNT_ALL_HOMES
 from chaincode.metering import keys as metering_keys
 from chaincode.metering.connection import hourly_limit_wh
 from chaincode.metering.records import Period
@@ -298,8 +298,22 @@ def close_gate(ctx: Context, ref: EventRef) -> None:
     transfers.unlock(ctx, event.buyer, event.locked_nano - needed_nano)
     event = replace(event, phase=Phase.FIRM, locked_nano=needed_nano)
     save_event(ctx, event)
-    ctx.schedule(event.end_s + PROOF_S, "expire", ref)
+    ctx.schedule(_provable_from_s(ctx, event) + PROOF_S, "expire", ref)
     ctx.emit("firm", event)
+
+
+def _provable_from_s(ctx: Context, event: GridEvent) -> int:
+    """Return when the time for an event's proof begins, which is normally the event's end.
+
+    If its day is billed before its gate closes, that timer had failed and has prevented the proof. The homes
+    keep their pay then, unless their promises have been archived.
+    """
+    if ctx.rules_version < BUILT_IN_TIMERS_KEPT:
+        return event.end_s
+    metering = ctx.within("metering").state
+    is_billed = metering.exists(metering_keys.versions(event.organisation, event.period_start_s))
+    is_archived = metering.exists(metering_keys.archive(event.organisation, event.period_start_s))
+    return ctx.block_time_s if is_billed and not is_archived else event.end_s
 
 
 def _cut(ctx: Context, event: GridEvent, wanted_w: int) -> int:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts import transfers
 from chaincode.api import AlreadyExists, Context
+from chaincode.api.versions import BUILT_IN_TIMERS_KEPT
 from chaincode.metering import keys as metering_keys
 from chaincode.metering.records import HomeBill, Quality
 from chaincode.registry.clients import require_own
@@ -80,6 +81,8 @@ def _check_phase(ctx: Context, event: GridEvent) -> None:
         raise EventTooLate(reason="the event had no proof in time", until_s=event.end_s + PROOF_S)
     if ctx.block_time_s < event.end_s:
         raise ReadingsAwaited(until_s=event.end_s + READINGS_S)
+    if event.phase is Phase.ANNOUNCED and ctx.rules_version >= BUILT_IN_TIMERS_KEPT:
+        raise ProofRefused(reason="the timer services:close_gate has not made the promises firm yet")
 
 
 def _proven(ctx: Context, event: GridEvent, promise: Promise, stated: Mapping[str, list[int]]) -> Promise:

@@ -43,10 +43,14 @@ TIMERS = {Phase.JOINING: "start", Phase.ITERATING: "update_duals", Phase.CONFIRM
 def open_step(ctx: Context, session_id: str, progress: Progress, *, within_s: int) -> Progress:
     """Start a session's next step: store its progress, schedule its deadline, and return the progress."""
     progress = replace(progress, deadline_s=ctx.block_time_s + within_s)
-    due = StepDeadline(session_id=session_id, phase=progress.phase, number=_step_number(progress))
     ctx.state.put(keys.progress(session_id), progress)
-    ctx.schedule(progress.deadline_s, TIMERS[progress.phase], due)
+    ctx.schedule(progress.deadline_s, TIMERS[progress.phase], deadline_of(session_id, progress))
     return progress
+
+
+def deadline_of(session_id: str, progress: Progress) -> StepDeadline:
+    """Return the argument of the timer that ends a session's open step."""
+    return StepDeadline(session_id=session_id, phase=progress.phase, number=_step_number(progress))
 
 
 def overdue_step(ctx: Context, due: StepDeadline) -> tuple[Session, Progress] | None:

@@ -159,4 +159,4 @@ tests:
           - exp_labels: {severity: warning, function: "shop:close"}
             exp_annotations:
               summary: shop:close has failed as a timer, and is suspended
-              description: *recovery
+              description: See "Recover from a faulty contract" or "A built-in timer has failed" in the manual.

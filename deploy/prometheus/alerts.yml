@@ -115,4 +115,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.function }} has failed as a timer, and is suspended"
-          description: *recovery
+          description: See "Recover from a faulty contract" or "A built-in timer has failed" in the manual.

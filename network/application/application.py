@@ -46,6 +46,7 @@ from network.application.execution import (
 from network.application.histories import admit_request
 from network.application.pacing import Pacing
 from network.application.rules import RuleBook, as_rule_book, open_state
+from network.application.timer_alarms import FAILED_TIMERS_QUERY, TimerMonitor
 from network.state import key_history
 from network.state.dropped import (
     DroppedReader,
@@ -148,6 +149,7 @@ class Application:
         self._admission = Admission()
         self._admitted = AdmittedTransactions()
         self._pacing = Pacing()
+        self.timer_monitor = TimerMonitor(store)
         self._runner = TrialRunner()
         self._pending: _Pending | None = None
         self._facts = self._read_facts()
@@ -383,6 +385,7 @@ class Application:
             begun = consensus.begin_block(overlay, ledger_block, block.misbehaviour)
             execution = BlockExecution(self.rules.contracts(rules), self._admission, overlay, ledger_block)
             delivered = execution.run(block.transactions)
+            self.timer_monitor.note_deleted(execution.deleted_timers)
             self._pacing.note_block(execution.plugin_share, execution.plugin_cpu_s)
             limits_after = consensus.consensus_params(overlay)
             rules_after = consensus.rules_at(overlay, block.height + 1)
@@ -479,6 +482,8 @@ class Application:
         tx = self._admission.read(raw)
         if tx.function == HISTORY_QUERY:
             return self._admit_history_query(tx)
+        if tx.function == FAILED_TIMERS_QUERY:
+            return self._admit_timers_query(tx)
         with self._committed() as overlay:
             caller = self._judge(overlay, tx, kind=Kind.QUERY, time_s=self.time_s()).caller()
         recall = Recall()
@@ -501,6 +506,16 @@ class Application:
                 return recall.read_history(request), self._world.height_of(snapshot)
 
         return Question(tx.creator, answer, recall, tx.function)
+
+    def _admit_timers_query(self, tx: SignedTransaction) -> Question:
+        with self._committed() as overlay:
+            self._judge_question(overlay, tx)
+
+        def answer() -> tuple[bytes, int]:
+            height = self._world.height
+            return encode(self.timer_monitor.failed_timers()), height
+
+        return Question(tx.creator, answer, function=tx.function)
 
     def _read_history(self, view: View, request: HistoryRequest) -> bytes:
         index = key_history.HistoryReader(view)

@@ -7,7 +7,7 @@ from time import thread_time
 
 import msgspec
 
-from chaincode.api.context import Block, Caller, Context, Event, Position
+from chaincode.api.context import Block, Caller, Context, Event, Position, Scheduled
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import LEDGER, MISTAKES, Outcome, Status, execute, refused, run_timers
@@ -15,8 +15,9 @@ from chaincode.api.plugin_share import PluginShare
 from chaincode.api.recall import Recall
 from chaincode.api.records import Record
 from chaincode.api.state import Overlay
-from chaincode.api.versions import PLUGINS_SHARE_BLOCKS
-from chaincode.governance.consensus import ConsensusLimits, Misbehaviour
+from chaincode.api.versions import BUILT_IN_TIMERS_KEPT, PLUGINS_SHARE_BLOCKS
+from chaincode.governance.consensus import ConsensusLimits, Misbehaviour, rules_at
+from chaincode.lost_timers import restore_lost_timers
 from chaincode.registry.membership import MembershipRefusal
 from network.application.admission import Admission, SeenTransaction, forget_expired_ids, remember_id
 from network.transactions import SignedTransaction
@@ -107,6 +108,8 @@ class BlockExecution:
         self.plugin_cpu_s: defaultdict[str, list[float]] = defaultdict(list)
         """The CPU time of each call of a plug-in, by function. It must never decide a result."""
         self.events: list[LedgerEvent] = []
+        self.deleted_timers: list[Scheduled] = []
+        """The built-in timers that have failed under rules which do not keep them."""
 
     def run(self, raws: Sequence[bytes]) -> list[Delivered]:
         """Run due timers and the transactions, and forget ids whose validity has passed."""
@@ -116,11 +119,16 @@ class BlockExecution:
         return delivered
 
     def _run_timers(self) -> None:
+        height = self._block.height
+        plugins = [name for name, contract in self._contracts.items() if contract.is_plugin]
+        keeps_timers = self._block.rules_version >= BUILT_IN_TIMERS_KEPT
+        if keeps_timers and rules_at(self._overlay, height - 1).version < BUILT_IN_TIMERS_KEPT:
+            restore_lost_timers(self._overlay, plugins, height=height)
         for due, outcome in run_timers(self._contracts, self._overlay, self._block):
             if outcome.status is not Status.OK:
-                log.error(
-                    "timer failed", function=due.function, height=self._block.height, reason=outcome.log
-                )
+                log.error("timer failed", function=due.function, height=height, reason=outcome.log)
+                if not keeps_timers and due.function.partition(":")[0] not in plugins:
+                    self.deleted_timers.append(due)
             self._note(b"", outcome)
 
     def _deliver(self, index: int, raw: bytes) -> Delivered:

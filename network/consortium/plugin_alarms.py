@@ -10,7 +10,7 @@ from chaincode.governance.consensus import rules_at
 from chaincode.governance.records import Rules
 from chaincode.plugins.running import functions_of_block
 from network.application.rules import RuleBook
-from network.application.timer_alarms import suspended_timers
+from network.application.timer_alarms import TimerMonitor
 from network.application.watchdog import long_calls
 from network.consortium.errors import FolderError
 from network.consortium.layout import NodeFolder, write_whole
@@ -77,8 +77,7 @@ def plugin_alarms(node: NodeFolder, *, is_running: bool) -> Iterator[str]:
             yield f"{node.name}: the others' snapshot needs the contract {contract!r}; {INSTALL}"
         if is_running:
             yield from _missing_plugins(node, newest_rules)
-        for function, count in sorted(suspended_timers(store).items()):
-            yield f"{function} has failed as a timer, and is suspended (timers: {count}); {RECOVERY}"
+        yield from TimerMonitor(store).failed_timers().alarms(RECOVERY)
 
 
 def _missing_plugins(node: NodeFolder, rules: Rules) -> Iterator[str]:

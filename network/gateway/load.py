@@ -61,16 +61,14 @@ DEFAULT_LIMITS: Final = Limits()
 
 
 class TimerMetrics(Collector):
-    """Reports the suspended timers of plug-ins."""
+    """Reports the timers that have failed."""
 
     def __init__(self, suspended: Callable[[], Mapping[str, int]]) -> None:
         self._suspended = suspended
 
     def collect(self) -> Iterator[GaugeMetricFamily]:
         """Yield the metric."""
-        timers = GaugeMetricFamily(
-            "wattloom_timers_suspended", "Failed timers of plug-ins.", labels=["function"]
-        )
+        timers = GaugeMetricFamily("wattloom_timers_suspended", "Failed timers.", labels=["function"])
         for function, count in self._suspended().items():
             timers.add_metric([function], count)
         yield timers

@@ -72,6 +72,7 @@ NOT_CALLED = {
     "governance:lapse": "as the one above, tests/chaincode/governance",
     "governance:approve_authority": "needs recorded validators, tests/market/test_stolen_ca.py",
     "registry:read_replacement": "as the one above",
+    "governance:retry_timers": "needs a timer that has failed, tests/chaincode/timers",
     "governance:move_clock": "needs a test ledger, tests/network/application/test_market_clock.py",
     "governance:declare_packages": "needs a plug-in, tests/network/faults/test_plugins.py",
     "governance:read_builds": "as the one above",

@@ -24,7 +24,7 @@ LIMITS = {
     "validity of a transaction": [transactions.MAX_VALIDITY_S],
     "record in the state; result of a call": [state.MAX_VALUE_BYTES],
     "state key": [keys.MAX_KEY_BYTES],
-    "events, and timers scheduled, by a transaction": [context.MAX_EVENTS],
+    "events, and timers scheduled, by a plug-in's call (before rules 7, by any call)": [context.MAX_EVENTS],
     "timers that run in a block": [execution.TIMERS_PER_BLOCK],
     "transactions in a block; bytes of them": [
         sequencer.MAX_BLOCK_TRANSACTIONS,

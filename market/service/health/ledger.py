@@ -20,6 +20,7 @@ from identity.parsing import load_certificate, to_seconds
 from market.service.health.moment import CheckMoment, some_of
 from market.town.ledger import endpoint_of
 from market.town.order_books import find_misfit
+from network.application.timer_alarms import FAILED_TIMERS_QUERY, FailedTimers
 from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
 from network.signing import ValidatorHealth, describe_signing
@@ -71,6 +72,13 @@ VALIDATORS: Final = CheckDefinition(
     "validators",
     "Nobody yet. The ledger stops when a third of its validators or more are down.",
     "Ask the validator's organisation to run `wattloom network status`, and to start its node.",
+)
+TIMERS: Final = CheckDefinition(
+    Part.LEDGER,
+    "timers",
+    "The homes whose trades or bills wait for that timer. Their money stays locked or unpaid.",
+    "Pay nobody by hand. Upgrade the ledger to the newest rules, which runs the timer again. If it still "
+    "fails, report the line `timer failed` from the ledger's log.",
 )
 ORDER_BOOKS: Final = CheckDefinition(
     Part.MARKET,
@@ -139,6 +147,8 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
         for check in _time(client, newest.found, newest.lag_s, town.settings.monitoring.block_age_s):
             is_own_clock = is_own and check.name == CLOCK.name and check.state is not State.OK
             yield CLOCK.failing(check.sentence, remedy=OWN_LEDGER_AHEAD) if is_own_clock else check
+        with suppress(ClientError):  # a lost gateway, or one of release 0.7.0 or earlier
+            yield _timers(client)
         if town.settings.market_id != town.settings.organisation:
             with suppress(ClientError):  # a lost gateway, which another check reports
                 misfit = find_misfit(client, town.settings, newest.found.block_time_s + DAY_S)
@@ -251,6 +261,13 @@ def _gone_on(client: Client, before: Description) -> Description | None:
             if found.height > before.height or found.block_time_s > before.block_time_s:
                 return found
     return None
+
+
+def _timers(client: Client) -> Check:
+    failed = client.evaluate(FAILED_TIMERS_QUERY, None, FailedTimers).built_in
+    if failed:
+        return TIMERS.failing(f"failed timers: {some_of(sorted(failed))}")
+    return TIMERS.ok("no built-in timer has failed")
 
 
 def _locked_out(utility: Client) -> Iterator[Check]:

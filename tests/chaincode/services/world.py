@@ -8,7 +8,7 @@ from msgspec.structs import asdict, replace
 
 from chaincode.accounts.records import Amount, Party
 from chaincode.api import Caller, Page
-from chaincode.installed import RULES
+from chaincode.installed import CONTRACTS, RULES
 from chaincode.metering.records import CommitReadings, Vouched
 from chaincode.services.delivery import calls_of
 from chaincode.services.messages import (
@@ -77,6 +77,7 @@ class Feeder(World):
     def follow(self, rules_version: int) -> None:
         self.rules_version = rules_version
         self.contracts.update(RULES[rules_version])
+        self._installed.update(CONTRACTS)
 
     def _open(self, start_s: int) -> None:
         self.open_period(slot_start_s=start_s, slots=24, correct_s=30 * DAY_S)

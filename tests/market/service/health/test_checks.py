@@ -5,9 +5,11 @@ import time
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
+from unittest.mock import patch
 
 import pytest
 
+from benchmarks.outcome import require_no_failed_timers
 from identity.certificates import Authority
 from identity.credentials import load_roots
 from identity.service.folder import ServiceFolder, Settings
@@ -20,7 +22,8 @@ from market.service.views import keeping_views
 from market.town.agenda import Duty, events_of
 from market.town.folder import SIMULATED, Town
 from market.town.heartbeat import Heartbeat, beating, file_of, write_note
-from network.client import Description
+from market.town.ledger import endpoint_of
+from network.client import Client, Description
 from tests.identity.service.thread import IdentityThread
 from tests.market.holds.thread import HoldThread
 from tests.market.holds.town import running_town
@@ -30,7 +33,7 @@ from tests.market.service.town import FIRST, TARIFF, make_town, morning_after, o
 from tests.network.waiting import wait_for
 from tests.releases.shell import attempt
 from wattloom import DAY_S
-from wattloom.ports import free_ports
+from wattloom.ports import free_address, free_ports
 from wattloom.supervision import Supervisor
 
 DAY = timedelta(days=1)
@@ -271,3 +274,26 @@ def test_a_certificate_that_a_server_has_loaded_is_checked_even_after_its_file_i
     assert found.state == "warning"
     assert "any.pem" in found.sentence
     assert checks_of(town)["market.certificates"].state == "ok"
+
+
+async def test_a_failed_built_in_timer_fails_a_check_and_shows_in_the_ledgers_status(town, monkeypatch):
+    address = free_address()
+    monkeypatch.setattr("market.town.ledger.ANY_PORT", address)
+
+    def check_timers(market):
+        options = {"ca_certificate": endpoint_of(town).ca_certificate, "clock": market.clock.seconds}
+        with Client([address], identity=town.member("auditor"), **options) as client:
+            return ledger._timers(client)
+
+    write_readings(town.inbox / "first.csv", FIRST)
+    async with opened(town) as market:
+        assert (await asyncio.to_thread(check_timers, market)).state == "ok"
+        with patch("chaincode.metering.settlement._pay_due", side_effect=KeyError):
+            await morning_after(market, FIRST)
+            await morning_after(market, FIRST + 2 * DAY)
+            await market.clock.wait_until(start_s(FIRST + 20 * DAY))
+        check = await asyncio.to_thread(check_timers, market)
+    assert (check.state, check.sentence) == ("failing", "failed timers: metering:reconcile_bills")
+    assert "metering:reconcile_bills has failed" in attempt("ledger status", town.ledger().path).stderr
+    with pytest.raises(RuntimeError, match="reconcile_bills"):
+        require_no_failed_timers(town.ledger())

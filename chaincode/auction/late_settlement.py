@@ -1,0 +1,69 @@
+"""Settling the rest of an order book after some of its homes have been billed (from rules 7 on).
+
+This happens if a book's timer has failed and runs again days later. Those bills know nothing of the trades,
+and have priced the energy by the tariff. To settle the trades too would pay for the same energy twice.
+"""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from chaincode.api import Context
+from chaincode.api.records import organisation_of
+from chaincode.api.versions import BUILT_IN_TIMERS_KEPT
+from chaincode.auction import prices
+from chaincode.auction.records import Fill, HomeSettlement, Market, Side, Slot
+from chaincode.metering import keys as metering_keys
+from chaincode.metering.archive_records import Archive
+from chaincode.metering.records import Period
+
+
+def without_billed_trades(
+    ctx: Context, market: Market, slot: Slot, dues: list[HomeSettlement]
+) -> list[HomeSettlement]:
+    """Return the settlements without the trades of homes that are billed for the slot already.
+
+    Such a buyer pays nothing more. Such a seller gets what its price exceeds the feed-in price, as far as the
+    buyers' money reaches. The rest of that money goes to the utility, which has paid for the energy.
+    """
+    if ctx.rules_version < BUILT_IN_TIMERS_KEPT or ctx.block_time_s < slot.slot_start_s:
+        return dues
+    billed = _billed_homes(ctx, [due.party_id for due in dues if due.traded_wh], slot.slot_start_s)
+    feed_in = prices.slot_rates(ctx, market, slot.slot_start_s).feed_in
+    held_nano = slot.held_nano
+    settlements = []
+    for due in dues:
+        settlement = due
+        if due.party_id in billed:
+            premium_nano = -due.owes_nano - feed_in * due.traded_wh if due.side is Side.SELL else 0
+            settlement = _lapsed(due, refund_nano=max(min(premium_nano, held_nano), 0))
+        elif held_nano + due.owes_nano < 0:  # its buyers' trades have lapsed
+            settlement = _lapsed(due, refund_nano=0)
+        held_nano += settlement.owes_nano
+        settlements.append(settlement)
+    return settlements
+
+
+def _lapsed(due: HomeSettlement, *, refund_nano: int) -> HomeSettlement:
+    """Return a settlement without energy, whose first order carries the refund."""
+    fills = [
+        Fill(order_id=fill.order_id, energy_wh=0, amount_nano=0 if place else -refund_nano)
+        for place, fill in enumerate(due.fills)
+    ]
+    return replace(due, traded_wh=0, owes_nano=-refund_nano, fills=fills)
+
+
+def _billed_homes(ctx: Context, homes: Sequence[str], at_s: int) -> set[str]:
+    """Return the homes that have a bill for a time, or whose period of that time is archived."""
+    state = ctx.within("metering").state
+    billed: set[str] = set()
+    for organisation in sorted({organisation_of(home) for home in homes}):
+        own = [home for home in homes if organisation_of(home) == organisation]
+        for _, archive in state.range(Archive, "archive", organisation):
+            if archive.slot_start_s <= at_s < archive.end_s:
+                billed.update(own)
+        for _, period in state.range(Period, "period", organisation):
+            start_s = period.slot_start_s
+            if start_s <= at_s < period.end_s:
+                billed.update(home for home in own if state.exists(metering_keys.bill(home, start_s)))
+    return billed
