@@ -30,6 +30,7 @@ NAMES: Final = frozenset(
         later("Traded, not used or delivered"),
         later("Agreed but not delivered or used"),
         later("Price returned for private energy that was not delivered or used"),
+        later("Compensation for trades that others missed"),
         later("Bought in private"),
         later("Sold in private"),
         later("already paid"),

@@ -149,8 +149,8 @@ def as_cents(nano_per_wh: int | None, digits: str = "0.####") -> str:
 
 
 def cents_column(nano_per_wh: int) -> str:
-    """Format a price in cents per kWh with at least two decimals, so that a table's rows line up."""
-    return as_cents(nano_per_wh, "0.00##")
+    """Format a price in cents per kWh with two decimals, so that a table's rows line up."""
+    return as_cents(nano_per_wh, "0.00")
 
 
 def cent_price(nano_per_wh: int) -> str:

@@ -30,6 +30,8 @@ SERVICES = "services"
 
 FROM_NEIGHBOURS = "Energy from neighbours"
 TO_NEIGHBOURS = "Energy sold to neighbours"
+MISSED_TRADES = "Agreed but not delivered or used"
+COMPENSATION = "Compensation for trades that others missed"
 
 BOUGHT_IN_PRIVATE, SOLD_IN_PRIVATE = "Bought in private, already paid", "Sold in private, already paid"
 """How the names of lines begin whose energy purses have paid for; their amount is zero."""
@@ -50,6 +52,7 @@ class Delivered:
     not_flowed_nano : what trades that did not flow cost it, in periods that are billed by the meter
     private_nano : reverses private trades that did not flow, which purses have paid for
     private : the slots with private trades; their energy is in `neighbours_wh`, at no price
+    compensation_nano : what it receives from the homes that missed their trades
     """
 
     slot_start_s: int
@@ -63,6 +66,7 @@ class Delivered:
     not_flowed_nano: int = 0
     private_nano: int = 0
     private: tuple[PrivateSlot, ...] = ()
+    compensation_nano: int = 0
 
     @classmethod
     def alone(cls, slot_start_s: int, slot_s: int, metered_wh: Ints) -> "Delivered":
@@ -351,7 +355,8 @@ def _income_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> I
 def _money_lines(delivered: Delivered) -> list[InvoiceLine]:
     """Return the lines of trades that did not flow: no energy was supplied, so they bear no fee or VAT."""
     amounts = {
-        "Agreed but not delivered or used": delivered.not_flowed_nano,
+        MISSED_TRADES: delivered.not_flowed_nano,
+        COMPENSATION: -delivered.compensation_nano,
         "Private trades reversed": delivered.private_nano,
     }
     return [InvoiceLine("trades", name, Decimal(0), "", None, nano) for name, nano in amounts.items() if nano]

@@ -23,6 +23,10 @@ from market.billing.bank.journal import Decision, Journal, Movement, MovementSou
 from market.billing.bank.write_offs import changes_in
 from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, PrintedNumbers
+from market.billing.invoicing.trade_figures import (
+    BookedTrades,
+    TradedEnergy,
+)
 from market.billing.vat import TREATMENTS
 from market.tariffs.invoice_lines import to_cents
 
@@ -36,13 +40,15 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
     ------
     kind : invoice, correction, or carried for a small correction that stands on a later invoice; instalment,
         or deducted on the invoice that settles one; charge, credit, cancellation or reissue
-    income_cents : what the home is paid for energy and services, without VAT
+    income_cents : what the home is paid for energy and services, and all other lines without VAT
     credit_cents, due_cents : of the whole document, in its first row: earnings that stay in the home's
         account, or (negative) earlier ones that pay; and what is left for the bank to move
     invoice_number, credit_note_number, vat_treatment, income_treatment : set where there are ranges or
         treatments; the last is the home's, and gives the rate of `self_billed_vat_cents`
     dated_on : set if the document bears another date than `issued_on`; it is then in that date's export
     customer_number : set if the customer had one on the day of issue
+    supplies_cents, missed_trades_cents, compensation_cents : parts of `income_cents`; self-billed VAT is on
+        the first. These and the fields of `TradedEnergy` are set if any row of the export has trades
     """
 
     number: int
@@ -69,6 +75,15 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
     income_treatment: str | UnsetType = UNSET
     dated_on: date | UnsetType = UNSET
     customer_number: str | UnsetType = UNSET
+    supplies_cents: int | UnsetType = UNSET
+    missed_trades_cents: int | UnsetType = UNSET
+    compensation_cents: int | UnsetType = UNSET
+    agreed_kwh: Decimal | UnsetType = UNSET
+    missed_kwh: Decimal | UnsetType = UNSET
+    covered_kwh: Decimal | UnsetType = UNSET
+    missed_by_partners_kwh: Decimal | UnsetType = UNSET
+    stood_in_kwh: Decimal | UnsetType = UNSET
+    delivered_kwh: Decimal | UnsetType = UNSET
 
 
 class BankRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -162,6 +177,9 @@ def make_export(
     changes = changes_of(issued)
     written = [each for each in issued if _cut(each.document_date, month) == month]
     invoices = [row for each in written for row in _invoice_rows(each, changes[each.number])]
+    booked = [change.trades for document in written for change in changes[document.number]]
+    if any(booked):
+        invoices = list(map(_with_trades, invoices, booked))
     repeats = shown_twice(books.journal)
     known = books.journal.movements.values()
     movements = [replace(each, cents=0) if each.movement_id in repeats else each for each in known]
@@ -315,6 +333,22 @@ def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Itera
             due_cents=0 if at else issued.payment.due_cents,
             **(more if any(more.values()) else {}),
         )
+
+
+def _with_trades(row: InvoiceRow, trades: BookedTrades | UnsetType) -> InvoiceRow:
+    """Add the parts of a row's income, and its purchases and sales together."""
+    trades = trades or BookedTrades()
+    energy_kwh = {
+        name.replace("_wh", "_kwh"): Decimal(getattr(trades, name)).scaleb(-3)
+        for name in TradedEnergy.__struct_fields__
+    }
+    return replace(
+        row,
+        supplies_cents=row.income_cents - trades.not_supplied_cents,
+        missed_trades_cents=trades.missed_trades_cents,
+        compensation_cents=trades.compensation_cents,
+        **energy_kwh,
+    )
 
 
 def _row_kind(issued: IssuedInvoice, change: Difference, *, is_own: bool) -> str:

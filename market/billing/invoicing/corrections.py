@@ -9,12 +9,17 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date
 
-from msgspec.structs import replace
+from msgspec import UNSET, UnsetType
+from msgspec.structs import asdict, replace
 
-from market.billing.invoicing.home_month import DayFigures, HomeMonth
+from market.billing.invoicing.home_month import DayFigures, HomeMonth, trades_of
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
+from market.billing.invoicing.trade_figures import (
+    BookedTrades,
+    add_up,
+)
 from market.billing.vat import is_taxed_otherwise
-from market.tariffs.invoice_lines import NANO_PER_CENT
+from market.tariffs.invoice_lines import COMPENSATION, MISSED_TRADES, NANO_PER_CENT
 
 TOTALS = ("net_cents", "vat_cents", "income_cents", "income_vat_cents")
 
@@ -41,6 +46,10 @@ class InvoicedMonth:
         """The month's daily figures, from the most recent invoice or carried difference."""
         return self.carried[-1].days if self.carried else self.latest.days
 
+    @property
+    def _trades(self) -> list[BookedTrades | UnsetType]:
+        return [_booked_trades(self.latest), *(change.trades for change in self.carried)]
+
     def difference_to(self, now: HomeMonth | IssuedInvoice) -> Difference:
         """Return the difference between the month's new figures and those invoiced."""
         totals = {
@@ -56,6 +65,7 @@ class InvoicedMonth:
             days=now.days,
             vat_treatment=now.invoice.vat_treatment,
             income_treatment=now.invoice.income_treatment,
+            trades=trades_less(_booked_trades(now), *self._trades),
             **totals,
         )
 
@@ -66,7 +76,7 @@ class InvoicedMonth:
         if not is_taxed_otherwise(self.latest.invoice, now.invoice):
             return [difference]
         back = {name: getattr(difference, name) - getattr(whole, name) for name in (*TOTALS, "ledger_nano")}
-        return [whole, replace(whole_of(self.latest), **back)]
+        return [whole, replace(whole_of(self.latest), trades=trades_less(UNSET, *self._trades), **back)]
 
     def is_changed_by(self, difference: Difference) -> bool:
         """Tell whether a difference amounts to at least a cent, or changes the home's meter readings."""
@@ -115,6 +125,10 @@ def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:
                 if before
                 else [whole_of(document.of_month(month))]
             )
+        if document.kind is DocumentKind.CANCELLATION and document.extras.cancels in changes:
+            # A cancellation has only totals, so its parts come from the document that it cancels.
+            cancelled = changes[document.extras.cancels][0]
+            own = [replace(whole_of(document), trades=trades_less(UNSET, cancelled.trades))]
         changes[document.number] = [
             *(own or [whole_of(document)]),
             *document.differences,
@@ -134,5 +148,26 @@ def whole_of(issued: IssuedInvoice) -> Difference:
         days=issued.days,
         vat_treatment=issued.invoice.vat_treatment,
         income_treatment=issued.invoice.income_treatment,
+        trades=_booked_trades(issued),
         **{name: getattr(issued.invoice, name) for name in TOTALS},
     )
+
+
+def trades_less(
+    whole: BookedTrades | UnsetType, *parts: BookedTrades | UnsetType
+) -> BookedTrades | UnsetType:
+    """Subtract bookkeeping figures. An unset value stands for zeros, also in the result."""
+    rest = add_up(BookedTrades, [whole] if whole else [], less=[part for part in parts if part])
+    return UNSET if rest == BookedTrades() else rest
+
+
+def _booked_trades(month: HomeMonth | IssuedInvoice) -> BookedTrades | UnsetType:
+    lines = [line for line in month.invoice.income if not line.is_supplied]
+    booked = BookedTrades(
+        **asdict(trades_of(month.days).both_sides),
+        # The line of a further meter has that meter's label in its name too.
+        missed_trades_cents=sum(line.cents for line in lines if MISSED_TRADES in line.name),
+        compensation_cents=sum(line.cents for line in lines if COMPENSATION in line.name),
+        not_supplied_cents=sum(line.cents for line in lines),
+    )
+    return UNSET if booked == BookedTrades() else booked

@@ -15,12 +15,17 @@ from numpy.typing import NDArray
 
 from chaincode.api import Record
 from chaincode.metering.billing import HomeEnergy
-from chaincode.metering.records import Period, Quality, Sums
+from chaincode.metering.records import Period, Quality, Sums, is_peer_to_peer
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.billing.bills.split_statement import SplitStatement
 from market.billing.invoicing.meter_section import MeterShare
+from market.billing.invoicing.trade_figures import (
+    TradedSlots,
+    TradeTotals,
+    traded_energy_wh,
+)
 from market.local_time import Ints, local_time
 from market.tariffs.invoice_lines import (
     NANO_PER_CENT,
@@ -89,6 +94,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
     signed : set if the ledger has the signature of the home's meter for the day
     from_other_utilities_wh, to_other_utilities_wh : the part of the energy from and to neighbours that was
         shared with other utilities' homes; unset if there was none
+    trades, peer_to_peer : from format 8 on, set on a day with trades, and on a day of a peer-to-peer market
     """
 
     day: date
@@ -105,6 +111,13 @@ class DayFigures(Record, frozen=True, kw_only=True):
     signed: bool | UnsetType = UNSET
     from_other_utilities_wh: int | UnsetType = UNSET
     to_other_utilities_wh: int | UnsetType = UNSET
+    trades: TradeTotals | UnsetType = UNSET
+    peer_to_peer: bool | UnsetType = UNSET
+
+
+def trades_of(days: Sequence[DayFigures]) -> TradeTotals:
+    """Return the traded energy of some days."""
+    return TradeTotals.summed([day.trades for day in days if day.trades])
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -137,6 +150,7 @@ class HomeMonth:
     other_meters: Sequence[MeterShare] = ()
     charges_alone: Sequence[InvoiceLine] = ()
     income_alone: Sequence[InvoiceLine] = ()
+    traded: TradedSlots | None = None
 
     @property
     def rebate_nano(self) -> int:
@@ -188,17 +202,20 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         wrong.append(f"the invoice has {cents:.1f} cents that neither the ledger nor the tariff explains")
     estimated = {each.period.slot_start_s for each in billed if each.statement.estimated}
     signed = {each.period.slot_start_s for each in billed if each.bill.quality is Quality.SIGNED}
+    peer_to_peer = {day.period.slot_start_s for day in billed if is_peer_to_peer(day.period)}
+    traded_wh = traded_energy_wh(slots) * by_meter  # rules 1 do not ask whether a trade was delivered
     return HomeMonth(
         party_id=billed[0].bill.party_id,
         delivered=delivered,
         ledger_nano=slots.total_nano,
         invoice=invoice,
         reconciliation=reconciliation,
-        days=tuple(_days_of(tariff, delivered, slots, estimated, signed)),
+        days=tuple(_days_of(tariff, delivered, slots, traded_wh, estimated, signed, peer_to_peer)),
         open_nano=sum(each.bill.due_nano for each in billed),
         wrong=tuple(wrong),
         rebates_nano=slots.rebate_nano,
         served=served,
+        traded=TradedSlots.of(slots, starts, traded_wh),
     )
 
 
@@ -221,6 +238,7 @@ def delivered_of(
         not_flowed_nano=int(slots.unkept_nano.sum()),
         private_nano=int(slots.private_nano.sum()),
         private=slots.private_slots(starts),
+        compensation_nano=int(slots.compensation_nano.sum()),
     )
     bought_wh = np.maximum(neighbours_wh, 0)
     on_trades = np.where(
@@ -233,7 +251,9 @@ def delivered_of(
         - plain.fed_in_wh * prices.feed_in
         + bought_wh * prices.neighbours
     )
-    named = by_tariff + plain.neighbours_nano + slots.unkept_nano + slots.private_nano
+    named = (
+        by_tariff + plain.neighbours_nano + slots.unkept_nano + slots.private_nano - slots.compensation_nano
+    )
     missing = slots.total_nano + on_trades - named
     agreed = slots.agreed_wh + slots.private_wh
     beyond = slots.metered_wh - agreed
@@ -342,7 +362,13 @@ def _faults(tariff: Tariff, billed: BilledPeriod, slots: SlotBills, expected: In
 
 
 def _days_of(
-    tariff: Tariff, delivered: Delivered, slots: SlotBills, estimated: Container[int], signed: Container[int]
+    tariff: Tariff,
+    delivered: Delivered,
+    slots: SlotBills,
+    traded_wh: Ints,
+    estimated: Container[int],
+    signed: Container[int],
+    peer_to_peer: Container[int],
 ) -> Iterator[DayFigures]:
     starts_s = delivered.starts_s
     days = tariff.calendar(starts_s).day
@@ -359,7 +385,8 @@ def _days_of(
         np.maximum(-slots.joint_wh, 0),
     )
     sums = np.add.reduceat(np.array(rows), firsts, axis=1).T.tolist()
-    for first, (*row, from_others_wh, to_others_wh) in zip(firsts, sums, strict=True):
+    traded_by_day = np.split(traded_wh, firsts[1:], axis=1)
+    for first, (*row, from_others_wh, to_others_wh), day_wh in zip(firsts, sums, traded_by_day, strict=True):
         day = date.fromordinal(int(days[first]))
         figures = dict(zip(DayFigures.__struct_fields__[1:], row, strict=False))
         start_s = int(starts_s[first])
@@ -369,5 +396,7 @@ def _days_of(
             signed=start_s in signed or UNSET,
             from_other_utilities_wh=from_others_wh or UNSET,
             to_other_utilities_wh=to_others_wh or UNSET,
+            trades=TradeTotals.of(day_wh) or UNSET,
+            peer_to_peer=start_s in peer_to_peer or UNSET,
             **figures,
         )

@@ -16,6 +16,9 @@ from market.billing.invoicing.home_month import DayFigures, Reconciliation
 from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.billing.invoicing.meter_section import Metered, MeterShare
 from market.billing.invoicing.payment import InvoicePayment
+from market.billing.invoicing.trade_figures import (
+    BookedTrades,
+)
 from market.tariffs.invoice_lines import Invoice
 
 
@@ -29,6 +32,7 @@ class Difference(Record, frozen=True, kw_only=True):
     ledger_nano : what it adds to the ledger's amounts
     days : that month's days as they stand with it
     vat_treatment, income_treatment : as in `Invoice`
+    trades : from format 8 on, set if it changes any of those figures
     """
 
     month: date
@@ -42,6 +46,7 @@ class Difference(Record, frozen=True, kw_only=True):
     days: tuple[DayFigures, ...]
     vat_treatment: str | UnsetType = UNSET
     income_treatment: str | UnsetType = UNSET
+    trades: BookedTrades | UnsetType = UNSET
 
     @property
     def total_cents(self) -> int:
@@ -119,6 +124,9 @@ class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 
 PLAIN: Final = Special()
+
+_ADDED_TO_DAYS: Final = ("rebate_nano", "estimated", "late_prices_nano", "signed", "trades", "peer_to_peer")
+"""The figures that older invoices lack, so that a difference in them is no correction."""
 
 
 class PrintedNumbers(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -318,9 +326,6 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         before = {each.day: each for each in self.before_days}
         for after in self.days:
             earlier = before.get(after.day, after)
-            alike = msgspec.structs.replace(earlier, rebate_nano=after.rebate_nano, estimated=after.estimated)
-            alike = msgspec.structs.replace(
-                alike, late_prices_nano=after.late_prices_nano, signed=after.signed
-            )
-            if alike != after:  # older invoices state neither
+            added = {name: getattr(after, name) for name in _ADDED_TO_DAYS}
+            if msgspec.structs.replace(earlier, **added) != after:
                 yield earlier, after

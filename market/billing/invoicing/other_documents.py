@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from market.billing.bank.rules import due_date
 from market.billing.choices import chosen
 from market.billing.customers import Customer, Utility
-from market.billing.invoicing.corrections import TOTALS
+from market.billing.invoicing.corrections import TOTALS, trades_less
 from market.billing.invoicing.home_month import Reconciliation
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, Reissued, Special
 from market.billing.invoicing.months import days_of
@@ -147,7 +147,8 @@ def with_reissues(new: IssuedInvoice, documents: Iterable[IssuedInvoice]) -> Iss
 
 def negated(change: Difference) -> Difference:
     """Return the bookkeeping entry that reverses `change`; its ledger amount is zero."""
-    return replace(change, ledger_nano=0, days=(), **{name: -getattr(change, name) for name in TOTALS})
+    totals = {name: -getattr(change, name) for name in TOTALS}
+    return replace(change, ledger_nano=0, days=(), trades=trades_less(UNSET, change.trades), **totals)
 
 
 def _one_line(text: str, net_cents: int, vat_cents: int, vat_percent: Decimal, currency: str) -> Invoice:

@@ -12,6 +12,10 @@ from market.billing.bills.services import by_slot
 from market.billing.invoicing.home_month import HomeMonth
 from market.billing.invoicing.new_invoice import NewInvoice
 from market.billing.invoicing.split_invoice import split_table
+from market.billing.invoicing.trade_figures import (
+    TradedEnergy,
+    TradedSlots,
+)
 from market.local_time import Ints, local_time
 from market.tariffs.charges import by_name, sum_of_rates
 from market.tariffs.private_energy import PrivateSlot
@@ -45,12 +49,19 @@ TARIFF_COLUMN = "billed_by_tariff"
 """Extra column for a month with days billed off the ledger: their slots' cost at the tariff."""
 
 PRIVATE_COLUMNS = ("private_kwh", "private_price")
-"""Last extra columns, for a month with private trades.
+"""Extra columns, for a month with private trades.
 
 They have the part of the neighbours' energy that purses have paid for, and its price per kWh, if known.
 """
 
-LATER_COLUMNS = (SERVICES_COLUMN, TARIFF_COLUMN, *PRIVATE_COLUMNS)
+TRADE_COLUMNS = (
+    *(name.replace("_wh", "_kwh") for name in TradedEnergy.__struct_fields__),
+    "missed_trades",
+    "compensation",
+)
+"""Last extra columns, for a month with trades. Sales are negative; both amounts are in `paid_on_ledger`."""
+
+LATER_COLUMNS = (SERVICES_COLUMN, TARIFF_COLUMN, *PRIVATE_COLUMNS, *TRADE_COLUMNS)
 
 EMPTY_TABLE = f"{','.join(COLUMNS)}\n".encode()
 
@@ -100,6 +111,7 @@ def _month_table(figures: HomeMonth, tariff: Tariff) -> str:
         if by_start:
             columns[name] = _money_cells([by_start.get(start_s, 0) for start_s in starts_s], decimals=9)
     columns |= _private_columns(delivered.private, starts_s)
+    columns |= _trade_columns(figures.traded, delivered.starts_s)
     return "\n".join(map(",".join, [tuple(columns), *zip(*columns.values(), strict=True)])) + "\n"
 
 
@@ -133,6 +145,18 @@ def _private_columns(private: Sequence[PrivateSlot], starts_s: Sequence[int]) ->
         name: [cells.get(start_s, "") for start_s in starts_s]
         for name, cells in zip(PRIVATE_COLUMNS, (energy, prices), strict=True)
     }
+
+
+def _trade_columns(traded: TradedSlots | None, starts_s: Ints) -> dict[str, Sequence[str]]:
+    """Return the `TRADE_COLUMNS` by name; nothing for a month without trades."""
+    if traded is None:
+        return {}
+    rows = np.zeros((len(TRADE_COLUMNS), len(starts_s)), dtype=np.int64)
+    places = np.searchsorted(starts_s, traded.starts_s)
+    rows[:, places] = np.vstack([traded.energy_wh, traded.charge_nano, traded.compensation_nano])
+    cells = [_kwh_cells(energy_wh) for energy_wh in rows[:-2]]
+    cells += [_money_cells(amounts_nano.tolist(), decimals=9) for amounts_nano in rows[-2:]]
+    return dict(zip(TRADE_COLUMNS, cells, strict=True))
 
 
 def price_cell(nano_per_wh: int | None) -> str:

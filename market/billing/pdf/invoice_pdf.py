@@ -26,6 +26,7 @@ from market.billing.pdf.invoice_sentences import (
     title_of,
     transfer_reference,
 )
+from market.billing.pdf.invoice_trades import draw_trades
 from market.billing.pdf.letter import Letter
 from market.billing.pdf.logo import Logo
 from market.billing.pdf.paper import LEFT, PALE, ROW, WIDTH
@@ -108,6 +109,7 @@ class _Invoice(Letter):
                 self.add_page()
             draw_energy(self, issued, words)
             self._remarks([" ".join(rebate_sentences(issued, words))], day_sentences(issued, words))
+        draw_trades(self, issued, words)
         draw_meters(self, issued, words, self._table)
         draw_instalments(self, issued, words)
         draw_months(self, issued, words)

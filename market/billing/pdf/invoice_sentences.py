@@ -14,6 +14,9 @@ from market.tariffs.invoice_lines import to_cents
 MAX_DAYS: Final = 6
 """Most changed days that a correction lists."""
 
+NAMES_DIRECTIONS: Final = 8
+"""From this format on, a correction says whether energy was drawn or fed in."""
+
 
 def title_of(issued: IssuedInvoice, words: Wording) -> str:
     """Return the document's kind and number, such as Invoice 17."""
@@ -142,6 +145,9 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     if more_cents > 0:
         more = words.money(more_cents)
         sentences.append(words.say("This invoice is %(amount)s worse for you than that.", amount=more))
+    elif more_cents and any(day.peer_to_peer for day in issued.days):
+        less = words.money(-more_cents)
+        sentences.append(words.say("This invoice is %(amount)s better for you than that.", amount=less))
     if (
         rebate_cents
         and rebate_cents != -more_cents
@@ -172,6 +178,7 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
         yield words.say(
             "We bill the energy that your grid operator has counted as shared. Your supplier bills the rest."
         )
+    yield from _change_of_kind(issued, words)
     if issued.other_meters:
         yield words.say(
             "The chart and the rebate are for your own meter. All other amounts include your other meters."
@@ -198,6 +205,19 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
         yield words.say("Billed by the exchange's prices, which came late: %(days)s.", days=days)
     if days := words.days(issued.left_out):
         yield words.say("This invoice leaves out these days: %(days)s.", days=days)
+
+
+def _change_of_kind(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
+    on_ledger = [day for day in issued.days if day.by_tariff_nano is None]
+    sharing = words.days(day.day for day in on_ledger if not day.peer_to_peer)
+    trading = words.days(day.day for day in on_ledger if day.peer_to_peer)
+    if sharing and trading:
+        yield words.say(
+            "The kind of market changed. Days with sharing and its rebate: %(sharing)s. Days on which all "
+            "energy that you did not trade was billed at your tariff: %(trading)s.",
+            sharing=sharing,
+            trading=trading,
+        )
 
 
 def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
@@ -246,11 +266,8 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     for before, after in read[:MAX_DAYS]:
         if issued.by_official_split:
             yield from _changed_shares(before, after, words)
-            continue
-        energy = {"before": words.kwh(before.metered_wh, 3), "after": words.kwh(after.metered_wh, 3)}
-        yield words.say(
-            "%(day)s: %(after)s kWh in place of %(before)s kWh", day=words.day(after.day), **energy
-        )
+        else:
+            yield _changed_reading(before, after, words, has_direction=issued.format >= NAMES_DIRECTIONS)
     if days := words.days(after.day for _, after in read[MAX_DAYS:]):
         yield words.say("More days with other readings: %(days)s", days=days)
     if days := words.days(after.day for before, after in changed if before.metered_wh == after.metered_wh):
@@ -259,6 +276,21 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
             if issued.by_official_split
             else words.say("Other amounts of energy from or to neighbours: %(days)s", days=days)
         )
+
+
+def _changed_reading(before: DayFigures, after: DayFigures, words: Wording, *, has_direction: bool) -> str:
+    day = words.day(after.day)
+    if not has_direction or min(before.metered_wh, after.metered_wh) >= 0:
+        energy = {"before": words.kwh(before.metered_wh, 3), "after": words.kwh(after.metered_wh, 3)}
+        return words.say("%(day)s: %(after)s kWh in place of %(before)s kWh", day=day, **energy)
+
+    def net(energy_wh: int) -> str:
+        if energy_wh < 0:
+            return words.say("%(kwh)s kWh net feed-in", kwh=words.kwh(-energy_wh, 3))
+        return words.say("%(kwh)s kWh net consumption", kwh=words.kwh(energy_wh, 3))
+
+    energy = {"before": net(before.metered_wh), "after": net(after.metered_wh)}
+    return words.say("%(day)s: %(after)s in place of %(before)s", day=day, **energy)
 
 
 def _changed_shares(before: DayFigures, after: DayFigures, words: Wording) -> Iterator[str]:

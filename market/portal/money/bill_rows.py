@@ -48,6 +48,9 @@ def _row(line: BillLine, rates: VatRates) -> BillRow:
         state = gettext("Not delivered or used")
         if line.way is TradeKind.UNKEPT:
             return BillRow("market", gettext("Missed trades"), line.amount_nano, line, state=state)
+        if line.way is TradeKind.COMPENSATED:
+            state = gettext("Others missed their trades")
+            return BillRow("market", gettext("Compensation"), line.amount_nano, line, state=state)
         title = (
             gettext("Private sale, taken back")
             if line.amount_nano > 0

@@ -19,11 +19,20 @@ from market.billing.bills.key import BillingError
 from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.billing.invoicing.home_month import delivered_of
 from market.billing.invoicing.self_billing import vat_status
+from market.billing.invoicing.trade_figures import (
+    TradeTotals,
+    traded_energy_wh,
+)
 from market.households.household import Household
 from market.local_time import Ints
 from market.office.customers.lookup import customer_of
 from market.portal.context import Portal
-from market.portal.money.trading_result import TradingResult, gains_by_trading_nano, results_with_vat
+from market.portal.money.trading_result import (
+    TradingResult,
+    gains_by_trading_nano,
+    private_part,
+    results_with_vat,
+)
 from market.read_model.records import AccountMovement, BillRecord, Fact, MovementKind
 from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
 from market.tariffs.private_energy import PrivateSlot, PrivateTotals, Shortfall
@@ -43,6 +52,8 @@ class TradeKind(StrEnum):
     UTILITY = "utility"
     UNKEPT = "unkept"
     """Money only: the cost of trades that were not delivered."""
+    COMPENSATED = "compensated"
+    """Money only: what the home gets from those that missed their trades."""
     REVERSED = "reversed"
     """Money only: the refund of private trades that were not delivered."""
 
@@ -89,6 +100,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
         the homes of other utilities in a joint community
     trading_gain_nano : the estimated gain of its trades against not trading; negative: a loss. None if it has
         no trade with a known price
+    trades : the energy that was agreed, missed, covered and delivered; None without trades
     """
 
     day: date
@@ -111,6 +123,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     unused: Shortfall | None = None
     undelivered: Shortfall | None = None
     trading_gain_nano: int | None = None
+    trades: TradeTotals | None = None
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
@@ -184,7 +197,9 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
     except _NotKnown:
         slots, tariff_nano, rebate_nano, private = [], None, None, None
         joint_wh = np.zeros(0, dtype=np.int64)
+        trades = None
     else:
+        trades = TradeTotals.of(traded_energy_wh(figures))
         joint_wh = figures.joint_wh
         private = figures.private_slots(np.array(starts))
         slots = _slots(figures, starts, private, by_meter=by_meter)
@@ -208,6 +223,7 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         takes_part=household.takes_part(day),
         on_invoice=share_of(portal, household, bill, vat_rates(portal, household, day), earned_nano),
         private=PrivateTotals.of(private) if private else None,
+        trades=trades,
         unused=Shortfall.of(private or (), is_purchase=True),
         undelivered=Shortfall.of(private or (), is_purchase=False),
         from_other_utilities_wh=int(joint_wh.clip(min=0).sum()),
@@ -262,6 +278,19 @@ def _trading_results(
     return results_with_vat(starts, _figures(portal, home, bill)[0], firm_wh, gains_nano, rates)
 
 
+def trade_totals(portal: Portal, home: str, bill: BillRecord) -> TradeTotals | None:
+    """Return a bill's traded energy; None without trades, or while it is being corrected."""
+    try:
+        return _trade_totals(portal, home, bill)
+    except _NotKnown:
+        return None
+
+
+@lru_cache(8_000)  # as for results
+def _trade_totals(portal: Portal, home: str, bill: BillRecord) -> TradeTotals | None:
+    return TradeTotals.of(traded_energy_wh(_figures(portal, home, bill)[0]))
+
+
 def _firm_wh(portal: Portal, party_id: str, starts: range) -> list[int]:
     """Return what a home's firm trades have bought from neighbours in each slot; negative: sold."""
     firm = portal.views.firm_trades(party_id, starts)
@@ -279,7 +308,9 @@ def private_slots_in(portal: Portal, home: str, delivery: range) -> list[Private
         figures = slot_figures(portal, home, bill)
         if figures and (slots := figures.private_slots(np.array(starts))):
             firm_wh = _firm_wh(portal, bill.party_id, starts)
-            found += [each._replace(firm_wh=firm_wh[starts.index(each.start_s)]) for each in slots]
+            for slot in slots:
+                place = starts.index(slot.start_s)
+                found.append(slot if private_part(figures, place) else slot._replace(firm_wh=firm_wh[place]))
     return [each for each in found if delivery.start - slot_s < each.start_s < delivery.stop]
 
 
@@ -461,6 +492,7 @@ def _ways(slots: SlotBills, *, by_meter: bool) -> dict[TradeKind, tuple[Ints, In
         TradeKind.SHARED: (slots.shared_wh, shared_nano),
         TradeKind.UTILITY: (slots.utility_wh, nothing),
         TradeKind.UNKEPT: (nothing, slots.unkept_nano),
+        TradeKind.COMPENSATED: (nothing, -slots.compensation_nano),
         TradeKind.REVERSED: (nothing, slots.private_nano),
     }
     rest_nano = slots.total_nano - sum(nano for _, nano in ways.values())

@@ -54,6 +54,7 @@ from market.portal.money.hourly_energy import hourly_energy
 from market.portal.money.netting import netted_slots
 from market.portal.money.private_notes import private_notes
 from market.portal.money.savings import Savings, gain_in, saved_in, savings_of
+from market.portal.money.trade_notes import missed_money_notes, missed_sentences, traded_rows
 from market.portal.people.access import sees_customer
 from market.portal.periods import Period, asked_period
 from market.read_model.records import AccountMovement, Fact, MovementKind
@@ -61,6 +62,9 @@ from market.tariffs.invoice_lines import NANO_PER_CENT
 from market.units import NANO, WH_PER_KWH
 
 bp = Blueprint("money", __name__)
+bp.add_app_template_global(missed_money_notes)
+bp.add_app_template_global(missed_sentences)
+bp.add_app_template_global(traded_rows)
 bp.add_app_template_global(hourly_energy)
 bp.add_app_template_global(netted_slots)
 bp.add_app_template_global(private_notes)
@@ -376,6 +380,7 @@ def line_name(line: BillLine) -> str:
         (TradeKind.SHARED, False): gettext("to neighbours, shared"),
         (TradeKind.UTILITY, False): gettext("to your utility"),
         (TradeKind.UNKEPT, False): gettext("Agreed but not delivered or used"),
+        (TradeKind.COMPENSATED, False): gettext("Compensation for trades that others missed"),
         (TradeKind.REVERSED, False): gettext(
             "Price returned for private energy that was not delivered or used"
         ),

@@ -178,7 +178,7 @@ def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord,
         for prices in ((buy, sell), rates.gross(buy, sell))
     )
     # Purses, the return of their price, and unkept trades bear no VAT.
-    taxed_nano = by_slot_nano + net_purses_nano(slots) + slots.unkept_nano
+    taxed_nano = by_slot_nano + net_purses_nano(slots) + slots.unkept_nano - slots.compensation_nano
     energy_vat_nano = rates.on(taxed_nano, slots.metered_wh)
     return SavedDay(
         day=day,

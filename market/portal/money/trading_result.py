@@ -15,6 +15,14 @@ from market.local_time import Ints
 from market.tariffs.invoice_share import VatRates
 
 
+class PrivatePart(msgspec.Struct, frozen=True):
+    """The private trades' part of the figures of a `TradingResult`."""
+
+    traded_wh: int
+    delivered_wh: int
+    unkept_nano: int
+
+
 class TradingResult(msgspec.Struct, frozen=True, kw_only=True):
     """The final result of all of a home's trades in a billed slot, with the grid fee and VAT.
 
@@ -24,6 +32,8 @@ class TradingResult(msgspec.Struct, frozen=True, kw_only=True):
     paid_nano : what that has cost in the end, from its account and its purses; negative: has earned
     unkept_nano : the part of `paid_nano` that the bill charges for energy that was not delivered
     gain_nano : the estimated gain against not trading; negative: a loss
+    compensation_nano : what it gets from the homes that missed their trades; `paid_nano` is net of this
+    private : set if private trades were settled apart from firm ones, because neighbours stand in for those
     """
 
     traded_wh: int
@@ -31,6 +41,8 @@ class TradingResult(msgspec.Struct, frozen=True, kw_only=True):
     paid_nano: int
     unkept_nano: int
     gain_nano: int
+    compensation_nano: int = 0
+    private: PrivatePart | None = None
 
 
 def net_purses_nano(slots: SlotBills) -> Ints:
@@ -61,6 +73,7 @@ def gains_by_trading_nano(period: Period, sums: Sums, slots: SlotBills) -> dict[
     price is unknown are left out.
     """
     has_trade = (slots.agreed_wh | slots.paid_nano | slots.unkept_nano | slots.declared_wh) != 0
+    has_trade |= slots.compensation_nano != 0
     is_priced = (slots.declared_wh == 0) | (slots.has_private_price == 1)
     places = np.flatnonzero(has_trade & is_priced).tolist()
     if not places:
@@ -78,7 +91,7 @@ def results_with_vat(
     delivered_wh = slots.agreed_wh + slots.private_wh
     invoiced_nano = slots.agreed_nano + slots.fee_nano_per_wh * np.maximum(delivered_wh, 0)
     # Purses, the return of their price, and unkept trades bear no VAT.
-    untaxed_nano = net_purses_nano(slots) + slots.unkept_nano
+    untaxed_nano = net_purses_nano(slots) + slots.unkept_nano - slots.compensation_nano
     results = {}
     for start_s, gain_nano in gains_nano.items():
         place = starts.index(start_s)
@@ -90,5 +103,16 @@ def results_with_vat(
             paid_nano=round((1 + rate) * int(invoiced_nano[place])) + untaxed,
             unkept_nano=int(slots.unkept_nano[place]),
             gain_nano=gain_nano + round(rate * (gain_nano + untaxed)),
+            compensation_nano=int(slots.compensation_nano[place]),
+            private=private_part(slots, place),
         )
     return results
+
+
+def private_part(slots: SlotBills, place: int) -> PrivatePart | None:
+    """Return the private trades' part of a slot; None if all trades share its result in proportion."""
+    of_pool = slots.replaced_wh, slots.covered_wh, slots.pool_charge_nano, slots.compensation_nano
+    if not slots.declared_wh[place] or not any(row[place] for row in of_pool):
+        return None
+    unkept_nano = slots.unkept_nano[place] - slots.pool_charge_nano[place]
+    return PrivatePart(int(slots.declared_wh[place]), int(slots.private_wh[place]), int(unkept_nano))

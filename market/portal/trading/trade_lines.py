@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from market.portal.money.trading_result import TradingResult
+from market.portal.money.trading_result import PrivatePart, TradingResult
 
 
 class Outcome(NamedTuple):
@@ -47,8 +47,10 @@ class TradeLine(NamedTuple):
 
     @property
     def missed_wh(self) -> int:
-        """The traded energy that the bill does not count."""
-        return 0 if self.outcome is None else round(abs(self.energy_wh - self.outcome.delivered_wh))
+        """The traded energy that the bill does not count. A home that stands in delivers more instead."""
+        if self.outcome is None:
+            return 0
+        return max(round(abs(self.energy_wh) - abs(self.outcome.delivered_wh)), 0)
 
 
 def with_outcomes(lines: Sequence[TradeLine], results: Mapping[int, TradingResult]) -> list[TradeLine]:
@@ -74,15 +76,26 @@ def with_outcomes(lines: Sequence[TradeLine], results: Mapping[int, TradingResul
 
 
 def _share(result: TradingResult, line: TradeLine) -> Outcome | None:
-    """Return a trade's part of a slot. Bills count the same share of all of a home's trades as delivered."""
+    """Return a trade's part of a slot. Trades that are settled together share the result in proportion."""
+    traded_wh, delivered_wh, unkept_nano = _settled_with(result, line)
     slots = len(line.traded_s)
-    share = line.energy_wh / slots / result.traded_wh if result.traded_wh else 0
+    share = line.energy_wh / slots / traded_wh if traded_wh else 0
     if line.agreed_nano is None or not 0 < share <= 1:
         return None
-    delivered_nano = line.agreed_nano / slots * result.delivered_wh / result.traded_wh
-    paid_nano = delivered_nano + share * result.unkept_nano
-    untraded_nano = result.paid_nano + result.gain_nano
-    return Outcome(share * result.delivered_wh, paid_nano, share * untraded_nano - paid_nano)
+    paid_nano = line.agreed_nano / slots * delivered_wh / traded_wh + share * unkept_nano
+    untraded_nano = float(result.paid_nano + result.gain_nano)
+    if result.delivered_wh:
+        untraded_nano *= delivered_wh / result.delivered_wh
+    return Outcome(share * delivered_wh, paid_nano, share * untraded_nano - paid_nano)
+
+
+def _settled_with(result: TradingResult, line: TradeLine) -> tuple[int, int, int]:
+    """Return the traded Wh, delivered Wh and net charge of all trades that are settled with a line."""
+    private = result.private or PrivatePart(0, 0, 0)
+    if result.private and line.kind in ("private", "declared"):
+        return private.traded_wh, private.delivered_wh, private.unkept_nano
+    unkept_nano = result.unkept_nano - result.compensation_nano - private.unkept_nano
+    return result.traded_wh - private.traded_wh, result.delivered_wh - private.delivered_wh, unkept_nano
 
 
 def _rest(result: TradingResult, taken: Sequence[Outcome | None]) -> Outcome | None:

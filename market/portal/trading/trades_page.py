@@ -8,11 +8,14 @@ import msgspec
 from flask import Blueprint, render_template
 
 from chaincode.auction.records import Order
+from market.billing.invoicing.trade_figures import (
+    TradeTotals,
+)
 from market.households.household import Household
 from market.negotiation.terms import Side
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.money.home_bills import trading_gains_nano, trading_results, vat_rates
+from market.portal.money.home_bills import trade_totals, trading_gains_nano, trading_results, vat_rates
 from market.portal.money.trading_result import TradingResult
 from market.portal.real_prices import private_price, with_vat
 from market.portal.trading.books import SHOWN_S, OpenBook, OpenBooks, OwnOrder, open_books
@@ -44,6 +47,7 @@ class OwnTrades(msgspec.Struct, frozen=True, kw_only=True):
     orders : without suggested prices
     gains_nano : for each billed day, what its trades gained against not trading, by the start of their slot
     results : for the same days and slots, the trades' final amount and their gain, both with VAT
+    energy : for the same days, the energy that was agreed, missed, covered and delivered
     """
 
     orders: OpenBooks
@@ -52,6 +56,7 @@ class OwnTrades(msgspec.Struct, frozen=True, kw_only=True):
     automatic: list[AutomaticTrades]
     gains_nano: dict[date, dict[int, int]]
     results: dict[date, dict[int, TradingResult]] = {}
+    energy: dict[date, TradeTotals] = {}
 
 
 @bp.get("/market/trades", endpoint="show")
@@ -77,6 +82,16 @@ def trades_by_day(figures: OwnTrades, site: DeskSite) -> dict[date, list[TradeLi
     return by_day
 
 
+@bp.app_template_global()
+def largest_amount_nano(days: list[tuple[date, list[TradeLine]]], figures: OwnTrades) -> float:
+    """Return the largest amount or gain in the list, which decides the unit of all of them."""
+    lines = [line for _, of_day in days for line in of_day]
+    amounts_nano: list[float] = [line.paid_nano or 0 for line in lines]
+    amounts_nano += [line.outcome.gain_nano for line in lines if line.outcome]
+    amounts_nano += [sum(slot.gain_nano for slot in day.values()) for day in figures.results.values()]
+    return max(map(abs, amounts_nano), default=0)
+
+
 def _own_trades() -> OwnTrades:
     portal = the_portal()
     household = own_household()
@@ -89,14 +104,16 @@ def _own_trades() -> OwnTrades:
         automatic=_automatic_trades(portal, household, orders.orders),
         gains_nano={},
     )
-    gains_nano, results = {}, {}
+    gains_nano, results, energy = {}, {}, {}
     for day in trades_by_day(figures, site):
         start_s = portal.slots_of(day).start
         for bill in portal.views.bills(portal.town.party(household.home), start_s, start_s + 1):
             gains_nano[day] = dict(trading_gains_nano(portal, household.home, bill))
             rates = vat_rates(portal, household, day)
             results[day] = dict(trading_results(portal, household.home, bill, rates))
-    return msgspec.structs.replace(figures, gains_nano=gains_nano, results=results)
+            if totals := trade_totals(portal, household.home, bill):
+                energy[day] = totals
+    return msgspec.structs.replace(figures, gains_nano=gains_nano, results=results, energy=energy)
 
 
 def _automatic_trades(portal: Portal, household: Household, listed: list[OwnOrder]) -> list[AutomaticTrades]:

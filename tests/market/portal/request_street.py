@@ -5,6 +5,7 @@ The utility asks 20 ct, of which 4 ct are the grid fee, and pays 6 ct. On the da
 """
 
 import asyncio
+import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, closing, contextmanager
 from datetime import timedelta
@@ -90,11 +91,13 @@ class Street:
 
 
 @contextmanager
-def request_street(path, *, kind="sharing", bob_owes_vat=False):
+def request_street(path, *, kind="sharing", bob_owes_vat=False, stand_ins=False):
     """Yield the street at 08:00 on `DAY`, with an account for each home."""
     make_town(path, [Household(home=name, meter=name.upper(), since=FIRST, until=DAY) for name in NAMES])
     (path / "tariff.yaml").write_text(TARIFF)
-    (path / "market.toml").write_text(with_kind((path / "market.toml").read_text(), kind))
+    settings = re.sub(r"(?m)^stand_ins.*\n", "", with_kind((path / "market.toml").read_text(), kind))
+    rule = "\nstand_ins = true" if stand_ins else ""
+    (path / "market.toml").write_text(settings.replace("\nkind = ", f"{rule}\nkind = ", 1))
     town = Town(path)
     bob = "Bob Maier, owes_vat: true, vat_id: ATU12345675" if bob_owes_vat else "Bob Maier"
     (path / "customers.yaml").write_text(CUSTOMERS.replace("Bob Maier", bob) + "  cid: {name: Cid Berg}\n")

@@ -14,10 +14,9 @@ from tests.market.portal.request_street import CENT_NANO, CENT_NANO_PER_WH, DAY,
 from tests.market.portal.stored_trades import declared, paid_trade, text_of
 
 
-@pytest.fixture(scope="module")
-def billed(tmp_path_factory):
+def billed_street(folder, *, stand_ins):
     """Bob sells Ann 3 kWh by order and 1 kWh in private, all at 9 ct, and feeds in only half of it."""
-    with request_street(tmp_path_factory.mktemp("amounts") / "town", kind="peer-to-peer") as street:
+    with request_street(folder / "town", kind="peer-to-peer", stand_ins=stand_ins) as street:
         for name, side, price_ct in (("ann", "buy", "13"), ("bob", "sell", "9")):
             order = {"side": side, "slot": NOON_S, "energy_kwh": "3", "price_ct": price_ct}
             assert confirm(street.browser(name), "/market/orders", order).status_code == 303
@@ -31,6 +30,16 @@ def billed(tmp_path_factory):
         yield street, path
 
 
+@pytest.fixture(scope="module")
+def billed(tmp_path_factory):
+    yield from billed_street(tmp_path_factory.mktemp("amounts"), stand_ins=False)
+
+
+@pytest.fixture(scope="module")
+def with_stand_ins(tmp_path_factory):
+    yield from billed_street(tmp_path_factory.mktemp("stand-ins"), stand_ins=True)
+
+
 def test_a_private_trade_bears_only_its_share_of_the_cost_of_missed_trades(billed):
     street, path = billed
     bob = street.browser("bob")
@@ -42,9 +51,38 @@ def test_a_private_trade_bears_only_its_share_of_the_cost_of_missed_trades(bille
     assert bob.get(f"{path}.json").json["shortfall"]["loss_nano"] == 2 * 7 * CENT_NANO
 
 
-def test_the_row_of_automatic_trades_tells_how_much_was_not_delivered(billed):
+def test_the_row_of_automatic_trades_tells_that_some_was_not_delivered(billed):
     street, _ = billed
     # An order that the portal does not know as a person's counts as the agent's.
     with patch.object(type(street.portal.accounts.orders), "since", return_value=[]):
         listed = text_of(street.browser("ann"), "/market/trades")
-    assert "3.00 kWh bought Partly delivered 1.50 kWh were not delivered or not used." in listed
+    assert "3.00 kWh bought Partly delivered" in listed
+
+
+@pytest.mark.parametrize("rule", ["billed", "with_stand_ins"])
+@pytest.mark.parametrize("page", ["/market/trades", f"/money/day/{DAY}"])
+def test_the_list_and_the_bill_say_who_missed_the_energy(request, rule, page):
+    street, _ = request.getfixturevalue(rule)
+    bought = "You bought 4.00 kWh, and 2.00 kWh were delivered: the sellers did not feed in 2.00 kWh."
+    sold = "You sold 4.00 kWh, and 2.00 kWh were delivered: your home did not feed in 2.00 kWh."
+    assert bought in text_of(street.browser("ann"), page)
+    assert sold in text_of(street.browser("bob"), page)
+
+
+def test_with_stand_ins_a_private_sale_is_kept_first_and_the_buyer_is_compensated(with_stand_ins):
+    street, _ = with_stand_ins
+    assert "Private sale you get + 9 ct" in text_of(street.browser("bob"), "/market/trades")
+    ann = street.browser("ann")
+    bill = ann.get(f"/money/day/{DAY}.json").json
+    amounts_ct = {line["way"]: line["amount_nano"] / CENT_NANO for line in bill["lines"]}
+    assert (amounts_ct["compensated"], amounts_ct["utility"]) == (-1.5 * 7, 2 * 20)
+    # Half of her order arrived, at 13 ct and VAT, and the compensation is 10.5 ct.
+    assert "Purchase 12.9 ct" in text_of(ann, "/market/trades")
+
+
+def test_one_large_amount_puts_the_whole_list_into_euros(billed):
+    street, _ = billed
+    with patch("market.portal.trading.desk_wording.NANO", 20 * CENT_NANO):
+        listed = text_of(street.browser("ann"), "/market/trades")
+    assert "Purchase €0.23" in listed
+    assert "Private purchase €0.07" in listed

@@ -192,7 +192,7 @@ def test_an_invoice_without_vat_needs_no_vat_id_or_address(tmp_path):
 
 
 def test_every_sentence_has_a_translation_with_its_values_and_none_is_left_over():
-    readers = [(f"{name}.py", "python") for name in ("pdf/*", "vat", "wording", "letters/*")]
+    readers = [(f"{name}.py", "python") for name in ("pdf/*", "vat", "wording", "letters/*", "invoicing/*")]
     sentences = {
         found[2] for found in extract_from_dir(BILLING, readers, keywords={"say": None, "later": None})
     }
