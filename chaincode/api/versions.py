@@ -226,6 +226,9 @@ PLUGIN_RISKS_ACCEPTED: Final = 7
 NEIGHBOURS_STAND_IN: Final = 7
 """A peer-to-peer period can let homes cover each other's missed trades, and compensate those let down."""
 
+ORDER_BATCHES: Final = 7
+"""A utility can send the orders of homes whose agents have delegated that to it, many in one transaction."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

@@ -13,13 +13,14 @@ from chaincode.api import Context
 from chaincode.api import keys as api_keys
 from chaincode.api.context import WORK_PER_BLOCK
 from chaincode.api.versions import BOOK_FEES_RECORDED, BOOK_RESULTS_ANNOUNCED
-from chaincode.auction import guests, keys, markets, prices, results, slots
+from chaincode.auction import batches, guests, keys, markets, prices, results, slots
 from chaincode.auction.late_settlement import without_billed_trades
 from chaincode.auction.matching import Trade, match_orders
 from chaincode.auction.merit import Quote
 from chaincode.auction.messages import BookCleared, BookSettled, ClearSlot
 from chaincode.auction.records import (
     Batch,
+    BatchedPart,
     Fill,
     HomeSettlement,
     Market,
@@ -154,19 +155,19 @@ def finish_settlement(ctx: Context, market: Market, slot: Slot) -> Slot:
 
 
 def _settle_home(ctx: Context, market: Market, slot: Slot, due: HomeSettlement) -> None:
-    where = (market.market_id, slot.slot_start_s, due.party_id)
-    held = slots.load_exposure(ctx, *where)
-    if due.side is not None and due.ordered_wh > due.traded_wh:
-        unsold_wh = due.ordered_wh - due.traded_wh
-        flow = market.slot(slot.slot_start_s)
-        held = slots.reduce_exposure(held, due.side, unsold_wh)
+    flow = market.slot(slot.slot_start_s)
+    batched = due.batched or BatchedPart()
+    unsold_wh = due.ordered_wh - due.traded_wh
+    if due.side is not None and unsold_wh:
         slots.promise(ctx, due.party_id, flow, due.side, -unsold_wh)
-    slots.save_exposure(
-        ctx, market.market_id, slot.slot_start_s, replace(held, fills=[*held.fills, *due.fills])
-    )
+    if due.fills:
+        held = slots.load_exposure(ctx, market.market_id, slot.slot_start_s, due.party_id)
+        if due.side is not None:
+            held = slots.reduce_exposure(held, due.side, unsold_wh - batched.unsold_wh)
+        held = replace(held, fills=[*held.fills, *due.fills])
+        slots.save_exposure(ctx, market.market_id, slot.slot_start_s, held)
     if due.traded_wh:
-        flow = market.slot(slot.slot_start_s)
-        fee_nano = sum(fill.fee_nano or 0 for fill in due.fills)
+        fee_nano = batched.fee_nano + sum(fill.fee_nano or 0 for fill in due.fills)
         slots.record_trade(ctx, due.party_id, flow, _bought_wh(due), paid_nano=due.owes_nano)
         slots.record_prepaid(ctx, market, due.party_id, flow, Prepaid(paid_nano=fee_nano))
 
@@ -188,10 +189,13 @@ def clear(ctx: Context, due: ClearSlot) -> None:
     following = replace(due, batch=due.batch + 1)
     following_key = keys.batch(due.market_id, due.slot_start_s, following.batch)
     announces = ctx.rules_version >= BOOK_RESULTS_ANNOUNCED and not ctx.state.exists(following_key)
-    ctx.take_work(slot.orders if due.batch == 0 else BATCH_WORK + announces * slot.orders // 4)
+    orders = slot.orders + batches.load_index(ctx, due.market_id, due.slot_start_s).orders
+    ctx.take_work(orders if due.batch == 0 else BATCH_WORK + announces * orders // 4)
     if due.batch == 0:
         slot, dues = _matched(ctx, market, slot)
-        dues = _postpone(ctx, market, slot, dues)
+        dues = _postpone(
+            ctx, market, slot, dues, homes_now=HOMES_PER_BLOCK if orders <= WORK_PER_BLOCK else 0
+        )
     else:
         key = keys.batch(due.market_id, due.slot_start_s, due.batch)
         dues = ctx.state.get(key, Batch).dues
@@ -210,6 +214,8 @@ def _matched(ctx: Context, market: Market, slot: Slot) -> tuple[Slot, list[HomeS
     void = ctx.block_time_s >= slot.slot_start_s
     where = (market.market_id, api_keys.number(slot.slot_start_s))
     orders = [order for _, order in ctx.state.range(Order, "order", *where)]
+    batched = batches.load_orders(ctx, market.market_id, slot.slot_start_s)
+    orders += [order for _, by_place in batched for order in by_place.values()]
     bids = [order for order in orders if order.terms.side is Side.BUY]
     asks = [order for order in orders if order.terms.side is Side.SELL]
     trades = [] if void else _match(market, bids, asks)
@@ -221,6 +227,8 @@ def _matched(ctx: Context, market: Market, slot: Slot) -> tuple[Slot, list[HomeS
         dues = _with_fees(dues, bids)
     dues = [*dues, *_forfeited(ctx, market, where, void=void)]
     slot = _closed(slot, bids, asks, trades, void=void)
+    if batched:
+        dues = batches.save_fills(ctx, market, slot, batched, dues)
     cleared = BookCleared(
         market_id=market.market_id,
         slot_start_s=slot.slot_start_s,
@@ -262,12 +270,14 @@ def _closed(
     )
 
 
-def _postpone(ctx: Context, market: Market, slot: Slot, dues: list[HomeSettlement]) -> list[HomeSettlement]:
+def _postpone(
+    ctx: Context, market: Market, slot: Slot, dues: list[HomeSettlement], *, homes_now: int
+) -> list[HomeSettlement]:
     """Return the settlements for this block, and store the rest in batches for the following blocks."""
-    for number, waiting in enumerate(_batches(dues[HOMES_PER_BLOCK:]), start=1):
+    for number, waiting in enumerate(_batches(dues[homes_now:]), start=1):
         key = keys.batch(market.market_id, slot.slot_start_s, number)
         ctx.state.put(key, Batch(dues=waiting))
-    return dues[:HOMES_PER_BLOCK]
+    return dues[:homes_now]
 
 
 def _batches(dues: Sequence[HomeSettlement]) -> Iterator[list[HomeSettlement]]:

@@ -5,10 +5,16 @@ is the other party to every payment, and auditors see all of them. The ledger's 
 requests, and drop the records of past days.
 """
 
+from msgspec.structs import replace
+
 from chaincode.api import Context, Contract, Page
 from chaincode.api import keys as api_keys
 from chaincode.api.records import LAST_TIME_S
+from chaincode.api.versions import ORDER_BATCHES
 from chaincode.auction import (
+    batch_orders,
+    batches,
+    book_pages,
     clearing,
     keys,
     markets,
@@ -62,7 +68,9 @@ def read_slot(ctx: Context, request: SlotRef) -> Slot:
     SlotDropped : the slot's day lies more than eight days back, and this is not an archive node
     """
     retention.require_kept(ctx, request.market_id, request.slot_start_s)
-    return slots.load_slot(ctx, request.market_id, request.slot_start_s)
+    slot = slots.load_slot(ctx, request.market_id, request.slot_start_s)
+    batched = batches.load_index(ctx, request.market_id, request.slot_start_s)
+    return replace(slot, orders=slot.orders + batched.orders, bids=slot.bids + batched.bids)
 
 
 def read_exposure(ctx: Context, request: ExposureRef) -> Exposure:
@@ -75,7 +83,7 @@ def read_exposure(ctx: Context, request: ExposureRef) -> Exposure:
     """
     _require_concerned(ctx, request.market_id, request.party_id)
     retention.require_kept(ctx, request.market_id, request.slot_start_s)
-    return slots.load_exposure(ctx, request.market_id, request.slot_start_s, request.party_id)
+    return slots.whole_exposure(ctx, request.market_id, request.slot_start_s, request.party_id)
 
 
 def list_coming(ctx: Context, request: ComingRef) -> Page[ComingSlot]:
@@ -94,7 +102,7 @@ def list_coming(ctx: Context, request: ComingRef) -> Page[ComingSlot]:
     found = []
     for start_s in range(request.slot_start_s, end_s, slot_s):
         first_request = next(ctx.state.range(Request, "request", market_id, api_keys.number(start_s)), None)
-        exposure = slots.load_exposure(ctx, market_id, start_s, request.party_id)
+        exposure = slots.whole_exposure(ctx, market_id, start_s, request.party_id)
         found.append(ComingSlot(slot_start_s=start_s, exposure=exposure, has_requests=bool(first_request)))
     return Page(items=found)
 
@@ -109,10 +117,7 @@ def list_exposures(ctx: Context, request: PageOfSlot) -> Page[Exposure]:
     """
     _require_overseer(ctx, request.market_id)
     retention.require_kept(ctx, request.market_id, request.slot_start_s)
-    start = api_keys.number(request.slot_start_s)
-    return ctx.state.page(
-        Exposure, "exposure", request.market_id, start, limit=request.limit, bookmark=request.bookmark
-    )
+    return book_pages.page_of_exposures(ctx, request)
 
 
 def read_order(ctx: Context, request: OrderRef) -> OrderView:
@@ -126,7 +131,7 @@ def read_order(ctx: Context, request: OrderRef) -> OrderView:
     retention.require_kept(ctx, request.market_id, request.slot_start_s)
     order = orders.load_order(ctx, request)
     _require_concerned(ctx, request.market_id, order.party_id)
-    exposure = slots.load_exposure(ctx, request.market_id, request.slot_start_s, order.party_id)
+    exposure = slots.whole_exposure(ctx, request.market_id, request.slot_start_s, order.party_id)
     fill = next((fill for fill in exposure.fills if fill.order_id == request.order_id), None)
     if isinstance(order, SealedOrder):
         return OrderView(sealed=order, fill=fill)
@@ -142,10 +147,7 @@ def list_orders(ctx: Context, request: PageOfSlot) -> Page[Order]:
     """
     _require_overseer(ctx, request.market_id)
     retention.require_kept(ctx, request.market_id, request.slot_start_s)
-    start = api_keys.number(request.slot_start_s)
-    return ctx.state.page(
-        Order, "order", request.market_id, start, limit=request.limit, bookmark=request.bookmark
-    )
+    return book_pages.page_of_orders(ctx, request)
 
 
 def read_request(ctx: Context, request: RequestRef) -> Request:
@@ -230,6 +232,7 @@ auction.transaction(roles=[HOME], agents=True)(orders.amend_order)
 auction.transaction(roles=[HOME], agents=True)(orders.cancel_order)
 auction.transaction(roles=[HOME], agents=True)(orders.commit_order)
 auction.transaction(roles=[HOME], agents=True)(orders.reveal_order)
+auction.transaction(roles=[UTILITY], since=ORDER_BATCHES)(batch_orders.place_batch)
 auction.timer(clearing.clear)
 auction.timer(requests.close_request)
 auction.timer(prices.count_paid)

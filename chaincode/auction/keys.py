@@ -3,10 +3,20 @@
 from chaincode.api import Position, keys
 from wattloom import DAY_S
 
+NEXT_ORDER_INDEX = "next_order_index"
+
+ORDER_ID_CHARS = 17
+
 
 def order_id(position: Position) -> str:
     """Return the ID for an order, request or offer placed at a ledger position; IDs sort in ledger order."""
     return f"{keys.number(position.height)}.{position.index:06d}"
+
+
+def order_id_after(first_id: str, count: int) -> str:
+    """Return the ID of the batched order that comes `count` places after a batch's first one."""
+    height, _, index = first_id.partition(".")
+    return f"{height}.{int(index) + count}"
 
 
 def market(market_id: str) -> str:
@@ -42,6 +52,16 @@ def exposure(market_id: str, slot_start_s: int, party_id: str) -> str:
 def order(market_id: str, slot_start_s: int, order_id: str) -> str:
     """`order/<market>/<start>/<id>`: an order. A slot's orders are adjacent and sort in ledger order."""
     return keys.join("order", market_id, keys.number(slot_start_s), order_id)
+
+
+def order_batch(market_id: str, slot_start_s: int, position: str) -> str:
+    """`order_batch/<market>/<start>/<position>`, given the position of a batch or of one of its orders."""
+    return keys.join("order_batch", market_id, keys.number(slot_start_s), position[:ORDER_ID_CHARS])
+
+
+def batch_index(market_id: str, slot_start_s: int) -> str:
+    """`batch_index/<market>/<start>`."""
+    return keys.join("batch_index", market_id, keys.number(slot_start_s))
 
 
 def worst(market_id: str, slot_start_s: int) -> str:

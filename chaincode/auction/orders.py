@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import Context, Forbidden, InvalidArgument
 from chaincode.api.records import encode
-from chaincode.auction import keys, markets, places, prices, slots
+from chaincode.auction import batches, keys, markets, places, prices, slots
 from chaincode.auction.errors import NotCovered, NotRevealing, RevealMismatch, WrongForm
 from chaincode.auction.messages import (
     AmendOrder,
@@ -42,17 +42,23 @@ def place_order(ctx: Context, request: PlaceOrder) -> Order:
     InvalidArgument : no slot begins then, or the terms contradict each other
     InsufficientFunds : the home has less free money than the order can cost; an ask costs at a negative price
     """
+    return _place(ctx, request, keys.order_id(ctx.position))
+
+
+def _place(ctx: Context, request: PlaceOrder, order_id: str) -> Order:
     # READ
     home = slots.load_home_slot(ctx, request.market_id, request.slot_start_s)
     account = transfers.load_account(ctx, home.party_id)
-    order_id = keys.order_id(ctx.position)
+    whole = batches.with_batched(ctx, request.market_id, request.slot_start_s, home.exposure)
     terms = request.terms
     # CHECK
     if home.market.sealing is not None:
         raise WrongForm(needed="sealed")
     slots.require_gate_open(ctx, home.market, request.slot_start_s)
     order = _check_order(ctx, home.market, request.slot_start_s, order_id, terms)
+    order = replace(order, position=keys.order_id(ctx.position))
     worst = places.find_worst(ctx, home, order)
+    replace(home, exposure=whole).add_order(order_id, terms.side).take_side(terms.side)  # only to check
     home = home.add_order(order_id, terms.side).take_side(terms.side).promise(terms.side, terms.energy_wh)
     account = account.lock(terms.cost_nano)
     # WRITE
@@ -74,6 +80,9 @@ def amend_order(ctx: Context, request: AmendOrder) -> Order:
     BookClosed : the slot takes no more orders
     PriceOutOfBounds, BeyondCapacity, InsufficientFunds : see `place_order`
     """
+    ref = OrderRef(market_id=request.market_id, slot_start_s=request.slot_start_s, order_id=request.order_id)
+    if batched := batches.find_order(ctx, ref):
+        return _amend_batched(ctx, request, ref, batched)
     # READ
     home = slots.load_home_slot(ctx, request.market_id, request.slot_start_s)
     account = transfers.load_account(ctx, home.party_id)
@@ -96,6 +105,19 @@ def amend_order(ctx: Context, request: AmendOrder) -> Order:
     return order
 
 
+def _amend_batched(ctx: Context, request: AmendOrder, ref: OrderRef, batched: batches.BatchedOrder) -> Order:
+    """Replace a batched order by a single order with the same ID."""
+    market = markets.load_market(ctx, ref.market_id)
+    require_owner(ctx, batched.order.party_id)
+    slots.require_gate_open(ctx, market, ref.slot_start_s)
+    _remove_batched(ctx, market, ref, batched)
+    terms = replace(
+        batched.order.terms, energy_wh=request.energy_wh, price_nano_per_wh=request.price_nano_per_wh
+    )
+    amended = PlaceOrder(market_id=ref.market_id, slot_start_s=ref.slot_start_s, terms=terms)
+    return _place(ctx, amended, ref.order_id)
+
+
 def cancel_order(ctx: Context, request: OrderRef) -> None:
     """Cancel an order, open or sealed, and unlock its money.
 
@@ -112,7 +134,10 @@ def cancel_order(ctx: Context, request: OrderRef) -> None:
     require_owner(ctx, order.party_id)
     slots.require_gate_open(ctx, market, request.slot_start_s)
     # WRITE
-    _remove_order(ctx, market, request.slot_start_s, order)
+    if batched := batches.find_order(ctx, request):
+        _remove_batched(ctx, market, request, batched)
+    else:
+        _remove_order(ctx, market, request.slot_start_s, order)
     ctx.emit("order_cancelled", request)
 
 
@@ -192,7 +217,9 @@ def reveal_order(ctx: Context, request: RevealOrder) -> Order:
 
 
 def load_order(ctx: Context, request: OrderRef) -> Order | SealedOrder:
-    """Return an order, open or sealed; raise `NotFound`."""
+    """Return an order, open, sealed or batched; raise `NotFound`."""
+    if batched := batches.find_order(ctx, request):
+        return batched.order
     where = (request.market_id, request.slot_start_s, request.order_id)
     sealed = ctx.state.find(keys.sealed(*where), SealedOrder)
     return ctx.state.get(keys.order(*where), Order) if sealed is None else sealed
@@ -246,6 +273,17 @@ def _remove_order(ctx: Context, market: Market, slot_start_s: int, order: Order 
     transfers.unlock(ctx, home.party_id, locked_nano)
     slots.save_home_slot(ctx, home)
     places.update(ctx, home, order, stays=False)
+
+
+def _remove_batched(ctx: Context, market: Market, ref: OrderRef, batched: batches.BatchedOrder) -> None:
+    """Take an order out of its batch, and release what its home has locked and promised for it."""
+    party_id = batched.order.party_id
+    terms = batched.order.terms
+    slot = slots.load_slot(ctx, ref.market_id, ref.slot_start_s)
+    batches.remove_order(ctx, ref, batched)
+    slots.save_slot(ctx, ref.market_id, slots.add_energy(slot, terms.side, -terms.energy_wh))
+    slots.promise(ctx, party_id, market.slot(ref.slot_start_s), terms.side, -terms.energy_wh)
+    transfers.unlock(ctx, party_id, terms.cost_nano)
 
 
 def _displace(ctx: Context, home: HomeSlot, worst: str | None) -> None:

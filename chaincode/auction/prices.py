@@ -4,13 +4,12 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from chaincode.api import Context, InvalidArgument
-from chaincode.api import keys as api_keys
 from chaincode.api.versions import SLOT_RATES_FIXED
-from chaincode.auction import guests, keys
+from chaincode.auction import batches, guests, keys
 from chaincode.auction.errors import NoTariff, PriceOutOfBounds
 from chaincode.auction.markets import load_market
 from chaincode.auction.messages import Interval, SlotRef, Suggestion
-from chaincode.auction.records import Exposure, Market, Paid, SlotRates
+from chaincode.auction.records import Market, Paid, SlotRates
 from chaincode.auction.tariffs import find_tariff
 from chaincode.metering import firm_trades
 from wattloom import DAY_S
@@ -161,12 +160,8 @@ def count_paid(ctx: Context, due: SlotRef) -> None:
     """
     market = load_market(ctx, due.market_id)
     grid, feed_in, _ = slot_rates(ctx, market, due.slot_start_s)
-    where = (due.market_id, api_keys.number(due.slot_start_s))
-    sellers = {
-        home.party_id: home.selling_wh
-        for _, home in ctx.state.range(Exposure, "exposure", *where)
-        if home.selling_wh
-    }
+    exposures = batches.all_exposures(ctx, due.market_id, due.slot_start_s)
+    sellers = {home.party_id: home.selling_wh for home in exposures if home.selling_wh}
     ctx.take_work(len(sellers))
     key = keys.paid(due.market_id, due.slot_start_s)
     before = ctx.state.find(key, Paid) or Paid()

@@ -17,7 +17,7 @@ from chaincode.auction.matching import Pricing
 from wattloom import DAY_S
 
 MAX_ORDERS = 10_000
-"""Maximum number of orders in one slot's book, which is as many as one block can match."""
+"""Maximum number of single orders in one slot's book. Batched orders have places of their own."""
 
 MAX_ORDERS_OF_HOME = 20
 """Maximum number of orders of one home in one slot."""
@@ -26,6 +26,8 @@ MAX_OFFERS = 500
 """Maximum number of offers to one request, which is as many as one block can settle."""
 
 MAX_ZONES = 16
+MAX_ORDER_WH = 10**6
+MAX_PRICE = 10**9
 
 KEPT_DAYS = 8
 """How many days a slot's records are kept after its day (UTC). The suggested price needs seven."""
@@ -38,11 +40,15 @@ OffsetS = Literal[0, 900, 1800, 2700]
 LONGEST_DAY_S = 90_000
 """A day has 25 hours where clocks go back."""
 DayLength = Annotated[int, Meta(ge=82_800, le=LONGEST_DAY_S, description="23 to 25 hours, in seconds")]
-OrderWh = Annotated[int, Meta(ge=1, le=10**6, description="energy, whole watt-hours")]
-Price = Annotated[int, Meta(ge=0, le=10**9, description="price, 1e-9 of the currency per Wh")]
+OrderWh = Annotated[int, Meta(ge=1, le=MAX_ORDER_WH, description="energy, whole watt-hours")]
+Price = Annotated[int, Meta(ge=0, le=MAX_PRICE, description="price, 1e-9 of the currency per Wh")]
 SignedPrice = Annotated[
     int,
-    Meta(ge=-(10**9), le=10**9, description="price, 1e-9 of the currency per Wh; negative from rules 2 on"),
+    Meta(
+        ge=-MAX_PRICE,
+        le=MAX_PRICE,
+        description="price, 1e-9 of the currency per Wh; negative from rules 2 on",
+    ),
     negative_since(2),
 ]
 Waiting = Annotated[int, Meta(ge=1, le=7 * DAY_S, description="duration, whole seconds")]
@@ -337,8 +343,18 @@ class Paid(Record, frozen=True, kw_only=True):
     amount_nano: int = 0
 
 
+class BatchedPart(Record, frozen=True, kw_only=True):
+    """The energy of a home's batched orders that was not traded, and the grid fee on the rest."""
+
+    unsold_wh: int = 0
+    fee_nano: int = 0
+
+
 class HomeSettlement(Record, frozen=True, kw_only=True):
-    """The result of a cleared book for one home; a negative `owes_nano` is owed to it."""
+    """The result of a cleared book for one home; a negative `owes_nano` is owed to it.
+
+    The totals include batched orders. Once their fills are stored, `batched` takes the place of those.
+    """
 
     party_id: str
     side: Side | None
@@ -347,6 +363,7 @@ class HomeSettlement(Record, frozen=True, kw_only=True):
     unlock_nano: int
     owes_nano: int
     fills: list[Fill]
+    batched: BatchedPart | UnsetType = UNSET
 
 
 class Batch(Record, frozen=True, kw_only=True):

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator
 
 from chaincode.api import Context
-from chaincode.api import keys as api_keys
 from chaincode.api.versions import BOOK_RESULTS_ANNOUNCED
+from chaincode.auction import batches
 from chaincode.auction.messages import BookResults, HomeResult, RequestResults
 from chaincode.auction.records import Exposure, Offer, Request, Side
 
@@ -32,8 +32,7 @@ def announce_book(ctx: Context, market_id: str, slot_start_s: int) -> None:
     """Emit the homes' results of a settled order book as events. Emit nothing if there are no results."""
     if ctx.rules_version < BOOK_RESULTS_ANNOUNCED:
         return
-    exposures = ctx.state.range(Exposure, "exposure", market_id, api_keys.number(slot_start_s))
-    homes = list(results_of(each for _, each in exposures))
+    homes = list(results_of(batches.all_exposures(ctx, market_id, slot_start_s)))
     for at in range(0, len(homes), HOMES_PER_EVENT):
         part = homes[at : at + HOMES_PER_EVENT]
         ctx.emit("book_results", BookResults(market_id=market_id, slot_start_s=slot_start_s, homes=part))

@@ -22,7 +22,7 @@ DROPPED_PER_BLOCK = 2_000
 DROP_WORK = 2
 """Units of timer work that dropping one record takes."""
 
-BY_SLOT = ("order", "sealed", "worst", "exposure", "rates", "slot")
+BY_SLOT = ("order", "sealed", "worst", "exposure", "rates", "slot", "batch_index", "order_batch")
 """The kinds of record, other than requests, whose keys have the form `<kind>/<market>/<slot>`."""
 
 

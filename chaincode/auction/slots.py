@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from chaincode.api import Context, InvalidArgument
 from chaincode.api.records import organisation_of
 from chaincode.api.versions import TRADES_BILLED_BY_METER
-from chaincode.auction import keys, markets, prices, retention
+from chaincode.auction import batches, keys, markets, prices, retention
 from chaincode.auction.errors import BookClosed, OtherSide, TooManyOrders
 from chaincode.auction.messages import ClearSlot, SlotRef
 from chaincode.auction.records import MAX_ORDERS_OF_HOME, Exposure, Market, Side, Slot
@@ -56,6 +56,12 @@ def load_exposure(ctx: Context, market_id: str, slot_start_s: int, party_id: str
     """Return a home's exposure in a slot; it is empty before the home's first order, request or offer."""
     key = keys.exposure(market_id, slot_start_s, party_id)
     return ctx.state.find(key, Exposure) or Exposure(party_id=party_id)
+
+
+def whole_exposure(ctx: Context, market_id: str, slot_start_s: int, party_id: str) -> Exposure:
+    """Return a home's exposure in a slot, including its batched orders. It must not be saved."""
+    stored = load_exposure(ctx, market_id, slot_start_s, party_id)
+    return batches.with_batched(ctx, market_id, slot_start_s, stored)
 
 
 def save_exposure(ctx: Context, market_id: str, slot_start_s: int, exposure: Exposure) -> None:
@@ -150,22 +156,27 @@ def load_slot_of(ctx: Context, market: Market, slot_start_s: int, party_id: str)
 
 
 def save_home_slot(ctx: Context, home: HomeSlot) -> None:
-    """Save the slot and the home's exposure, and schedule the slot's timers.
+    """Save the slot and the home's exposure, and schedule the slot's timers."""
+    save_open_slot(ctx, home.market, home.slot, has_orders=home.slot.orders > 0)
+    save_exposure(ctx, home.market.market_id, home.slot.slot_start_s, home.exposure)
+
+
+def save_open_slot(ctx: Context, market: Market, slot: Slot, *, has_orders: bool) -> None:
+    """Save a slot and schedule its timers.
 
     Its book is cleared once it has an order; what was paid in it is counted at its end.
     """
-    market_id, slot = home.market.market_id, home.slot
+    market_id = market.market_id
     if not ctx.state.exists(keys.slot(market_id, slot.slot_start_s)):
         retention.note_day(ctx, market_id, slot.slot_start_s)
-        prices.fix_rates(ctx, home.market, slot.slot_start_s)
+        prices.fix_rates(ctx, market, slot.slot_start_s)
         ended = SlotRef(market_id=market_id, slot_start_s=slot.slot_start_s)
-        ctx.schedule(home.flow.stop, "count_paid", ended)
-    if slot.orders and not slot.scheduled:
+        ctx.schedule(slot.slot_start_s + market.slot_s, "count_paid", ended)
+    if has_orders and not slot.scheduled:
         due = ClearSlot(market_id=market_id, slot_start_s=slot.slot_start_s)
-        ctx.schedule(home.market.clears_s(slot.slot_start_s), "clear", due)
+        ctx.schedule(market.clears_s(slot.slot_start_s), "clear", due)
         slot = replace(slot, scheduled=True)
     save_slot(ctx, market_id, slot)
-    save_exposure(ctx, market_id, slot.slot_start_s, home.exposure)
 
 
 def promise(ctx: Context, party_id: str, flow: range, side: Side, energy_wh: int) -> None:

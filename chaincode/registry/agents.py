@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, Mandate, Page
 from chaincode.api.versions import CAS_REPLACEABLE
 from chaincode.registry import keys
+from chaincode.registry.delegations import end_delegation
 from chaincode.registry.errors import CertificateRefused, MembershipRefusal
 from chaincode.registry.membership import admit, rejections_as
 from chaincode.registry.records import (
@@ -62,6 +63,7 @@ def authorise_agent(ctx: Context, request: AgentKey) -> Client:
     )
     ctx.state.put(keys.client(client_id), agent)
     ctx.state.put(keys.agent(home.party_id, client_id), ClientId(client_id=client_id))
+    end_delegation(ctx, home.party_id)  # pairing may revoke the previous key only in a later transaction
     ctx.emit("agent_authorised", agent)
     return agent
 

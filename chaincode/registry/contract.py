@@ -4,11 +4,18 @@ Organisations and manufacturers are added and removed by `governance`.
 """
 
 from chaincode.api import Contract
-from chaincode.api.versions import CAS_REPLACEABLE, LOG_HEADS, MANUFACTURERS_REMOVABLE, MARKET_CAS_LIMITED
+from chaincode.api.versions import (
+    CAS_REPLACEABLE,
+    LOG_HEADS,
+    MANUFACTURERS_REMOVABLE,
+    MARKET_CAS_LIMITED,
+    ORDER_BATCHES,
+)
 from chaincode.registry import (
     agents,
     change_logs,
     clients,
+    delegations,
     homes,
     meter_registration,
     organisations,
@@ -32,6 +39,8 @@ registry.transaction(roles=["home"])(agents.authorise_agent)
 registry.transaction(roles=["home"])(agents.revoke_agent)
 registry.query(roles=["home"])(agents.list_agents)
 registry.query(roles=["utility"], since=2)(agents.read_mandates)
+registry.transaction(roles=["home"], agents=True, since=ORDER_BATCHES)(delegations.delegate_orders)
+registry.query(roles=["utility"], since=ORDER_BATCHES)(delegations.read_delegations)
 registry.query()(clients.read_standing)
 registry.query(since=CAS_REPLACEABLE)(organisations.read_replacement)
 registry.query()(homes.read_home)

@@ -109,6 +109,11 @@ def origin(organisation: str, certificate_id: str) -> str:
     return keys.join("origin", organisation, certificate_id)
 
 
+def order_delegation(party_id: str) -> str:
+    """`order_delegation/<party>`: the utility that may send a home's orders."""
+    return keys.join("order_delegation", party_id)
+
+
 def delegation(party_id: str) -> str:
     """`delegation/<party>`: a party whose certificates a market's clients may revoke and rebind."""
     return keys.join("delegation", party_id)

@@ -9,6 +9,8 @@ from sqlalchemy import Connection
 
 from chaincode.accounts.records import CreditLimit
 from chaincode.api.records import organisation_of
+from chaincode.auction.batch_records import BatchPlaced
+from chaincode.auction.keys import order_id_after
 from chaincode.auction.messages import (
     BookCleared,
     BookSettled,
@@ -17,7 +19,7 @@ from chaincode.auction.messages import (
     OrderRef,
     RequestClosed,
 )
-from chaincode.auction.records import KEPT_DAYS, Market
+from chaincode.auction.records import KEPT_DAYS, Market, Side
 from chaincode.metering.records import HomeBill, Period, PeriodRef, Reconciled, Summed, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 from chaincode.registry.records import Client, ClientId, Home, HomeId
@@ -227,6 +229,26 @@ def _orders(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
     writer.rows.put(tables.orders, list(rows.values()))
 
 
+def _order_batches(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    kept = {writer.market_id, *(market.market_id for market in writer.rows.find(tables.markets))}
+    for event, _ in batch:
+        placed = event.read(BatchPlaced)
+        if placed.market_id not in kept:
+            continue
+        rows = [
+            {
+                "slot_start_s": placed.slot_start_s,
+                "market_id": placed.market_id,
+                "order_id": order_id_after(placed.first_order_id, place),
+                "side": Side.BUY.value if energy_wh > 0 else Side.SELL.value,
+                "energy_wh": abs(energy_wh),
+                "price_nano_per_wh": placed.price_nano_per_wh[place],
+            }
+            for place, energy_wh in enumerate(placed.energy_wh)
+        ]
+        writer.rows.put(tables.orders, rows)
+
+
 def _orders_removed(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
     for event, _ in batch:
         writer.rows.remove(tables.orders, **_order_key(event.read(OrderRef)))
@@ -416,6 +438,7 @@ _WRITE: Final[dict[tuple[str, str], Callable[[Writer, Sequence[EventWithRecords]
     ("transactive", "planned"): _sessions_settled,
     ("auction", "market_opened"): _markets,
     ("auction", "order_placed"): _orders,
+    ("auction", "batch_placed"): _order_batches,
     ("auction", "order_committed"): _orders,
     ("auction", "order_cancelled"): _orders_removed,
     ("auction", "order_displaced"): _orders_removed,

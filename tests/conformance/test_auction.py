@@ -3,6 +3,9 @@
 import pytest
 
 from chaincode.api import Mandate, Page
+from chaincode.api.records import decode
+from chaincode.auction import keys
+from chaincode.auction.batch_records import BatchResult, OrderBatch, PlaceBatch
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import (
     AmendOrder,
@@ -12,6 +15,7 @@ from chaincode.auction.messages import (
     ExposureRef,
     Interval,
     MarketRef,
+    OrderRef,
     OrderView,
     PageOfMarkets,
     PageOfOffers,
@@ -34,6 +38,7 @@ from chaincode.auction.records import (
     Tariff,
     Zone,
 )
+from chaincode.registry.delegations import DelegateOrders, HomeIds
 from chaincode.registry.records import AgentIds, AgentKey, Client, ClientId, Mandates, PageOfAgents
 from identity.credentials import AgentIdentity, SigningKey
 from tests.conformance.bidding import FEED_IN, GRID, SLOT_S, Street, ask, bid
@@ -256,6 +261,33 @@ def test_an_agent_trades_within_its_mandate_until_the_home_revokes_its_key(stand
     anna.submit("registry:revoke_agent", ClientId(client_id=key.client_id))
     assert desk.query("registry:read_mandates", asked, Mandates).mandates == [None]
     assert agent.refusal("auction:place_order", standing.order(bid(10, 200))).code == "CLIENT_REVOKED"
+
+
+def test_a_home_sees_and_proves_the_order_that_its_utility_has_sent_in_a_batch(town):
+    [anna] = town.homes(1, money_nano=MONEY_NANO)
+    street = Street(town, [anna], "batched")
+    key = AgentIdentity(SigningKey.generate(), anna.party_id)
+    mandate = Mandate(limit_wh=10_000, highest_nano_per_wh=200, lowest_nano_per_wh=150)
+    request = AgentKey(public_key=key.key.public_key.spki, mandate=mandate, until_s=SLOT_S)
+    anna.submit("registry:authorise_agent", request, Client)
+    delegation = DelegateOrders(utility=street.utility.party_id)
+    town.acting(key, anna.party_id).submit("registry:delegate_orders", delegation)
+    asked = HomeIds(party_ids=[anna.party_id])
+    assert street.utility.query("registry:read_delegations", asked, Mandates).mandates == [mandate]
+    name = anna.party_id.partition(".")[2]
+    batch = PlaceBatch(**street.where, rows=[(name, [(10, 200), (10, 201)])])
+    placed = street.utility.submit("auction:place_batch", batch, BatchResult)
+    assert placed.result.placed == 1
+    town.saw(placed.height + 1)
+
+    own = ExposureRef(**street.where, party_id=anna.party_id)
+    [order_id] = anna.query("auction:read_exposure", own, Exposure).orders
+    order = anna.query("auction:read_order", OrderRef(**street.where, order_id=order_id), OrderView).order
+    assert order.terms == bid(10, 200)
+    batch_key = keys.order_batch(street.market_id, SLOT_S, order.position)
+    proof = anna.client.prove("auction", batch_key, height=placed.height, validators=town.ledger.validators)
+    proven = decode(proof.value, OrderBatch)
+    assert (proven.homes, proven.energy_wh, proven.price_nano_per_wh) == ([name], [10], [200])
 
 
 def test_a_bid_that_is_not_funded_is_refused(town):
