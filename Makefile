@@ -39,7 +39,7 @@ demo: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## one market d
 	$(BIN)/wattloom demo $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--keep "$(KEEP)")
 
 serve: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## start here: ten simulated homes trade, and you see one in the portal (MARKET=sharing a sharing community, DATA=FILE measured days, KEEP=FOLDER keeps them, PAST_DAYS=7 a longer past, ADDRESS=HOST:PORT another port, ENGINE=cometbft two utilities on four validators)
-	$(BIN)/wattloom market demo --kind $(MARKET) --past-days $(PAST_DAYS) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
+	$(BIN)/wattloom market demo --kind $(MARKET) --batch-orders --past-days $(PAST_DAYS) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
 
 reproduce: $(TEST_PACKAGES)  ## the experiments of all five papers, our figures beside theirs (DATA=FOLDER measured homes, QUICK=1 small sizes, OUT=FOLDER; run `make engine` first to include validators)
 	$(BIN)/python -m benchmarks.papers $(if $(DATA),--data "$(DATA)") $(if $(OUT),--out "$(OUT)") $(if $(QUICK),--quick)

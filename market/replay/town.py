@@ -103,6 +103,7 @@ def open_town(
     join: Callable[[datetime], Membership] | None = None,
     pick: Callable[[Sequence[MeasuredHome]], Sequence[MeasuredHome]] = list,
     kind: MarketKind = "sharing",
+    batch_orders: bool = False,
     battery_kwh: float = BATTERY.capacity_kwh,
     meter_only: bool = False,
 ) -> Replayed:
@@ -159,7 +160,13 @@ def open_town(
     if kind == "peer-to-peer":
         households = [replace(each, agent_orders=True, orders_follow_sharing=True) for each in households]
     with whole_folder(path) as folder:
-        made = Replayed(_make(folder, whole, tariff, first, place, kind=kind), houses, whole, first, days)
+        made = Replayed(
+            _make(folder, whole, tariff, first, place, kind=kind, batch_orders=batch_orders),
+            houses,
+            whole,
+            first,
+            days,
+        )
         now_s = made.start_s if place is None else int(time.time())
         made.town.add_homes(households, now_s=now_s)
         if signed_meters:
@@ -282,6 +289,7 @@ def _make(
     place: Membership | None,
     *,
     kind: MarketKind,
+    batch_orders: bool,
 ) -> Town:
     settings = TEMPLATE.substitute(
         organisation="town" if place is None else place.authority.organisation,
@@ -293,7 +301,9 @@ def _make(
     )
     opens_s = day_start_s(first - timedelta(days=1), measured.zone) + START_HOUR * 3600
     now_s = opens_s if place is None else int(time.time())  # certificates are checked against this time
-    town = Town.create(path, with_kind(settings, kind), now_s=now_s, membership=place)
+    town = Town.create(
+        path, with_kind(settings, kind, batch_orders=batch_orders), now_s=now_s, membership=place
+    )
     assume_tariff(tariff, path / "tariff.yaml", first, town.settings.time_zone)
     return town
 

@@ -135,6 +135,7 @@ class Hosting:
         self._linked_as: dict[str, Household] = {}
         self._simulated_s = range(0)  # the beginning of the slot under way, if it is already simulated
         self._busy = asyncio.Lock()
+        self._planning_unlinked = asyncio.Lock()
         self._executor = executor
         self._beside = BesideTicks(executor)
         self.planner = Planner(self._beside, self._tasks)
@@ -158,9 +159,13 @@ class Hosting:
 
     async def agents_at(self, homes: Sequence[Household], at_s: int) -> list[Agent]:
         """Return the hosted agents during a slot. Simulated devices first run up to that time."""
-        if not isinstance(self.houses, SimulatedHouses):
-            return self.agents_of([home for home in homes if home.is_hosted])
         start_s = self._ledger.calendar.start_of(at_s)
+        if not isinstance(self.houses, SimulatedHouses):
+            agents = self.agents_of([home for home in homes if home.is_hosted])
+            async with self._planning_unlinked:  # the slot's duty may still wait behind a session
+                unplanned = [agent for agent in agents if agent.plan is None or agent.plan.from_s < start_s]
+                await self._plan_unlinked(unplanned, start_s)
+            return agents
         async with self._busy:
             agents = self._host(homes)
             planned_s = max((each.plan.from_s for each in agents if each.plan is not None), default=0)
@@ -191,12 +196,22 @@ class Hosting:
             agents = await self._beside.in_tick(self._host, homes)
             await self._tick(agents)
         await self.planner.refresh(_linked(agents))
-        unlinked = {agent: agent.household for agent in agents if agent.devices is None}
-        await batch.begin_slot(
-            list(unlinked), end_s, self._beside, save=partial(self._save_unchanged, unlinked)
-        )
+        async with self._planning_unlinked:
+            # A duty that is caught up late must not replace the plans from which agents are ordering.
+            present_s = self._ledger.calendar.start_of(int(self._clock.seconds()))
+            due = [
+                agent for agent in agents if agent.plan is None or not end_s < agent.plan.from_s <= present_s
+            ]
+            await self._plan_unlinked(due, end_s)
         await self.planner.wait(PLANS_WITHIN_S)
         return agents
+
+    async def _plan_unlinked(self, agents: Sequence[Agent], start_s: int) -> None:
+        """Plan the homes without a link to devices; the ticks plan the others."""
+        unlinked = {agent: agent.household for agent in agents if agent.devices is None}
+        await batch.begin_slot(
+            list(unlinked), start_s, self._beside, save=partial(self._save_unchanged, unlinked)
+        )
 
     def _save_unchanged(self, planned_for: Mapping[Agent, Household], plans: Mapping[Agent, Plan]) -> None:
         """Save the plans of homes without a link, unless a home was changed or linked meanwhile."""

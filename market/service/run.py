@@ -1,13 +1,13 @@
 """The service's main loop: it works through the agenda, and after a restart resumes where it stopped."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import AsyncExitStack, suppress
 from typing import Final
 
 from market.office.bank.service import catch_up
 from market.service.duties.firm_session import SessionAwaited
-from market.service.duties.gate_orders import order_before
+from market.service.duties.gate_orders import ORDERING, keep_ordering, order_before
 from market.service.duties.grid_limits import check_limits
 from market.service.duties.monthly_invoices import write_held_back, write_invoices
 from market.service.duties.morning import run_morning
@@ -19,6 +19,7 @@ from market.service.duties.spot_prices import PricesAwaited, await_prices, set_p
 from market.service.duties.text_results import result_of, returning_text
 from market.service.market import Market
 from market.town.agenda import TOO_LATE, UNDER_WAY, WAITS, Duty, DutyResult, Event, agenda, events_of
+from market.town.clock import LiveClock
 from market.town.ledger import extend_certificate
 from market.town.outages import note_outage
 from market.transactive.sessions import SessionCoordinator
@@ -27,7 +28,7 @@ from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
 from wattloom.processes import check_stop
-from wattloom.supervision import Task
+from wattloom.supervision import Task, running
 
 RETRY_S: Final = 10
 LONGEST_PAUSE_S: Final = 600
@@ -82,12 +83,25 @@ async def run(
         (last.at_s, last.duty) if last else await _first_start(market, from_s or int(market.clock.seconds()))
     )
     log.info("duties begin", after_s=after[0])
+    events = filter(only, agenda(market.settings, after=after))
+    async with AsyncExitStack() as stack:
+        if isinstance(market.clock, LiveClock):
+            await stack.enter_async_context(
+                running(market.tasks.keep(ORDERING, lambda: keep_ordering(market)))
+            )
+        await _work_through(market, events, until_s, told)
+
+
+async def _work_through(
+    market: Market, events: Iterable[Event], until_s: int | None, told: DutyCallback
+) -> None:
     gate_s = 60 * market.settings.trading.gate_closure_minutes - 1
-    for event in filter(only, agenda(market.settings, after=after)):
+    for event in events:
         if until_s is not None and event.at_s > until_s:
             return
         await asyncio.sleep(0)  # else ticks and a stop would wait while many late duties are skipped
-        await order_before(market, event.at_s)
+        if not isinstance(market.clock, LiveClock):  # a simulation does one thing at a time
+            await order_before(market, event.at_s)
         await market.clock.wait_until(event.at_s - gate_s)  # a clock that jumps must close books first
         await market.clock.wait_until(event.at_s)
         together = (event, *_waiting(market))

@@ -174,6 +174,8 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
         agent affects only its own circle.
     ask_live_balance : Whether a sharing community asks each family with a battery or a car once whether these
         may follow the live balance. Otherwise the family finds the offer among its devices.
+    batch_orders : Whether a peer-to-peer market sends its hosted homes' orders in batches, from rules 7 on.
+        Such orders emit `batch_placed` instead of `order_placed`.
     gate_closure_minutes : How many minutes before delivery an order book closes.
     market : The utility in whose order books agents place orders for the homes that have opted in. If it is
         not set, a peer-to-peer market uses its own books, and otherwise agents place no orders.
@@ -191,6 +193,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     may_raise_peak: bool = False
     mask_in_circles: bool = False
     ask_live_balance: bool = False
+    batch_orders: bool = False
     gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
     market: str = ""
     hold_node: str = ""
@@ -490,6 +493,7 @@ battery_resale = false        # true: batteries may buy from the grid to sell to
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
 mask_in_circles = true        # a faulty agent takes only its circle of about four out; members see each sum
 ask_live_balance = true       # families with a battery or a car are asked once whether these may follow it
+batch_orders = false          # true: a peer-to-peer market sends up to 1,000 homes' orders in one transaction
 gate_closure_minutes = 5      # until so long before delivery
 # hold_node = "../node"       # your hold node: bills leave out the private trades that are declared to it
 # backbone = "backbone.yaml"  # with a hold node: families make private trades on their pages
@@ -597,8 +601,10 @@ feed_in:      # what they are paid for the energy that they give
 """)
 
 
-def with_kind(text: str, kind: MarketKind) -> str:
+def with_kind(text: str, kind: MarketKind, *, batch_orders: bool = False) -> str:
     """Return the text of `TEMPLATE` for a kind of market."""
+    if batch_orders:
+        text = text.replace("batch_orders = false", "batch_orders = true ")
     if kind == "sharing":
         return text
     line = 'kind = "peer-to-peer"         # what homes do not trade costs the tariff; or "sharing"'

@@ -1,7 +1,7 @@
 """When agents order, and the steps from their measurements to their orders."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
 from chaincode.api.context import Mandate
@@ -52,13 +52,29 @@ async def find_orders(
     executor: Executor = INLINE,
 ) -> list[list[OrderTerms]]:
     """Return each agent's orders for a slot of a peer-to-peer period. Ledger and tariff errors are raised."""
+    found = stream_orders(agents, slot, period, promised=promised, mandates=mandates, executor=executor)
+    by_home = {home: orders async for home, orders in found}
+    return [by_home.get(agent.household.home, []) for agent in agents]
+
+
+async def stream_orders(
+    agents: Sequence[Agent],
+    slot: OrderSlot,
+    period: Period,
+    *,
+    promised: Sequence[Exposure],
+    mandates: Sequence[Mandate],
+    executor: Executor,
+    places: int = MAX_ORDERS,
+) -> AsyncIterator[tuple[str, list[OrderTerms]]]:
+    """Yield homes' names and orders as they are found. The agents share `places` places in the book."""
     if not agents:
-        return []
+        return
     ledger = agents[0].ledger
     homes = [agent.household for agent in agents]
     exchange = await exchange_over(ledger, homes, slots_ahead(agents, slot.start_s))
     if exchange.book_levels is None:
-        return [[] for _ in agents]
+        return
     prices = prices_of(period)[ledger.calendar.place(slot.start_s)[1]]
     expected_level = float(exchange.book_levels[0])
 
@@ -74,15 +90,15 @@ async def find_orders(
                 slot_s=period.slot_s,
                 share=homes[row].boldness.share,
                 stand_ins=bool(period.stand_ins),
-                most_orders=MAX_ORDERS // len(agents),
+                most_orders=places // len(agents),
             )
             for row, meters_wh in zip(rows, wanted, strict=True)
         ]
 
-    found: list[list[OrderTerms]] = []
     for first in range(0, len(agents), TOGETHER):
-        found += await executor.between_ticks(orders_of, list(range(len(agents))[first : first + TOGETHER]))
-    return found
+        rows = list(range(len(agents))[first : first + TOGETHER])
+        for row, orders in zip(rows, await executor.between_ticks(orders_of, rows), strict=True):
+            yield homes[row].home, orders
 
 
 async def read_own_mandate(client: LedgerClient, public_key: bytes) -> Mandate | None:

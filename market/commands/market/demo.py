@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 import typer
 
+from market.commands.market.options import BatchOrders
 from market.commands.market.portal import ADDRESS, Address, can_listen, portal_beside
 from wattloom.logs import logging_each_sentence_once
 from wattloom.ports import free_ports, is_loopback
@@ -94,6 +95,7 @@ def demo(
             "order book (peer-to-peer). A kept demo keeps its kind. Default: sharing."
         ),
     ] = None,
+    batch_orders: BatchOrders = False,
 ) -> None:
     """Simulate a small market, and show it in the web portal. Start here.
 
@@ -146,6 +148,7 @@ def demo(
             speed=speed,
             past_days=past_days,
             kind=kind,
+            batch_orders=batch_orders,
         )
         if examples[0].town.settings.trading.coordination != "admm":  # a kept demo may have other settings
             compiling.close()
@@ -192,6 +195,7 @@ def _open(
     speed: float,
     past_days: int | None,
     kind: "MarketKind | None" = None,
+    batch_orders: bool = False,
 ) -> "tuple[list[Replayed], DemoState]":
     """Make or resume the demo's markets; return them, and the state with which the demo starts."""
     from market.commands.market import example
@@ -201,11 +205,24 @@ def _open(
     days = kept_days or past_days or PAST_DAYS
     if network is None:
         examples = [
-            example.open_example(path, homes=homes, data=data, past_days=days, kind=kind or "sharing")
+            example.open_example(
+                path,
+                homes=homes,
+                data=data,
+                past_days=days,
+                kind=kind or "sharing",
+                batch_orders=batch_orders,
+            )
         ]
     else:
         examples = example.open_two_examples(
-            path, homes=homes, data=data, speed=round(speed), past_days=days, kind=kind or "sharing"
+            path,
+            homes=homes,
+            data=data,
+            speed=round(speed),
+            past_days=days,
+            kind=kind or "sharing",
+            batch_orders=batch_orders,
         )
     if kind not in (None, kept_kind := examples[0].town.settings.trading.kind):
         warn(f"--kind {kind}: {path} keeps its kind, {kept_kind}; name a new folder for the other")

@@ -122,19 +122,40 @@ class _Past(msgspec.Struct, frozen=True):
 
 
 def open_example(
-    path: Path, *, homes: int, data: Path | None = None, past_days: int = 1, kind: MarketKind = "sharing"
+    path: Path,
+    *,
+    homes: int,
+    data: Path | None = None,
+    past_days: int = 1,
+    kind: MarketKind = "sharing",
+    batch_orders: bool = False,
 ) -> Replayed:
     """Open the example market in a folder, creating it from measured or generated homes if necessary.
 
     Raises as `open_town` does.
     """
     tariff = str(EXAMPLE_TARIFF)
-    opening = partial(open_town, path, tariff=tariff, most_homes=homes, live_balance=True, kind=kind)
+    opening = partial(
+        open_town,
+        path,
+        tariff=tariff,
+        most_homes=homes,
+        live_balance=True,
+        kind=kind,
+        batch_orders=batch_orders,
+    )
     return _furnished(_longest(opening, data or _generated(path, homes, past_days), past_days), "town")
 
 
 def open_two_examples(
-    path: Path, *, homes: int, data: Path | None, speed: int, past_days: int = 1, kind: MarketKind = "sharing"
+    path: Path,
+    *,
+    homes: int,
+    data: Path | None,
+    speed: int,
+    past_days: int = 1,
+    kind: MarketKind = "sharing",
+    batch_orders: bool = False,
 ) -> list[Replayed]:
     """Make two utilities on a network in a new folder; raises as `open_town` does, and `EngineMissing`."""
     if path.exists() and (not path.is_dir() or any(path.iterdir())):
@@ -146,7 +167,15 @@ def open_two_examples(
     find_engine()
     if kind == "sharing" and homes < 2 * MIN_AGENTS:
         warn(f"--homes {homes}: a utility with fewer than {MIN_AGENTS} homes sends no joint plan")
-    opening = partial(open_utilities, path, most_homes=homes, speed=speed, is_lopsided=True, kind=kind)
+    opening = partial(
+        open_utilities,
+        path,
+        most_homes=homes,
+        speed=speed,
+        is_lopsided=True,
+        kind=kind,
+        batch_orders=batch_orders,
+    )
     made = _longest(opening, data or _generated(path / "all", homes, past_days, is_lopsided=True), past_days)
     return [_furnished(each, HOST) for each in made]
 

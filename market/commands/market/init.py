@@ -10,6 +10,7 @@ import typer
 
 from chaincode.api.versions import MARKET_CAS_LIMITED, PEER_TO_PEER_PERIODS
 from identity.verify import is_market_authority
+from market.commands.market.options import BatchOrders
 from market.local_time import time_zone as zone_named
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.tariffs.files import read_tariff, tariff_file
@@ -91,6 +92,7 @@ def init(
             "pay their tariff for the rest (peer-to-peer)."
         ),
     ] = "sharing",
+    batch_orders: BatchOrders = False,
 ) -> None:
     """Create a market: its settings, its keys, and its own ledger or a connection to a network."""
     profile = _profile(country)
@@ -114,7 +116,9 @@ def init(
         chain_id=organisation if place is None else place.chain_id,
         time_zone=time_zone,
     )
-    town = Town.create(folder, with_kind(text, kind), now_s=int(time.time()), membership=place)
+    town = Town.create(
+        folder, with_kind(text, kind, batch_orders=batch_orders), now_s=int(time.time()), membership=place
+    )
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
     if place is not None and not town.has_issuing_authority():
         warn(

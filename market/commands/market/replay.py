@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
+from market.commands.market.options import BatchOrders
 from market.households.consent import Purpose
 from market.local_time import local_time
 from market.town.agenda import Duty, Event
@@ -103,6 +104,7 @@ def replay(
             "trade in the order book (peer-to-peer)."
         ),
     ] = "sharing",
+    batch_orders: BatchOrders = False,
     battery_kwh: Annotated[
         float,
         typer.Option(
@@ -154,6 +156,7 @@ def replay(
             live_balance=live_balance,
             signed_meters=signed_meters,
             kind=kind,
+            batch_orders=batch_orders,
             battery_kwh=battery_kwh,
             meter_only=meter_only,
         )

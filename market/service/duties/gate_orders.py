@@ -7,28 +7,51 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import zip_longest
+from typing import Final, NoReturn
 
+from chaincode.api import Mandate
+from chaincode.auction.batch_records import MAX_BATCHED_ORDERS
 from chaincode.auction.messages import PlaceOrder
-from chaincode.auction.records import Exposure
+from chaincode.auction.records import MAX_ORDERS, Exposure
 from chaincode.metering.records import Period, is_peer_to_peer
 from market.agents.agent import Agent
 from market.agents.orders.demand import OrderSlot
-from market.agents.orders.placing import find_orders, order_slot, order_time_s
+from market.agents.orders.placing import order_slot, order_time_s, stream_orders
 from market.agents.position import read_positions
 from market.negotiation.errors import Unreadable
 from market.service.duties.order_amounts import read_exposures
-from market.service.duties.orders import send_orders
+from market.service.duties.order_batches import delegated_mandates, send_batches, uses_batches
+from market.service.duties.orders import send_orders, with_left_out
 from market.service.duties.registration import gather
 from market.service.duties.sessions import client_ids_of, mandates_of
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from market.town.agenda import INCOMPLETE, DutyResult
-from market.town.clock import LedgerClock
+from market.town.clock import LedgerClock, LiveClock
 from market.town.order_books import ask_misfit
 from wattloom.errors import WattloomError
-from wattloom.health import is_foreseen, reason_of
+from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
 from wattloom.processes import check_stop
+from wattloom.supervision import Task
+
+ORDERING: Final = Task(
+    Part.MARKET,
+    "ordering",
+    "Hosted homes of a peer-to-peer market: their agents place no orders, so they pay their tariff.",
+    "Remove the cause that the check names.",
+    does="hosted agents order before each book closes",
+)
+
+
+async def keep_ordering(market: Market) -> NoReturn:
+    """Order in every slot beside the agenda, so that no order waits for a session, bills or invoices."""
+    while True:
+        now_s = int(market.clock.seconds())
+        end_s = market.settings.calendar.start_of(now_s) + market.settings.slot_s
+        market.tasks.works(ORDERING)
+        await order_before(market, end_s)
+        await market.clock.wait_until(end_s)
 
 
 async def order_before(market: Market, at_s: int) -> None:
@@ -38,23 +61,32 @@ async def order_before(market: Market, at_s: int) -> None:
     due_s = order_time_s(slot.start_s, gate_closure_s)
     if due_s >= at_s or slot.start_s <= market.ordered_for_s:
         return
-    if not any(home.agent_orders for home in market.homes):
+    # Beside the agenda, `market.homes` may still be those of yesterday.
+    is_live = isinstance(market.clock, LiveClock)
+    homes = await asyncio.to_thread(market.records.households) if is_live else market.homes
+    willing = [home for home in homes if home.agent_orders]
+    if not willing:
         return
     with suppress(WattloomError):  # the ledger may be back in time
         if await _peer_to_peer_period(market, slot) is None:
             return
+        if not market.ordered_for_s and await uses_batches(market):  # the first delegations can take minutes
+            await delegated_mandates(
+                market, [home.home for home in willing if home.is_hosted and home.home in market.on_ledger]
+            )
     if not isinstance(market.clock, LedgerClock):  # a test ledger's time is too fast for the usual lead
         await market.clock.wait_until(due_s)
     market.ordered_for_s = slot.start_s
-    if market.clock.seconds() > slot.start_s - gate_closure_s:
-        market.gate_orders = DutyResult("no orders: the book had closed", INCOMPLETE)
-        return
+    result = DutyResult("no orders: the book had closed", INCOMPLETE)
     try:
-        market.gate_orders = await _order(market, slot, due_s)
+        if market.clock.seconds() <= slot.start_s - gate_closure_s:
+            result = await _order(market, slot, due_s)
     except Exception as error:
         check_stop()
         log.warning("no orders are placed", reason=reason_of(error), exc_info=not is_foreseen(error))
-        market.gate_orders = DutyResult(f"no orders: {reason_of(error)}", INCOMPLETE)
+        result = DutyResult(f"no orders: {reason_of(error)}", INCOMPLETE)
+    if result.note:  # a late agenda may not have recorded the previous note yet
+        market.gate_orders = result
 
 
 async def _peer_to_peer_period(market: Market, slot: OrderSlot) -> Period | None:
@@ -67,40 +99,58 @@ async def _order(market: Market, slot: OrderSlot, due_s: int) -> DutyResult:
         return DutyResult()
     if misfit := await ask_misfit(market.utility, market.settings, slot.start_s):
         return DutyResult(f"no orders: {misfit}", INCOMPLETE)
-    await gather(market, market.day(slot.present_s))
-    if market.before_gate is not None:
-        await market.before_gate(slot, due_s)
-    day = market.day(slot.start_s)
-    hosted = await market.hosting.agents_at(market.homes, due_s)
-    agents = [each for each in hosted if each.household.agent_orders and each.household.trades_on(day)]
-
+    agents = await _ordering_agents(market, slot, due_s)
     names = [agent.household.home for agent in agents]
-    client_ids, without_key = await asyncio.to_thread(client_ids_of, market, names)
-    mandates = await mandates_of(market, client_ids)
+    is_batched = await uses_batches(market)
+    mandates, without_key = await (delegated_mandates if is_batched else _own_mandates)(market, names)
     exposures = await read_exposures(market, slot.start_s)
     promised, unreadable = await asyncio.to_thread(_promised, market, agents, exposures, slot)
-    agents = [agent for agent in agents if agent.household.home in promised.keys() & mandates.keys()]
-
-    names = [agent.household.home for agent in agents]
-    found = await find_orders(
-        agents,
+    able = promised.keys() & mandates.keys()
+    names = [name for name in names if name in able]
+    found = stream_orders(
+        [agent for agent in agents if agent.household.home in able],
         slot,
         period,
         promised=[promised[name] for name in names],
         mandates=[mandates[name] for name in names],
         executor=market.hosting.executor,
+        places=MAX_BATCHED_ORDERS if is_batched else MAX_ORDERS,
     )
+    if is_batched:
+        result = await send_batches(market, slot.start_s, found)
+        return with_left_out(result, without_key=without_key, unreadable=unreadable)
+    by_home = {home: own async for home, own in found}
     # Each home's first order goes first, in case the book closes before all have arrived.
     orders = [
         (name, PlaceOrder(market_id=market.settings.market_id, slot_start_s=slot.start_s, terms=terms))
-        for same_rank in zip_longest(*found)
-        for name, terms in zip(names, same_rank, strict=True)
+        for same_rank in zip_longest(*by_home.values())
+        for name, terms in zip(by_home, same_rank, strict=True)
         if terms is not None
     ]
     sent_s = min(due_s, int(market.clock.seconds()))
-    return await send_orders(
-        market, orders, due_s=sent_s, without_key=list(without_key), unreadable=unreadable
-    )
+    return await send_orders(market, orders, due_s=sent_s, without_key=without_key, unreadable=unreadable)
+
+
+async def _ordering_agents(market: Market, slot: OrderSlot, due_s: int) -> list[Agent]:
+    """Return the hosted agents whose families let them order in the slot."""
+    today = market.day(slot.present_s)
+    if isinstance(market.clock, LiveClock):  # a duty may be using `market.homes` for another day
+        households = await asyncio.to_thread(market.records.households)
+        homes = [home for home in households if home.takes_part(today) and home.home in market.on_ledger]
+    else:
+        await gather(market, today)
+        homes = list(market.homes)
+    if market.before_gate is not None:
+        await market.before_gate(slot, due_s)
+    day = market.day(slot.start_s)
+    hosted = await market.hosting.agents_at(homes, due_s)
+    return [agent for agent in hosted if agent.household.agent_orders and agent.household.trades_on(day)]
+
+
+async def _own_mandates(market: Market, homes: Sequence[str]) -> tuple[dict[str, Mandate], list[str]]:
+    """Return the mandates of the homes' hosted keys, and the homes whose keys cannot be read."""
+    client_ids, without_key = await asyncio.to_thread(client_ids_of, market, homes)
+    return await mandates_of(market, client_ids), list(without_key)
 
 
 def _promised(

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from hashlib import sha256
 from itertools import starmap, takewhile
 from typing import Final
@@ -70,10 +70,17 @@ async def send_orders(
 
     await in_turns(starmap(place, takewhile(lambda _: TOO_LATE.isdisjoint(refused), orders)))
     displaced = await _count_displaced(market, orders[0][1].slot_start_s, placed) if placed else 0
-    result = _result(len(orders) - len(unsigned), len(placed) - displaced, refused, displaced)
+    result = summarise_orders(len(orders) - len(unsigned), len(placed) - displaced, refused, displaced)
+    return with_left_out(result, without_key={*without_key, *unsigned}, unreadable=unreadable)
+
+
+def with_left_out(
+    result: DutyResult, *, without_key: Collection[str], unreadable: Collection[str]
+) -> DutyResult:
+    """Add to a slot's result the homes that could not order because of a damaged file."""
     left_out = [
         DutyResult(f"no order, because {reason}: {some_of(sorted(homes))}", INCOMPLETE)
-        for reason, homes in ((UNREADABLE_KEY, {*without_key, *unsigned}), (UNREADABLE_TRADE, unreadable))
+        for reason, homes in ((UNREADABLE_KEY, without_key), (UNREADABLE_TRADE, unreadable))
         if homes
     ]
     return DutyResult.join([result, *left_out]) if left_out else result
@@ -151,7 +158,9 @@ async def _count_displaced(market: Market, slot_start_s: int, placed: Sequence[R
     return sum([event.read(OrderRef) in own async for event in events])
 
 
-def _result(wanted: int, in_book: int, refused: Counter[str], displaced: int) -> DutyResult:
+def summarise_orders(
+    wanted: int, in_book: int, refused: Counter[str], displaced: int = 0, *, places: int = MAX_ORDERS
+) -> DutyResult:
     """Summarise a slot's orders; the result is incomplete if any came too late or found the book full."""
     if in_book == wanted:
         return DutyResult()
@@ -159,7 +168,7 @@ def _result(wanted: int, in_book: int, refused: Counter[str], displaced: int) ->
     late = (
         wanted - in_book - displaced - sum(count for code, count in refused.items() if code not in TOO_LATE)
     )
-    reasons = [f"{no_room} found no place among the {MAX_ORDERS:,} of a full book"] if no_room else []
+    reasons = [f"{no_room} found no place among the {places:,} of a full book"] if no_room else []
     reasons += [f"{late} came too late"] if late else []
     reasons += [
         f"{refused[code]} refused with {code}" for code in sorted(refused.keys() - TOO_LATE - {BookFull.code})

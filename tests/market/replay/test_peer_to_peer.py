@@ -18,9 +18,9 @@ def data(tmp_path_factory):
     return write_days(tmp_path_factory.mktemp("data"), days=10)
 
 
-def opened(folder, data):
+def opened(folder, data, **options):
     return open_town(
-        folder, data, days=1, tariff=str(data / "tariff.yaml"), most_homes=3, kind="peer-to-peer"
+        folder, data, days=1, tariff=str(data / "tariff.yaml"), most_homes=3, kind="peer-to-peer", **options
     )
 
 
@@ -49,11 +49,12 @@ def test_the_benchmark_in_memory_gives_what_the_service_gives(tmp_path, data, re
     assert found["traded_kwh"] > 0.8 * found["sharable_kwh"]
 
 
-def test_a_service_that_stops_just_after_its_orders_places_none_twice(tmp_path, data, result):
+@pytest.mark.parametrize("batch_orders", [False, True])
+def test_a_restart_just_after_the_orders_changes_no_bill(tmp_path, data, result, batch_orders):
     class Stopped(BaseException):
         pass
 
-    town = opened(tmp_path / "town", data)
+    town = opened(tmp_path / "town", data, batch_orders=batch_orders)
     noon_s = town.town.settings.slots_of(town.first).start + 12 * 3_600
 
     async def stop_after_the_orders():
@@ -75,7 +76,7 @@ def test_a_service_that_stops_just_after_its_orders_places_none_twice(tmp_path, 
 
 
 def test_a_home_with_its_own_agent_trades_too(tmp_path, data, result):
-    town = opened(tmp_path / "town", data)
+    town = opened(tmp_path / "town", data, batch_orders=True)
     with closing(town.town.records()) as records:
         move_home(town.town, records, "home0003")
     assert lived(town).saved[2] > result.saved[2] / 2

@@ -1,0 +1,118 @@
+"""A live market orders beside its other duties, and keeps its agents' delegations up to date."""
+
+import asyncio
+from contextlib import closing
+from datetime import timedelta
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.api import Mandate
+from chaincode.auction.messages import SlotRef
+from chaincode.auction.records import OrderTerms, Side, Slot
+from chaincode.registry.records import AgentKey, ClientId
+from market.data.curves.quality import Quality
+from market.households.readings import Reading, Source
+from market.service import run as service
+from market.service.duties.order_batches import delegated_mandates, send_batches
+from market.service.health.work import check_order_batches
+from market.town.agenda import INCOMPLETE, Duty
+from market.town.clock import LiveClock
+from market.town.folder import SETTINGS, Town
+from market.town.settings import with_kind
+from tests.market.service.town import FIRST, HOMES, make_town, opened, start_s
+from wattloom.health import State
+from wattloom.supervision import running
+
+NOON_S = start_s(FIRST) + 12 * 3_600
+WILLING = [replace(home, agent_orders=True) for home in HOMES]
+
+
+def peer_to_peer_town(path, *, batch_orders):
+    settings = make_town(path, WILLING).path / SETTINGS
+    settings.write_text(with_kind(settings.read_text(), "peer-to-peer", batch_orders=batch_orders))
+    return Town(path)
+
+
+@pytest.fixture
+def town(tmp_path):
+    return peer_to_peer_town(tmp_path / "town", batch_orders=True)
+
+
+class FollowingClock(LiveClock):
+    """Waits as a live clock does, for a time that only the test moves."""
+
+    def __init__(self, moved):
+        super().__init__()
+        self.seconds = moved.seconds
+
+    async def wait_until(self, time_s):
+        while self.seconds() < time_s:
+            await asyncio.sleep(0.01)
+
+
+async def book_of(market, slot_start_s):
+    ref = SlotRef(market_id="town", slot_start_s=slot_start_s)
+    return await market.utility.evaluate("auction:read_slot", ref, Slot)
+
+
+async def test_homes_order_in_every_slot_while_a_session_never_ends(town, monkeypatch):
+    has_begun = asyncio.Event()
+
+    async def endless_session(*_):
+        has_begun.set()
+        await asyncio.Future()
+
+    monkeypatch.setitem(service.DUTIES, Duty.SESSION, endless_session)
+    quality = [int(Quality.MEASURED)] * 24
+    day = {
+        "ann": Reading(net_wh=[500] * 24, quality=quality),
+        "bob": Reading(net_wh=[-800] * 24, quality=quality),
+    }
+    with closing(town.records()) as records:
+        for back in range(1, 8):
+            records.put_readings(start_s(FIRST - timedelta(days=back)), day, source=Source.METER)
+    async with opened(town) as market, asyncio.timeout(300):
+        moved = market.clock
+        await moved.wait_until(NOON_S)
+        market.clock = FollowingClock(moved)
+        async with running(service.run(market, from_s=NOON_S - 1)):
+            await has_begun.wait()
+            for slot_start_s in (NOON_S + 3_600, NOON_S + 7_200):
+                await moved.wait_until(slot_start_s - 450)
+                while not (await book_of(market, slot_start_s)).orders:
+                    await asyncio.sleep(0.05)
+                await moved.wait_until(slot_start_s - 299)
+                assert (await book_of(market, slot_start_s)).volume_wh > 0
+
+
+async def test_a_changed_mandate_is_delegated_again_and_a_revoked_key_is_not(town):
+    async with opened(town) as market:
+        mandates, _ = await delegated_mandates(market, ["ann", "bob"])
+        assert mandates.keys() == {"ann", "bob"}
+        tight = Mandate(limit_wh=100, highest_nano_per_wh=10**6, lowest_nano_per_wh=0)
+        key = AgentKey(public_key=town.agent("ann").key.public_key.spki, mandate=tight, until_s=NOON_S)
+        await market.member("ann").submit("registry:authorise_agent", key)
+        await market.member("bob").submit(
+            "registry:revoke_agent", ClientId(client_id=town.agent("bob").client_id)
+        )
+        assert await delegated_mandates(market, ["ann", "bob"]) == ({"ann": tight}, [])
+
+        async def bids():
+            for home in ("ann", "bob"):
+                yield home, [OrderTerms(side=Side.BUY, energy_wh=50, price_nano_per_wh=150_000)]
+
+        result = await send_batches(market, NOON_S, bids())
+        assert result.note == "1 of 2 orders are in the book: 1 refused with FORBIDDEN"
+        await send_batches(market, NOON_S, bids())
+        assert (await book_of(market, NOON_S)).orders == 1
+        await market.clock.wait_until(NOON_S - 1)
+        late = await send_batches(market, NOON_S, bids())
+        assert (late.status, late.note) == (INCOMPLETE, "0 of 2 orders are in the book: 2 came too late")
+
+
+def test_status_recommends_batches_only_to_a_large_market_without_them(town, tmp_path):
+    one_by_one = peer_to_peer_town(tmp_path / "other", batch_orders=False)
+    assert list(check_order_batches(one_by_one, WILLING)) == []
+    assert [check.state for check in check_order_batches(one_by_one, WILLING * 101)] == [State.WARNING]
+    assert [check.state for check in check_order_batches(town, WILLING * 101)] == [State.OK]
