@@ -138,6 +138,8 @@ nav:
       - reference/device-profiles.md
       - reference/stored-formats.md
       - reference/python.md
+      - reference/contract-api.md
+      - reference/client-api.md
       - Gateway API: reference/gateway.md
       - Identity API: reference/identity.md
       - reference/portal.md

@@ -180,6 +180,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     from chaincode.api.records import decode
     from chaincode.genesis import GenesisState, stated_clock
     from chaincode.governance.consensus import rules_at
+    from network.application.build_log import plugin_warnings
     from network.application.timer_alarms import TimerMonitor
     from network.block_records import BLOCKS, TRANSACTIONS
     from network.chain.block import Block
@@ -212,9 +213,10 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
         facts |= {"height": block.header.height, "block_time": block.header.time.to_rfc3339()}
     if leap := ledger.clock_guard().failing_check():
         facts["paused"] = f"{leap.sentence}. {leap.remedy}"
-    show_facts(facts, as_json=as_json)
-    for alarm in alarms:
-        warn(alarm)
+    warnings = plugin_warnings(folder)
+    show_facts(facts | {"warnings": warnings} if as_json and warnings else facts, as_json=as_json)
+    for sentence in [*warnings, *alarms]:
+        warn(sentence)
 
 
 @app.command()

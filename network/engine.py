@@ -20,6 +20,7 @@ from chaincode.registry.records import Client
 from network import block_records
 from network.application.application import Application, Question
 from network.application.backfill import Backfill
+from network.application.build_log import BuildLog
 from network.application.execution import BlockResult, DecidedBlock
 from network.application.rules import RuleBook
 from network.chain.genesis import Genesis
@@ -174,6 +175,9 @@ class Engine(ABC):
         self.backfill = Backfill(application, store, genesis, self._decided_blocks)
         self.payloads = PayloadKeeper(store, self)
         application.load_payload = self.payloads.load
+        if application.rules.plugins:
+            builds = BuildLog(store.path.parent, application.rules, application.info().height)
+            self.follow(lambda _block: builds.note(application.next_rules()))
 
     @abstractmethod
     def enqueue(self, transaction: SignedTransaction) -> None:

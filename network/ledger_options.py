@@ -103,8 +103,8 @@ class LedgerOptions:
     ] = None
     passphrase_file: PassphraseFile = None
 
-    def client(self) -> Client:
-        """Return the member's client of the ledger."""
+    def client(self, identity: ClientIdentity | None = None) -> Client:
+        """Return the member's client of the ledger. Pass its `identity` if that is already loaded."""
 
         def ledger_s() -> float:
             return client.describe().block_time_s + AHEAD_S
@@ -112,7 +112,7 @@ class LedgerOptions:
         client: Client = Client(
             self.gateways(),
             ca_certificate=self.ca_certificate(),
-            identity=self.identity(),
+            identity=identity or self.identity(),
             clock=ledger_s if self._simulation() else time.time,
         )
         return client

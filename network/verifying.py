@@ -1,11 +1,15 @@
 """Verification of whatever an auditor names: a solo ledger, a network, a node's folder, or a node's RPC."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
+from network.application.build_log import edited_builds
+from network.application.rules import installed_rules
 from network.cometbft.engine_process import NodeRuns, NodeUnreadable
 from network.consortium.audit import audit_node, audit_rpc
 from network.consortium.layout import NetworkFolder, NodeFolder
-from network.replay import Progress, Verified
+from network.replay import LedgerRejected, Progress, Verified
 from network.solo.folder import LedgerFolder
 from network.solo.verify import verify_ledger
 
@@ -43,9 +47,20 @@ def verify_target(
     folder = NodeFolder(path)
     if folder.genesis_path.is_file():
         return _verify_node(folder, folder.genesis().hash, genesis_hash, progress, checkpoint)
-    return verify_ledger(
-        LedgerFolder(path), genesis_hash=genesis_hash, progress=progress, checkpoint=checkpoint
-    )
+    with _naming_edits(path):
+        return verify_ledger(
+            LedgerFolder(path), genesis_hash=genesis_hash, progress=progress, checkpoint=checkpoint
+        )
+
+
+@contextmanager
+def _naming_edits(folder: Path) -> Iterator[None]:
+    """Add the edited plug-ins to a difference, because they are its likely cause."""
+    try:
+        yield
+    except LedgerRejected as difference:
+        what = "; ".join([difference.what, *edited_builds(folder, installed_rules())])
+        raise LedgerRejected(height=difference.height, what=what) from difference
 
 
 def _verify_node(
@@ -57,12 +72,13 @@ def _verify_node(
 ) -> Verified:
     """Verify a node by its folder, or by its RPC where it runs."""
     trusted_hash = trusted_hash or own_hash
-    try:
-        return audit_node(folder, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint)
-    except NodeRuns:
-        return audit_rpc(
-            folder.settings().rpc_url, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint
-        )
+    with _naming_edits(folder.path):
+        try:
+            return audit_node(folder, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint)
+        except NodeRuns:
+            return audit_rpc(
+                folder.settings().rpc_url, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint
+            )
 
 
 def _choose(network: NetworkFolder, name: str | None) -> NodeFolder:

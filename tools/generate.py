@@ -48,12 +48,14 @@ def write_reference(out: Path) -> None:
     from reference.files import home_settings_page, network_file_page, tariff_fields_page
     from reference.gateway import gateway_page, identity_page
     from reference.models import quantities_page
+    from reference.python_api import python_pages
     from reference.routes import routes_page
     from reference.settings import settings_page
 
     pages = {
         **contract_pages(),
         **command_pages(),
+        **python_pages(),
         "gateway.md": gateway_page(ROOT),
         "home-settings.md": home_settings_page(),
         "identity.md": identity_page(ROOT),
@@ -93,8 +95,10 @@ GENERATORS = (
         owns=tuple(
             f"docs/reference/{name}.md"
             for name in (
+                "client-api",
                 "commands",
                 "commands/*",
+                "contract-api",
                 "contracts",
                 "functions/*",
                 "gateway",

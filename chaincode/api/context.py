@@ -177,10 +177,7 @@ class TimerWork:
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True):
-    """One call's view of the ledger.
-
-    A context is a value: tests build one over a `MemoryReader` and call a contract with no engine.
-    """
+    """One call's view of the ledger: the caller, the block and the state."""
 
     contract: str
     block: Block

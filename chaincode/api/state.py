@@ -243,7 +243,7 @@ class State:
         self._overlay.dropped[self._contract, key] = value
 
     def range(self, kind: type[T], *parts: str) -> Iterator[tuple[str, T]]:
-        """Yield keys and records under a key prefix, in key order; an empty prefix yields all."""
+        """Yield `(key, record)` pairs under a key prefix, in key order; an empty prefix yields all."""
         start, stop = self._prefix_range(*parts)
         for key, value in self._overlay.scan(self._contract, start, stop):
             yield key, decode(value, kind)
@@ -255,7 +255,7 @@ class State:
     def page(self, kind: type[T], *parts: str, limit: int, bookmark: str = "") -> Page[T]:
         """Return up to `limit` records under a key prefix, after the previous page's bookmark.
 
-        Large records make a shorter page.
+        The first page has the bookmark `""`, and the last one returns it. Large records make a shorter page.
         """
         if not 1 <= limit <= MAX_PAGE:
             raise InvalidArgument(reason=f"limit is between 1 and {MAX_PAGE}")

@@ -108,6 +108,8 @@ FORBIDDEN_USES: Final = {
     "hashlib.file_digest": Code.FILE,
     "operator.truediv": Code.FLOAT,
     "operator.itruediv": Code.FLOAT,
+    "os.getrandom": Code.RANDOM,
+    "os.urandom": Code.RANDOM,
 }
 """Forbidden names inside allowed modules, by full dotted name, with the finding code for each."""
 

@@ -1,10 +1,8 @@
-"""Runs the linter on the plug-ins that are installed on this machine, for operators."""
+"""Describes the reviews of the plug-ins that are installed on this machine, for operators."""
 
 from collections.abc import Mapping
-from pathlib import Path
 
-from chaincode.lint.linter import lint
-from chaincode.plugins.loading import modules_of, source_of
+from network.application.build_log import describe_risk
 from network.application.rules import PluginRejected, installed_rules
 
 
@@ -18,10 +16,12 @@ def plugin_findings(plugins: Mapping[str, int]) -> list[str]:
         return [f"the linter did not run, because {error}"]
     sentences = []
     for name, version in plugins.items():
-        contract = book.plugin(name, version)
-        if contract is None:
+        review = book.reviews.get((name, version))
+        if review is None:
             sentences.append(f"the linter did not check {name} {version}, which is not installed here")
             continue
-        files = [Path(module.__file__ or "") for module in modules_of(contract) if source_of(module)]
-        sentences += [f"{name} {version}: {finding}" for finding in lint(files)]
+        sentences += [f"{name} {version}: {finding}" for finding in review.findings]
+        sentences += [describe_risk(name, version, risk) for risk in review.risks]
+        if review.reload_reason:
+            sentences.append(f"{name} {version} is slow: {review.reload_reason}")
     return sentences

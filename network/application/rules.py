@@ -24,8 +24,17 @@ from chaincode.governance.consensus import rules_at
 from chaincode.governance.records import Plugins, Rules
 from chaincode.governance.rules import OWN_NAMES
 from chaincode.installed import RULES
-from chaincode.plugins.guard import with_plugins
-from chaincode.plugins.loading import ENTRY_MODULES, add_counters, counting_imports, location_of, modules_of
+from chaincode.plugins.guard import reloads_of, with_plugins
+from chaincode.plugins.isolation import LOCK
+from chaincode.plugins.loading import (
+    ENTRY_MODULES,
+    add_counters,
+    counting_imports,
+    location_of,
+    modules_of,
+    source_of,
+)
+from chaincode.plugins.review import Review, review_plugin
 from network.state.history import StateReader, read_version
 from network.state.store import Store
 from network.state.world import WorldState
@@ -79,6 +88,22 @@ class RuleBook:
             if contract.history:
                 prefixes[name] = prefixes.get(name, frozenset()).union(contract.history)
         return prefixes
+
+    @cached_property
+    def reviews(self) -> dict[tuple[str, int], Review]:
+        """The review of each installed plug-in, by name and version."""
+        return {
+            key: review_plugin(contract, self._plugins.values()) for key, contract in self._plugins.items()
+        }
+
+    def sources_of(self, name: str, version: int) -> list[bytes]:
+        """Return the sources of an installed plug-in's modules."""
+        with LOCK:  # a running call has its own copies in `sys.modules`
+            return [source_of(module) for module in modules_of(self._plugins[name, version])]
+
+    def reloads(self, rules: Rules) -> dict[str, str]:
+        """Return why the plug-ins of these rules have had to load their modules again, by name."""
+        return reloads_of(self._chosen.get((rules.version, *rules.plugins.items()), {}))
 
     def plugin(self, name: str, version: int) -> Contract | None:
         """Return an installed plug-in, or None."""

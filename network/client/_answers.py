@@ -154,6 +154,7 @@ class Description:
     packages : for each of `plugins`, the digest of all files of its package; none from release 0.5.0
     uses : for each of `plugins`, the other contracts that it declares
     python, hash_secret : the node's version of Python, and the fingerprint of its hash secret, or empty
+    risks : for those of `plugins` that have not begun, the risks that an operator must accept
     """
 
     chain_id: str
@@ -172,6 +173,7 @@ class Description:
     uses: Mapping[tuple[str, int], Sequence[str]] = field(default_factory=dict)
     python: str = ""
     hash_secret: str = ""
+    risks: Mapping[tuple[str, int], Sequence[str]] = field(default_factory=dict)
 
 
 Description.contracts = _DecodedOnUse()  # type: ignore[assignment]
@@ -333,6 +335,9 @@ def read_description(response: wire.DescribeResponse, contracts_json: bytes) -> 
         uses={(plugin.name, plugin.version): tuple(plugin.uses) for plugin in response.plugins},
         python=response.python,
         hash_secret=response.hash_secret,
+        risks={
+            (plugin.name, plugin.version): tuple(plugin.risks) for plugin in response.plugins if plugin.risks
+        },
     )
 
 

@@ -363,7 +363,7 @@ class ClientSteps:
         ledger = self._description
         is_old = time.monotonic() > self._described_s + DESCRIPTION_KEPT_S
         if ledger is None or is_old or name not in _contracts_by_name(ledger):
-            ledger = yield from self.describe(budget)
+            ledger = yield from self._describe(budget)
         return _contracts_by_name(ledger).get(name)
 
     def warn_of_unknown(self, contract: str) -> Steps[None]:
@@ -507,13 +507,14 @@ class ClientSteps:
         request = wire.DescribeRequest(reader=(yield from self.reader()), wake=True, without_contracts=True)
         yield Call("Describe", request, self.budget().attempt_s())
 
-    def describe(self, budget: RetryBudget | None = None) -> Steps[Description]:
+    def describe(self) -> Steps[Description]:
         """Ask a gateway for the ledger's description."""
+        return (yield from self._describe(self.budget()))
+
+    def _describe(self, budget: RetryBudget) -> Steps[Description]:
         known_hash, known_json = ClientSteps._known_contracts
         request = wire.DescribeRequest(known_contracts=known_hash)
-        found = yield from ask_until_answered(
-            "Describe", request, wire.DescribeResponse, budget or self.budget()
-        )
+        found = yield from ask_until_answered("Describe", request, wire.DescribeResponse, budget)
         self._described_s = time.monotonic()
         self._description = self._read_description(found, known_json)
         return self._description

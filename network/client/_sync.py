@@ -105,7 +105,9 @@ class Client:
 
         Raises
         ------
-        NotSubmitted, Refused, CommitUnknown : see `errors`
+        NotSubmitted : the ledger has not received it, so it is safe to submit again
+        Refused : the ledger or the contract has refused it
+        CommitUnknown : it may still take effect; find out with `resolve`
         UnexpectedAnswer : committed, with a result of another type
         """
         return self._run(self._steps.submit(function, arguments, result_type, valid_for_s))

@@ -336,6 +336,8 @@ def status(network: Network, as_json: AsJson = False) -> None:
                 typer.echo(found.signing)
         if found.market_clock is not None:
             typer.echo(found.market_clock.mark)
+        for warning in found.warnings:
+            warn(warning)
         for alarm in found.alarms:
             typer.echo(f"alarm: {alarm}")
     raise typer.Exit(1 if found.alarms else 0)

@@ -33,6 +33,7 @@ def prepare_command(
     as_json: AsJson = False,
 ) -> None:
     """Step 1, for each organisation: create its own keys, and a signed public part to hand in."""
+    from network.application.findings import plugin_findings
     from network.application.rules import installed_rules
     from network.consortium.founding import prepare
     from network.consortium.founding_summary import fingerprint, warnings
@@ -40,8 +41,9 @@ def prepare_command(
     from network.consortium.spec import load_spec
 
     wanted = load_spec(spec)
-    path = prepare(wanted, organisation, folder, plugins=installed_rules().newest_plugins)
-    for warning in warnings(wanted):
+    plugins = installed_rules().newest_plugins
+    path = prepare(wanted, organisation, folder, plugins=plugins)
+    for warning in [*warnings(wanted), *plugin_findings(plugins)]:
         warn(warning)
     part = read_file(path, Part)
     short = fingerprint(part.terms, part.signed.founder)

@@ -4,11 +4,11 @@ Each command imports the client by itself: the other commands of `wattloom netwo
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from shlex import quote
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 import typer
@@ -16,6 +16,9 @@ import typer
 from network.consortium.errors import FolderError, ProposalMalformed
 from network.consortium.layout import NetworkFolder
 from wattloom.terminal import AsJson, fail, show_table, tell, warn
+
+if TYPE_CHECKING:
+    from chaincode.governance.messages import Proposal
 
 Network = Annotated[Path, typer.Argument(help="Folder of the network, such as valley.")]
 UNITS_S = {"m": 60, "h": 3_600, "d": 86_400}
@@ -50,6 +53,14 @@ def readiness_command(
         ),
     ] = False,
     as_json: AsJson = False,
+    accept: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="CONTRACT",
+            help="New contract to accept although it cannot be tried, or uses a clock or random numbers, "
+            "such as board. Default: none.",
+        ),
+    ] = None,
 ) -> None:
     """Check which versions of the rules each node and each member's market supports, before an upgrade.
 
@@ -60,9 +71,9 @@ def readiness_command(
 
     with answered():
         folder = NetworkFolder.open(network)
-        for sentence in declare_software(folder) if declare else ():
+        for sentence in declare_software(folder, accept or ()) if declare else ():
             tell(sentence)
-        found = network_readiness(folder, rules)
+        found = network_readiness(folder, rules, accept or ())
     if as_json:
         typer.echo(msgspec.json.format(msgspec.json.encode(found)).decode())
     else:
@@ -116,6 +127,7 @@ def proposals_command(network: Network, as_json: AsJson = False) -> None:
         return
     columns = ("number", "state", "votes", "by", "what", "ends (UTC)")
     show_table(columns, map(proposal_row, found))
+    _note_trust(view.proposal for view in found if not view.proposal.closed_at_s)
 
 
 def propose_command(
@@ -163,6 +175,7 @@ def propose_command(
             "if it declares any, withdraw the proposal, install the package, and propose again"
         )
     typer.echo(f"proposal {made.number} of {organisation}: {describe(made)}")
+    _note_trust([made])
     typer.echo(f"to vote for it: wattloom network vote {quote(str(network))} {made.number} --as ORGANISATION")
 
 
@@ -189,6 +202,7 @@ def vote_command(
     with answered(), administrator_client(NetworkFolder.open(network), organisation) as client:
         submit_patiently(client, "governance:vote", CastVote(number=number, approve=not against), Proposal)
         view = view_proposal(client, number)
+    _note_trust([view.proposal])
     typer.echo(outcome(view))
 
 
@@ -212,6 +226,14 @@ def take_seat_command(
     with answered():
         seat = take_seat(NetworkFolder.open(network), node, tell=tell)
     typer.echo(f"{seat.node} is a validator of {seat.organisation} from height {seat.since_height + 2} on")
+
+
+def _note_trust(proposals: Iterable["Proposal"]) -> None:
+    from chaincode.governance.messages import Upgrade
+    from network.consortium.plugin_risks import TRUSTED_CODE
+
+    if any(isinstance(proposal.action, Upgrade) and proposal.action.plugins for proposal in proposals):
+        tell(f"note: {TRUSTED_CODE}")
 
 
 def _read(action: str) -> bytes:

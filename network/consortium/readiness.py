@@ -1,6 +1,6 @@
 """Checks whether the nodes are ready for an upgrade, by asking each gateway which rules it supports."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
@@ -21,6 +21,7 @@ from network.consortium.governance import (
 )
 from network.consortium.layout import NetworkFolder, NodeFolder, NodeKind
 from network.consortium.markets import MarketReadiness, ask_markets
+from network.consortium.plugin_risks import declared_builds, require_loaded, unaccepted_risks
 from network.consortium.processes import why_stopped
 from network.consortium.runtimes import runtime_warnings
 
@@ -82,7 +83,9 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     findings: Sequence[str] = ()
 
 
-def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readiness:
+def network_readiness(
+    network: NetworkFolder, rules: int | None = None, accepted: Collection[str] = ()
+) -> Readiness:
     """Check the upgrade readiness of every node in the network's folder.
 
     A planned upgrade says which contracts are needed; without one they are the newest that any node has.
@@ -90,6 +93,7 @@ def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readi
     Parameters
     ----------
     rules : the version meant, in place of that one
+    accepted : the names of the new plug-ins whose risks the operator accepts
 
     Raises
     ------
@@ -103,17 +107,27 @@ def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readi
     answering = [node for node, answer in answers.items() if answer]
     upgrade, seated = _ask_ledger(network, answering)
     described = [answer for answer in answers.values() if answer]
+    require_loaded(accepted, described)
     planned = upgrade.planned if upgrade else None
     wanted = rules or (planned.version if planned else _newest(described))
     installed = sorted({key for answer in described for key in answer.plugins})
     plugins = planned.plugins if planned else dict(installed)
     declared = _ask_builds(network, answering) if plugins and seated is not None else None
     builds = BuildComparison(plugins, declared)
+    risks = {}
     for node, answer in answers.items():
         if answer is not None:
-            builds.add_node(node.settings().organisation, answer)
+            organisation = node.settings().organisation
+            builds.add_node(organisation, answer)
+            unaccepted = unaccepted_risks(answer, organisation, declared or (), accepted)
+            risks[node] = "; ".join(why for plugin, why in unaccepted.items() if plugin in plugins.items())
     nodes = [
-        _readiness(node, answer, wanted, builds, is_validator=_is_validator(node, seated))
+        _readiness(
+            node,
+            answer,
+            _obstacle(answer, wanted, builds) or risks[node],
+            is_validator=_is_validator(node, seated),
+        )
         for node, answer in answers.items()
     ]
     validators = [node for node in nodes if node.validator]
@@ -131,12 +145,13 @@ def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readi
     )
 
 
-def declare_software(network: NetworkFolder) -> Iterator[str]:
+def declare_software(network: NetworkFolder, accepted: Collection[str] = ()) -> Iterator[str]:
     """For each local administrator, declare on the ledger what all its validators have installed.
 
-    Yields a sentence for each organisation.
+    A new plug-in with risks is left out unless it is `accepted`. Yields a sentence for each organisation.
     """
     described = {node.name: _describe(network, node) for node in network.nodes()}
+    require_loaded(accepted, [node for node in described.values() if node])
     for organisation in administrators(network):
         try:
             with administrator_client(network, organisation) as client:
@@ -144,36 +159,53 @@ def declare_software(network: NetworkFolder) -> Iterator[str]:
                 found = {
                     seat.node: described.get(seat.node) for seat in seats if seat.organisation == organisation
                 }
-                yield f"{organisation} {_declare(client, found)}"
+                yield f"{organisation} {_declare(client, organisation, found, accepted)}"
         except Refused as refused:
             yield f"{organisation} declares nothing: {refused}"
 
 
-def _declare(client: Client, found: Mapping[str, Description | None]) -> str:
+def _declare(
+    client: Client, organisation: str, found: Mapping[str, Description | None], accepted: Collection[str]
+) -> str:
     answered = [each for each in found.values() if each is not None]
     if not found or len(answered) < len(found):
         silent = [name for name, each in found.items() if each is None]
         return f"declares nothing: no answer of {', '.join(silent) or 'any validator'}"
+    return declare_nodes(client, organisation, answered, accepted)
+
+
+def declare_nodes(
+    client: Client, organisation: str, answered: Sequence[Description], accepted: Collection[str]
+) -> str:
+    """Declare what all of an organisation's nodes have and are ready for, and return a summary."""
     first = answered[0]
+    left_out: dict[tuple[str, int], str] = {}
+    for node in answered:
+        left_out |= unaccepted_risks(node, organisation, declared_builds(client, node), accepted)
     software = Software(
         versions=[each for each in first.known_rules if all(each in node.known_rules for node in answered)],
-        plugins=_common([node.plugins for node in answered]),
+        plugins=_common([node.plugins for node in answered], left_out),
     )
     client.submit("governance:declare_software", software)
-    if software.plugins and first.rules_version >= PLUGINS_GUARDED:
+    if (software.plugins or left_out) and first.rules_version >= PLUGINS_GUARDED:
         client.submit(
-            "governance:declare_packages", Packages(plugins=_common([node.packages for node in answered]))
+            "governance:declare_packages",
+            Packages(plugins=_common([node.packages for node in answered], left_out)),
         )
     rules = f"rules {', '.join(map(str, software.versions))}"
-    return "; ".join(["declares " + rules, *(f"{each.name} {each.version}" for each in software.plugins)])
+    plugins = [f"{plugin.name} {plugin.version}" for plugin in software.plugins]
+    return "; ".join(["declares " + rules, *plugins, *(f"but {reason}" for reason in left_out.values())])
 
 
-def _common(digests_by_node: Sequence[Digests]) -> list[InstalledPlugin]:
+def _common(
+    digests_by_node: Sequence[Digests], left_out: Collection[tuple[str, int]]
+) -> list[InstalledPlugin]:
     """Return the plug-ins for which all nodes have the same digest."""
     return [
         InstalledPlugin(name=name, version=version, digest=digest)
         for (name, version), digest in digests_by_node[0].items()
-        if all(digests.get((name, version)) == digest for digests in digests_by_node)
+        if (name, version) not in left_out
+        and all(digests.get((name, version)) == digest for digests in digests_by_node)
     ]
 
 
@@ -239,15 +271,9 @@ def _is_validator(node: NodeFolder, seated: set[str] | None) -> bool:
 
 
 def _readiness(
-    node: NodeFolder,
-    answer: Description | None,
-    wanted: int,
-    builds: BuildComparison,
-    *,
-    is_validator: bool,
+    node: NodeFolder, answer: Description | None, obstacle: str, *, is_validator: bool
 ) -> NodeReadiness:
     stopped = None if answer else why_stopped(node)
-    obstacle = _obstacle(answer, wanted, builds)
     return NodeReadiness(
         node=node.name,
         validator=is_validator,

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 
 from chaincode.api.context import MarketClock
+from network.application.build_log import plugin_warnings
 from network.cometbft.survey import STALLED_AFTER_S
 from network.consortium.expiry import certificate_ends, end_of
 from network.consortium.layout import SAFE_VALIDATORS, NetworkFolder, NodeFolder, NodeKind
@@ -55,6 +56,7 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
     validators : how many are active; 0 if no node answers
     seats, signing : each active validator as the node `seen_by` sees it, and a sentence that sums them up;
         empty if no node here is up to date
+    warnings : about risky or edited plug-ins; unlike alarms, they do not change the exit code
     """
 
     chain_id: str
@@ -65,6 +67,7 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
     seats: Sequence[ValidatorHealth] = ()
     signing: str = ""
     seen_by: str = ""
+    warnings: Sequence[str] = ()
 
 
 def network_status(network: NetworkFolder) -> NetworkStatus:
@@ -99,6 +102,7 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
         seats=seats,
         signing=describe_signing(seats) if seats else "",
         seen_by=witness.name if witness and seats else "",
+        warnings=sorted({warning for folder in folders for warning in plugin_warnings(folder.path)}),
     )
 
 

@@ -395,6 +395,7 @@ class GatewayService:
                     digest=digest,
                     package_digest=known.packages[name, version],
                     uses=known.uses_of(name, version),
+                    risks=known.reviews[name, version].risks if version > rules.plugins.get(name, 0) else (),
                 )
                 for (name, version), digest in known.plugins.items()
             ],

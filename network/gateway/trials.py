@@ -10,7 +10,6 @@ from time import monotonic
 from typing import Any, Final
 
 from chaincode.api.errors import BudgetExceeded
-from chaincode.plugins.guard import GuardedPlugin
 from chaincode.plugins.trial.errors import NotDeterministic, Overrun, WorkerUnavailable
 from chaincode.plugins.trial.runner import TrialRunner
 from network.engine import Engine
@@ -79,13 +78,7 @@ class TrialQueue:
             self._usual.thread.submit(self._start)
 
     def _start(self) -> None:
-        contracts = self._engine.contracts_to_try() or {}
-        for plugin in contracts.values():
-            if isinstance(plugin, GuardedPlugin) and plugin.isolation.blueprint() is None:
-                log.warning(
-                    "a plug-in runs without a trial", plugin=plugin.name, reason=plugin.isolation.obstacle
-                )
-        if contracts:
+        if contracts := self._engine.contracts_to_try():
             self._usual.runner.start(contracts)
 
     def stop(self) -> None:

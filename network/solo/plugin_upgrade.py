@@ -1,6 +1,6 @@
 """Takes one organisation's steps towards a new plug-in, or a new version, on a running solo ledger."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from chaincode.api.versions import PLUGIN_RIGHTS_DECLARED
 from chaincode.governance.messages import (
@@ -13,10 +13,11 @@ from chaincode.governance.messages import (
     UpgradeView,
 )
 from chaincode.governance.plugin_rights import describe_rights
-from chaincode.governance.records import InstalledPlugin, Software
 from chaincode.governance.rules import NOTICE_BLOCKS
 from network.client import Client, Description, list_all
 from network.consortium.governance import describe, outcome, view_proposal, with_rights
+from network.consortium.plugin_risks import TRUSTED_CODE, declared_builds, require_loaded, unaccepted_risks
+from network.consortium.readiness import declare_nodes
 from wattloom.errors import WattloomError
 
 
@@ -24,7 +25,9 @@ class PluginNotUpgraded(WattloomError):
     """The plug-in cannot be upgraded as asked."""
 
 
-def upgrade_to_installed(client: Client, name: str, *, notice_blocks: int) -> Iterator[str]:
+def upgrade_to_installed(
+    client: Client, name: str, *, organisation: str, notice_blocks: int, accepted: Collection[str]
+) -> Iterator[str]:
     """Declare the ledger's software, and vote for a plug-in's newest version; yield a sentence for each step.
 
     The upgrade is proposed first, unless another organisation has done so in the same way.
@@ -40,10 +43,11 @@ def upgrade_to_installed(client: Client, name: str, *, notice_blocks: int) -> It
         yield f"{name} {version} is in force, and the ledger has loaded no later version"
         return
 
-    plugins = [
-        InstalledPlugin(name=key[0], version=key[1], digest=each) for key, each in ledger.plugins.items()
-    ]
-    client.submit("governance:declare_software", Software(versions=list(ledger.known_rules), plugins=plugins))
+    require_loaded(accepted, [ledger])
+    unaccepted = unaccepted_risks(ledger, organisation, declared_builds(client, ledger), accepted)
+    if (name, version) in unaccepted:
+        raise PluginNotUpgraded(unaccepted[name, version])
+    declare_nodes(client, organisation, [ledger], accepted)
     yield f"declared that the ledger has {name} {version}"
     if rules.planned is not None and rules.planned.plugins.get(name) == version:
         yield f"it is planned for block {rules.planned.from_height}"
@@ -56,6 +60,7 @@ def upgrade_to_installed(client: Client, name: str, *, notice_blocks: int) -> It
             "governance:propose", with_rights(Propose(action=action), ledger), Proposal
         ).result
     yield f"proposal {proposal.number} of {proposal.organisation}: {describe(proposal)}"
+    yield f"note: {TRUSTED_CODE}"
     client.submit("governance:vote", CastVote(number=proposal.number, approve=True))
     yield outcome(view_proposal(client, proposal.number))
 

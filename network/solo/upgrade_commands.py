@@ -84,20 +84,34 @@ def upgrade_plugin(
         ),
     ] = 60,
     passphrase_file: PassphraseFile = None,
+    accept: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="CONTRACT",
+            help="New contract to accept although it cannot be tried, or uses a clock or random numbers, "
+            "such as board. Default: none.",
+        ),
+    ] = None,
 ) -> None:
     """Vote for the newest installed version of a member's contract, on a running ledger.
 
     The command declares the ledger's software, proposes the upgrade with the rights that the contract
     declares, and votes for it. If the ledger has several organisations, each of them runs it.
     """
+    from identity.verify import unsafe_organisation
     from network.ledger_options import LedgerOptions
     from network.solo.plugin_upgrade import upgrade_to_installed
 
     options = LedgerOptions(
         ledger=[ledger], ledger_ca=ledger_ca, member=member, passphrase_file=passphrase_file
     )
-    with options.client() as client:
-        for sentence in upgrade_to_installed(client, name, notice_blocks=notice_blocks):
+    identity = options.identity()
+    organisation = unsafe_organisation(identity.certificate)  # the ledger checks the certificate
+    with options.client(identity) as client:
+        steps = upgrade_to_installed(
+            client, name, organisation=organisation, notice_blocks=notice_blocks, accepted=accept or ()
+        )
+        for sentence in steps:
             typer.echo(sentence)
 
 

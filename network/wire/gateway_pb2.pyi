@@ -979,6 +979,7 @@ class Plugin(_message.Message):
     DIGEST_FIELD_NUMBER: _builtins.int
     PACKAGE_DIGEST_FIELD_NUMBER: _builtins.int
     USES_FIELD_NUMBER: _builtins.int
+    RISKS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     version: _builtins.int
     digest: _builtins.str
@@ -989,6 +990,10 @@ class Plugin(_message.Message):
     def uses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """the other contracts that it declares"""
 
+    @_builtins.property
+    def risks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """what an operator must accept; only for a version that has not begun"""
+
     def __init__(
         self,
         *,
@@ -997,10 +1002,11 @@ class Plugin(_message.Message):
         digest: _builtins.str = ...,
         package_digest: _builtins.str = ...,
         uses: _abc.Iterable[_builtins.str] | None = ...,
+        risks: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["digest", b"digest", "name", b"name", "package_digest", b"package_digest", "uses", b"uses", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["digest", b"digest", "name", b"name", "package_digest", b"package_digest", "risks", b"risks", "uses", b"uses", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1060,6 +1066,12 @@ Global___PayloadStatusResponse: _TypeAlias = PayloadStatusResponse  # noqa: Y015
 
 @_typing.final
 class StorePayloadRequest(_message.Message):
+    """A private field is {"hash": HASH, "payload_id": ID, "readers": READERS}, with the readers sorted. HASH is the
+    SHA-256 of the payload. ID is the SHA-256 of the JSON ["wattloom private data 1",CONTRACT,CREATOR,READERS,HASH],
+    without spaces between its items. CREATOR is the transaction's creator. All three are lower-case hexadecimal.
+    "Keep data private" in the manual has a test vector.
+    """
+
     DESCRIPTOR: _descriptor.Descriptor
 
     TRANSACTION_FIELD_NUMBER: _builtins.int

@@ -53,6 +53,7 @@ def walk(
         **os.environ,
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
         "PIP_TARGET": str(packages),  # what a page installs stays its own
+        "PIP_NO_BUILD_ISOLATION": "0",  # pip reads this as "isolation: no", and then needs no index
         "PYTHONPATH": os.pathsep.join(filter(None, [str(packages), os.environ.get("PYTHONPATH")])),
     }
     environment.pop("VIRTUAL_ENV", None)

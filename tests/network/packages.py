@@ -1,9 +1,12 @@
 """Packages that bring contracts, installed as pip leaves them: modules beside a `.dist-info` folder."""
 
 import importlib
+import os
+import subprocess
 import sys
 from pathlib import Path
 
+REPOSITORY = Path(__file__).parents[2]
 BOARD = """
 from chaincode.api import Context, Contract, Record
 
@@ -38,3 +41,12 @@ def install(site: Path, package: str, **modules: str) -> None:
         (site / f"{module}.py").write_text(source)
         sys.modules.pop(module, None)
     importlib.invalidate_caches()
+
+
+def with_plugin(site, *arguments):
+    """Run a command in a process that finds the packages of `site`, and return its output."""
+    command = [sys.executable, "-m", "wattloom", *map(str, arguments)]
+    environment = os.environ | {"PYTHONPATH": str(site)}
+    done = subprocess.run(command, env=environment, cwd=REPOSITORY, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout

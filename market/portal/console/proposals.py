@@ -244,4 +244,6 @@ def effect_of(action: actions.AnyAction, *, meters: int = 0) -> str:
                     rules=", ".join(contracts),
                 )
             )
+            if action.plugins:
+                said.append(gettext("A member's contract is trusted code, which can halt the network."))
     return " ".join(said).strip() or type(action).__name__

@@ -49,12 +49,12 @@ def later(ctx: Context, lot: Lot) -> None:
 _numbers = itertools.count()
 
 
-def plugin(folder, body, *, top="", timer="pass", as_node=True, uses=()):
+def plugin(folder, body, *, top="", timer="pass", bottom="", as_node=True, uses=()):
     name = f"sample_shop_{next(_numbers)}"
     source = TEMPLATE.format(
         top=top, uses=uses, body=textwrap.indent(body, "    "), timer=textwrap.indent(timer, "    ")
     )
-    (folder / f"{name}.py").write_text(source)
+    (folder / f"{name}.py").write_text(source + bottom)
     sys.path_importer_cache.pop(str(folder), None)
     with patch.object(sys, "path", [str(folder), *sys.path]):
         if as_node:

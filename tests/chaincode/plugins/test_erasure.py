@@ -1,11 +1,13 @@
 """An erasure removes the values that a contract has replaced, and never the one that it stores."""
 
 from itertools import product
+from pathlib import Path
 
 import pytest
 
 from chaincode.api import InvalidArgument, Private
 from chaincode.api.errors import InvalidValue, PrivateDataErased
+from chaincode.api.private import seal
 from chaincode.testing import Call, MemoryLedger, caller
 from tests.chaincode.plugins.private_bids import Bid, Lot, Price, Progress, bid_of, bids
 
@@ -100,3 +102,10 @@ def test_a_value_is_proven_with_its_salt(ledger):
     assert Private.hash_of(Price(nano=101), ledger.salts[field.hash]) != field.hash
     with pytest.raises(InvalidArgument, match="32 bytes"):
         Private.hash_of(Price(nano=100), b"short")
+
+
+def test_the_manuals_test_vector_is_what_a_client_sends():
+    guide = (Path(__file__).parents[3] / "docs/how-to/contract-author/private-data.md").read_text("utf-8")
+    price = Private.of(Price(nano=5), readers=["south", "north"])
+    field, _ = seal(price, function="bids:store", client_id="a" * 64, draw_salt=bytes)
+    assert field.decode() in guide.replace("\n ", "")

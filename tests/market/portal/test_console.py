@@ -17,7 +17,7 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from chaincode.auction.records import SlotStatus
-from chaincode.governance.messages import AnyAction
+from chaincode.governance.messages import AnyAction, Upgrade
 from chaincode.transactive.circle_records import Fate
 from market.households.readings import Source
 from market.portal.app import create_app
@@ -351,6 +351,7 @@ def test_every_kind_of_action_has_its_effect_in_words(console):
         for kind in get_args(AnyAction):
             needed = [each.name for each in msgspec.structs.fields(kind) if each.required]
             assert effect_of(kind(**dict.fromkeys(needed, 7))).endswith("."), kind
+        assert "trusted code" in effect_of(Upgrade(plugins={"board": 2}, from_height=7))
 
 
 def test_a_members_text_stays_text_in_pages_and_exports(console):

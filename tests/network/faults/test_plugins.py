@@ -18,7 +18,7 @@ from tests.network.consortium.shell import run
 from tests.network.faults.examination import Examiner
 from tests.network.faults.load import Load, Sent, send
 from tests.network.faults.nodes import REPOSITORY
-from tests.network.packages import install
+from tests.network.packages import install, with_plugin
 from tests.network.waiting import wait_for
 from tests.releases.installations import export
 
@@ -114,14 +114,6 @@ def network(make_network, site, release):
 @pytest.fixture(scope="module")
 def examiner(network):
     return Examiner(network)
-
-
-def with_plugin(site, *arguments):
-    command = [sys.executable, "-m", "wattloom", *map(str, arguments)]
-    environment = os.environ | {"PYTHONPATH": str(site)}
-    done = subprocess.run(command, env=environment, cwd=REPOSITORY, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
 
 
 def metrics_of(node):

@@ -1,7 +1,9 @@
 """Private bids through a real gateway: many at once, repeated, and on their way during an erasure."""
 
 import os
+import sqlite3
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from hashlib import sha256
 
 import pytest
@@ -12,6 +14,7 @@ from network.client import Client, Refused
 from network.transactions import sign
 from network.wire import gateway_pb2 as wire
 from tests.chaincode.plugins.private_bids import Bid, Lot, Price, Progress, bid_of
+from tests.docs.pages import ROOT
 from tests.network.private.solo_ledger import ANN, NORTH, START_S, make_ledger, serving
 from tests.network.waiting import wait_for
 
@@ -89,3 +92,27 @@ def test_a_misspelt_contract_and_the_history_of_a_prefix_get_no_silent_answer(le
         assert client.history("bids", "bid/none").items == []
         with pytest.raises(Refused, match="one whole key"):
             client.history("bids", "bid/")
+
+
+def test_the_manuals_listener_counts_each_event_once_although_it_crashes_within_a_block(ledger):
+    guide = (ROOT / "docs/how-to/contract-author/write-a-contract.md").read_text("utf-8")
+    listener = {}
+    exec(guide.partition("```py\n")[2].partition("```")[0], listener)
+    height = ledger.client.submit("bids:store", bid_of(1, 2, 3, key="bid/l")).height
+    events = [
+        (event.height, event.sequence)
+        for event in ledger.client.events(1, to_height=height, contract="ledger")
+    ]
+    crashes = events[-2:]
+
+    def handle(event):
+        database.execute("INSERT INTO seen VALUES (?, ?)", (event.height, event.sequence))
+        if (event.height, event.sequence) == crashes[0]:
+            raise InterruptedError(crashes.pop(0))
+
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.execute("CREATE TABLE seen (height, sequence)")
+        while crashes:
+            with pytest.raises(InterruptedError):
+                listener["follow"](ledger.client, database, handle, "ledger")
+        assert database.execute("SELECT * FROM seen").fetchall() == events[:-1]

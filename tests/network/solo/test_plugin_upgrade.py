@@ -23,15 +23,16 @@ BODY = "ctx.within('accounts').state.exists('supply')"
 class Town:
     """A ledger of two organisations that began under rules 5 with version 1, and has version 2 installed."""
 
-    def __init__(self, path, monkeypatch, uses):
+    def __init__(self, path, monkeypatch, uses, body=BODY):
         self.path = path
         shop = plugin(
             path,
-            BODY,
+            body,
             top="@shop.transaction()\ndef plan(ctx): ctx.schedule(5, 'later', Lot())",
             timer="1 // 0",
+            bottom=f"second = shop.next_version(uses={uses!r})",
         )
-        rules = RuleBook(plugins=[shop, shop.next_version(uses=uses)])
+        rules = RuleBook(plugins=[shop, shop.functions["run"].call.__globals__["second"]])
         for module in ("network.application.rules", "network.consortium.from_solo"):
             monkeypatch.setattr(f"{module}.installed_rules", lambda: rules)
         hills = Community()
@@ -128,3 +129,18 @@ def test_an_earlier_version_keeps_its_rights_in_a_network_and_a_failed_timer_is_
     assert "shop:later has failed as a timer" in attempt("ledger status", town.folder.path).output
     carried = {entry.key: entry.value for entry in read_solo(town.folder).entries}
     assert carried["rights/shop/0000000001"] == b'{"contracts":null}'
+    assert carried["first_rules/shop/0000000001"] == b'{"version":5}'
+
+
+def test_a_new_version_with_a_clock_must_be_accepted_and_only_its_results_are_checked(tmp_path, monkeypatch):
+    town = Town(tmp_path, monkeypatch, uses=[], body="import time\nreturn Lot()")
+    with town.served() as (hills, _):
+        for organisation in ("hills", "dale"):
+            refused = town.upgrade(organisation)
+            assert refused.exit_code != 0
+            assert "--accept shop" in refused.output
+            assert "trusted code" in town.upgrade(organisation, "shop --accept shop").stdout
+        assert "it is planned" in town.upgrade("dale").stdout
+        assert hills.submit("shop:run").data == b'{"energy_wh":0}'
+        with pytest.raises(Refused, match="invalid result"):
+            run_until_version_2(hills)
