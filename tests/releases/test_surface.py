@@ -42,7 +42,7 @@ FOLLOW_NEWEST_RULES = {
 }
 """Their default is the newest rules, as that of a new ledger."""
 
-NEW_NAMES = set()
+NEW_NAMES = {"chaincode:accounts", "chaincode:api", "chaincode:testing", "network.proofs:verify_state"}
 """Python names that were made public on purpose since the last release."""
 
 
