@@ -7,6 +7,9 @@
 Half of the homes have devices, and publish every ten seconds. The market's time zone is chosen so that a run
 begins between 18:00 and 19:00, when cars come home. The market has been open since yesterday, so its morning
 has a day to bill and to estimate. Homes have eight days of readings, and today has had no session.
+
+With `--kind peer-to-peer`, the run begins between 11:00 and 12:00, and all homes order in batches. It fails
+unless every book whose orders were due has settled before its delivery.
 """
 
 import asyncio
@@ -22,9 +25,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 
 import typer
+from msgspec.structs import replace
 
 from benchmarks import mixed_town
 from benchmarks.live_devices import Bridge, House
@@ -38,6 +42,7 @@ from market.replay.run import simulating
 from market.service.duties.opening import prepare
 from market.service.duties.spot_prices import set_prices
 from market.service.hosting import SilentHouses
+from market.town import settings as town_settings
 from market.town.folder import SETTINGS, Town
 from market.town.settings import TEMPLATE
 from market.units import to_wh
@@ -45,7 +50,7 @@ from wattloom import DAY_S
 from wattloom.ports import LOOPBACK, free_address, free_ports
 from wattloom.processes import cache_folder
 
-START_HOUR: Final = 18
+START_HOURS: Final = {"sharing": 18, "peer-to-peer": 11}
 PAST_DAYS: Final = 8
 
 PROGRESS_EVERY_S: Final = 60
@@ -66,6 +71,7 @@ def run(
     source: Path = HERE.parent,
     settings: Path | None = None,
     keep: Path | None = None,
+    kind: str = "sharing",
 ) -> dict[str, Any]:
     """Set up a town, run its service, and return the figures."""
     with ExitStack() as stack:
@@ -78,7 +84,13 @@ def run(
         port = stack.enter_context(_running_broker(folder))
         _tell(f"setting up {homes} homes")
         call(
-            source, "benchmarks.live_town.set_up", str(path), homes, free_address(), log=folder / "set-up.log"
+            source,
+            "benchmarks.live_town.set_up",
+            str(path),
+            homes,
+            free_address(),
+            kind,
+            log=folder / "set-up.log",
         )
         town = Town(path)
         midnight_s, _ = town.settings.calendar.place(int(time.time()))
@@ -86,18 +98,23 @@ def run(
         _configure(town, port, session_in=session_in, bills_in=bills_in, more=settings)
         bridge = stack.enter_context(closing(Bridge(houses, port)))
         _tell("the service starts")
+        began_s = int(time.time())
         with calling(source, "benchmarks.live_probe.serve", str(path), log=folder / "service.log") as service:
             figures = _measure(service, bridge, folder, minutes)
+            if kind == "peer-to-peer":
+                from benchmarks.live_books import books_since  # `set_up` also runs in earlier releases
+
+                figures["books"] = asyncio.run(books_since(town, began_s))
         with closing(town.records()) as records:
             billed = records.billed_homes(midnight_s - DAY_S)
     return {"homes": homes, "minutes": minutes, **figures, "billed_homes": len(billed)}
 
 
-def set_up(path: str, homes: int, address: str) -> None:
+def set_up(path: str, homes: int, address: str, kind: str = "sharing") -> None:
     """Create a market that opened two days ago. This runs in the release that is measured."""
     compile_solvers()  # a machine does that once, so it is not the service's cost
     now = datetime.now(UTC)
-    offset_h = (START_HOUR - now.hour + 11) % 24 - 11
+    offset_h = (START_HOURS[kind] - now.hour + 11) % 24 - 11
     zone = f"{offset_h:+03d}:00"
     opened_s = int(now.timestamp()) - 2 * DAY_S
     settings = TEMPLATE.substitute(
@@ -108,9 +125,12 @@ def set_up(path: str, homes: int, address: str) -> None:
         slot_minutes=15,
         address=address,
     )
+    households = _households(homes)
+    if kind == "peer-to-peer":
+        settings = town_settings.with_kind(settings, "peer-to-peer", batch_orders=True)
+        households = [replace(home, agent_orders=True) for home in households]
     town = Town.create(Path(path), settings, now_s=opened_s)
     mixed_town.write_tariff(town.path, days=8, first=now.date() - timedelta(days=4), zone=zone)
-    households = _households(homes)
     town.add_homes(households, now_s=opened_s)
     asyncio.run(_open_days(town, opened_s))
     _store_history(town, households)
@@ -277,6 +297,7 @@ def main(
         Path | None, typer.Option(exists=True, dir_okay=False, help="TOML file to append to market.toml.")
     ] = None,
     keep: Annotated[Path | None, typer.Option(help="Folder in which to keep the town and the logs.")] = None,
+    kind: Annotated[Literal["sharing", "peer-to-peer"], typer.Option(help="Kind of market.")] = "sharing",
 ) -> None:
     """Run a town in real time, and print its figures as JSON."""
     figures = run(
@@ -287,8 +308,12 @@ def main(
         source=source,
         settings=settings,
         keep=keep,
+        kind=kind,
     )
     print(json.dumps(figures, indent=2))
+    if not all(book["settled_before_delivery_s"] > 0 for book in figures.get("books", ())):
+        _tell("a book had no orders, or did not settle before its delivery")
+        raise typer.Exit(1)
 
 
 if __name__ == "__main__":

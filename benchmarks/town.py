@@ -28,6 +28,7 @@ from benchmarks import mixed_town
 from benchmarks.outcome import require_no_failed_timers
 from benchmarks.processes import HERE, call, calling, end_of, usage_of
 from market.agents.forecast.forecasts import LOAD_DAYS
+from market.town.settings import MarketKind
 from network.solo.folder import LedgerFolder
 
 WARM_UP: Final = "market.homes.community_solver.compile_solvers"
@@ -42,6 +43,7 @@ def run(
     against: Path | None = None,
     settings: Path | None = None,
     keep: Path | None = None,
+    kind: MarketKind = "sharing",
 ) -> list[dict[str, Any]]:
     """Measure; return one figure for each size and release."""
     releases = {"this": HERE.parent} | ({} if against is None else {"against": against.resolve()})
@@ -55,7 +57,7 @@ def run(
             for name, source in releases.items():
                 town = folder / f"{name}-{homes}"
                 appended = more_settings if name == "this" else ""  # an earlier release may refuse them
-                measured = _replay(source, data, town, appended, homes=homes, days=days)
+                measured = _replay(source, data, town, appended, homes=homes, days=days, kind=kind)
                 figures.append({"release": name, "homes": homes} | measured)
     return figures
 
@@ -68,7 +70,7 @@ def _write_data(folder: Path, homes: int, *, days: int, slot_minutes: int) -> No
 
 
 def _replay(
-    source: Path, data: Path, town: Path, more_settings: str, *, homes: int, days: int
+    source: Path, data: Path, town: Path, more_settings: str, *, homes: int, days: int, kind: MarketKind
 ) -> dict[str, Any]:
     """Replay a town with the release in a folder, and return what it has cost."""
     if town.exists():
@@ -76,7 +78,7 @@ def _replay(
     log = Path(f"{town}.log")
     call(source, WARM_UP, log=log)
     peak_mb = 0
-    arguments = str(town), str(data), homes, days, more_settings
+    arguments = str(town), str(data), homes, days, more_settings, kind
     with calling(source, "benchmarks.town_probe.replay", *arguments, log=log) as child:
         while child.poll() is None:
             peak_mb = max(peak_mb, usage_of(child.pid).memory_mb)
@@ -142,13 +144,20 @@ def main(
         Path | None,
         typer.Option(help="Folder in which to keep meter files, towns and the cost of each step."),
     ] = None,
+    kind: Annotated[MarketKind, typer.Option(help="Kind of market; orders are sent in batches.")] = "sharing",
 ) -> None:
     """Replay towns, and print what each has cost as a line of JSON."""
     if slot_minutes not in (15, 30, 60):
         raise typer.BadParameter("must be 15, 30 or 60", param_hint="--slot-minutes")
     for homes in sizes:
         figures = run(
-            [homes], days=days, slot_minutes=slot_minutes, against=against, settings=settings, keep=keep
+            [homes],
+            days=days,
+            slot_minutes=slot_minutes,
+            against=against,
+            settings=settings,
+            keep=keep,
+            kind=kind,
         )
         for figure in figures:
             print(json.dumps(figure), flush=True)

@@ -156,7 +156,7 @@ class Probe:
         return measured
 
 
-def replay(town: str, data: str, homes: int, days: int, more_settings: str) -> None:
+def replay(town: str, data: str, homes: int, days: int, more_settings: str, kind: str = "sharing") -> None:
     """Create and replay a town, and write the figures beside its folder, even if the replay fails."""
     logs.configure("warning")
     collect_garbage_rarely()
@@ -168,7 +168,7 @@ def replay(town: str, data: str, homes: int, days: int, more_settings: str) -> N
     vars(service)["prepare"] = probe.timed("registration", vars(service)["prepare"])
     figures: dict[str, Any] = {"steps": probe.steps}
     try:
-        replayed = _create_town(Path(town), Path(data), homes, days, more_settings)
+        replayed = _create_town(Path(town), Path(data), homes, days, more_settings, kind)
         figures |= asyncio.run(_run(replayed, probe))
         figures["results"] |= probe.estimate.figures()
     finally:
@@ -182,9 +182,15 @@ def _open_store(
     return stores[-1]
 
 
-def _create_town(path: Path, data: Path, homes: int, days: int, more_settings: str) -> Replayed:
+def _create_town(
+    path: Path, data: Path, homes: int, days: int, more_settings: str, kind: str = "sharing"
+) -> Replayed:
+    # Earlier releases lack these options.
+    options: dict[str, Any] = {} if kind == "sharing" else {"kind": kind, "batch_orders": True}
     # Devices stop where the data end, so the morning of the last bills needs a further day.
-    replayed = open_town(path, data, days=days + 1, tariff=str(data / "tariff.yaml"), most_homes=homes)
+    replayed = open_town(
+        path, data, days=days + 1, tariff=str(data / "tariff.yaml"), most_homes=homes, **options
+    )
     with closing(replayed.town.records()) as records:
         for number, home in enumerate(records.households()):
             if devices := devices_of(number):

@@ -77,7 +77,8 @@ def run(
     scenario: Annotated[
         str,
         typer.Argument(
-            help="Scenario to run: town, transfers, orders, sessions, readings, holds, portal, or your own "
+            help="Scenario to run: town, transfers, orders, batches, sessions, readings, holds, portal, "
+            "or your own "
             "Locust file such as users.py."
         ),
     ],

@@ -3,7 +3,7 @@
 The stored exposures, and a stored slot's counts of orders, cover only single orders, requests and offers.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate, chain
 from typing import NamedTuple
 
@@ -228,6 +228,22 @@ def save_fills(
         key = keys.order_batch(market.market_id, slot.slot_start_s, batch.position)
         ctx.state.put(key, replace(batch, fills=results))
     return [_without_batched_fills(due, ordered_wh) for due in dues]
+
+
+def cancel_fills(ctx: Context, market_id: str, slot_start_s: int, owed_nano: Mapping[str, int]) -> None:
+    """Note that some homes' matched orders have traded nothing. Each home's first order gets its amount."""
+    for batch in load_batches(ctx, market_id, slot_start_s):
+        rows = [row for row in rows_of([batch]) if row.party_id in owed_nano]
+        if not rows or batch.fills is None:
+            continue
+        traded_wh = list(batch.fills.traded_wh)
+        extra_nano = list(batch.fills.extra_nano) or [0] * len(traded_wh)
+        for row in rows:
+            for number, (place, _) in enumerate(row.orders()):
+                traded_wh[place] = 0
+                extra_nano[place] = 0 if number else owed_nano[row.party_id]
+        fills = replace(batch.fills, traded_wh=traded_wh, extra_nano=extra_nano)
+        ctx.state.put(keys.order_batch(market_id, slot_start_s, batch.position), replace(batch, fills=fills))
 
 
 def _without_batched_fills(due: HomeSettlement, ordered_wh: dict[str, int]) -> HomeSettlement:

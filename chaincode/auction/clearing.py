@@ -12,7 +12,7 @@ from chaincode.accounts import transfers
 from chaincode.api import Context
 from chaincode.api import keys as api_keys
 from chaincode.api.context import WORK_PER_BLOCK
-from chaincode.api.versions import BOOK_FEES_RECORDED, BOOK_RESULTS_ANNOUNCED
+from chaincode.api.versions import BOOK_FEES_RECORDED, BOOK_RESULTS_ANNOUNCED, ORDER_BATCHES
 from chaincode.auction import batches, guests, keys, markets, prices, results, slots
 from chaincode.auction.late_settlement import without_billed_trades
 from chaincode.auction.matching import Trade, match_orders
@@ -203,7 +203,8 @@ def clear(ctx: Context, due: ClearSlot) -> None:
         dues = without_billed_trades(ctx, market, slot, dues)
     slot = settle_homes(ctx, market, slot, dues)
     if ctx.state.exists(following_key):
-        ctx.schedule(ctx.block_time_s, "clear", following)
+        is_due_at_once = ctx.rules_version >= ORDER_BATCHES  # also in a block of the same second
+        ctx.schedule(ctx.block_time_s - is_due_at_once, "clear", following)
     else:
         slot = finish_settlement(ctx, market, slot)
     slots.save_slot(ctx, due.market_id, slot)

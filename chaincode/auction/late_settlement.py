@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from chaincode.api import Context
 from chaincode.api.records import organisation_of
 from chaincode.api.versions import BUILT_IN_TIMERS_KEPT
-from chaincode.auction import prices
-from chaincode.auction.records import Fill, HomeSettlement, Market, Side, Slot
+from chaincode.auction import batches, prices
+from chaincode.auction.records import BatchedPart, Fill, HomeSettlement, Market, Side, Slot
 from chaincode.metering import keys as metering_keys
 from chaincode.metering.archive_records import Archive
 from chaincode.metering.records import Period
@@ -32,6 +32,7 @@ def without_billed_trades(
     feed_in = prices.slot_rates(ctx, market, slot.slot_start_s).feed_in
     held_nano = slot.held_nano
     settlements = []
+    batched_nano = {}
     for due in dues:
         settlement = due
         if due.party_id in billed:
@@ -41,6 +42,9 @@ def without_billed_trades(
             settlement = _lapsed(due, refund_nano=0)
         held_nano += settlement.owes_nano
         settlements.append(settlement)
+        if due.batched and settlement is not due:
+            batched_nano[due.party_id] = 0 if due.fills else settlement.owes_nano
+    batches.cancel_fills(ctx, market.market_id, slot.slot_start_s, batched_nano)
     return settlements
 
 
@@ -50,6 +54,9 @@ def _lapsed(due: HomeSettlement, *, refund_nano: int) -> HomeSettlement:
         Fill(order_id=fill.order_id, energy_wh=0, amount_nano=0 if place else -refund_nano)
         for place, fill in enumerate(due.fills)
     ]
+    if due.batched:
+        batched_wh = due.traded_wh - sum(fill.energy_wh for fill in due.fills)
+        due = replace(due, batched=BatchedPart(unsold_wh=due.batched.unsold_wh + batched_wh))
     return replace(due, traded_wh=0, owes_nano=-refund_nano, fills=fills)
 
 

@@ -250,6 +250,9 @@ def by_day(slots: range, amounts: Sequence[int]) -> dict[int, Shares]:
     The shares of a negative amount are those of the positive one, so that what was added can be taken away.
     """
     length_s = slots.step
+    if len(slots) == len(amounts) == 1 and length_s == QUARTER_S and slots.start % QUARTER_S == 0:
+        day, at = divmod(slots.start // QUARTER_S, QUARTERS)  # a book asks this several times for each home
+        return {day: [(at, amounts[0])]}
     first, last = slots[0] // QUARTER_S, (slots[-1] + length_s - 1) // QUARTER_S
     quarters = [0] * (last + 1 - first)
     for start_s, amount in zip(slots, amounts, strict=True):
@@ -291,6 +294,8 @@ def flows(found: Sequence[Int64Array], days: range, slots: range) -> list[int]:
     begins = days[0] * QUARTERS
     if slots.start % QUARTER_S == 0 == slots.step % QUARTER_S:
         width, first = slots.step // QUARTER_S, slots.start // QUARTER_S - begins
+        if width == 1:
+            return quarters[first : first + len(slots)]
         return [sum(quarters[at : at + width]) for at in range(first, first + width * len(slots), width)]
     return [_flowing(quarters, begins, start, start + slots.step) for start in slots]
 

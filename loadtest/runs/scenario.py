@@ -22,7 +22,15 @@ from loadtest.testbed.staging import Staging, Target
 from loadtest.testbed.usage import UsageMeter
 from network.consortium.layout import SAFE_VALIDATORS
 
-USERS = {"transfers": 200, "orders": 200, "sessions": 64, "readings": 16, "holds": 16, "portal": 16}
+USERS = {
+    "transfers": 200,
+    "orders": 200,
+    "batches": 4,
+    "sessions": 64,
+    "readings": 16,
+    "holds": 16,
+    "portal": 16,
+}
 """The number of users that keeps a ledger busy, for each scenario file in `loadtest/users`."""
 
 TOWN = "town"

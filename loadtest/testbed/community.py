@@ -12,8 +12,12 @@ from typing import Any, Final, TypeVar, cast
 from chaincode.accounts.records import Amount, Party
 from chaincode.api import Int64Array
 from chaincode.api.context import Mandate
+from chaincode.api.records import split_party
+from chaincode.auction.batch_records import MAX_ORDERS_OF_ROW, PlaceBatch
+from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, PlaceOrder, SetTariff, SlotRef
 from chaincode.auction.records import OrderTerms, Side
+from chaincode.registry.delegations import DelegateOrders
 from chaincode.registry.records import AgentKey, Home
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import AgentIdentity, SigningKey
@@ -157,7 +161,15 @@ class Community:
         agent = self.add_agent()
         return Member(agent.party_id, agent, next(self._hosts).acting_as(agent))
 
-    def open_market(self, *, days: int = 1, closes_at_s: int | None = None) -> SlotRef:
+    def add_delegating_home(self) -> str:
+        """Return the name of a new hosted home whose orders the utility may send in batches."""
+        home = self.add_hosted_home()
+        home.client.submit("registry:delegate_orders", DelegateOrders(utility=self.utility.party_id))
+        return split_party(home.party_id)[1]
+
+    def open_market(
+        self, *, days: int = 1, closes_at_s: int | None = None, pricing: Pricing = Pricing.PAY_AS_OFFER
+    ) -> SlotRef:
         """Open a market with 15-minute slots, and set its tariff for `days` days (UTC).
 
         Returns its first slot, which takes orders until `closes_at_s`, or for about a day at least.
@@ -167,7 +179,8 @@ class Community:
         first_s = self.open_day_s()
         gate_s = GATE_CLOSURE_S if closes_at_s is None else first_s - closes_at_s
         grid.submit(
-            "auction:open_market", OpenMarket(market_id=market_id, slot_s=SLOT_S, gate_closure_s=gate_s)
+            "auction:open_market",
+            OpenMarket(market_id=market_id, slot_s=SLOT_S, gate_closure_s=gate_s, pricing=pricing),
         )
         for day_start_s in range(first_s, first_s + days * DAY_S, DAY_S):
             tariff = SetTariff(
@@ -193,4 +206,17 @@ def random_order(slot: SlotRef, side: Side, *, slots_later: int = 0) -> PlaceOrd
         market_id=slot.market_id,
         slot_start_s=slot.slot_start_s + slots_later * SLOT_S,
         terms=OrderTerms(side=side, energy_wh=50, price_nano_per_wh=price_nano_per_wh),
+    )
+
+
+def random_batch(
+    slot: SlotRef, homes: Sequence[str], *, slots_later: int = 0, energy_wh: int = 50
+) -> PlaceBatch:
+    """Return three orders for each home, at prices between those of the grid. Every second home sells."""
+    rows = []
+    for home, sign in zip(homes, cycle([1, -1])):
+        prices = random.choices(range(FEED_IN_NANO_PER_WH, GRID_NANO_PER_WH), k=MAX_ORDERS_OF_ROW)
+        rows.append((home, [(sign * energy_wh, price) for price in prices]))
+    return PlaceBatch(
+        market_id=slot.market_id, slot_start_s=slot.slot_start_s + slots_later * SLOT_S, rows=rows
     )

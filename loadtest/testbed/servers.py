@@ -13,7 +13,7 @@ import psutil
 
 from chaincode.api.context import MarketClock
 from chaincode.escrow.records import Term
-from chaincode.genesis import GenesisAccount
+from chaincode.genesis import GenesisAccount, GenesisEntry
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import ClientIdentity
 from identity.tls import TlsAuthority
@@ -24,7 +24,7 @@ from market.holds.folder import HoldFolder, HoldSettings
 from network.client import AsyncClient, Client, connect
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
-from network.consortium.create import create_network
+from network.consortium.create import Predecessor, create_network
 from network.consortium.layout import NodeFolder
 from network.consortium.spec import ClockSpec, NetworkSpec, OrganisationSpec
 from network.engine_binary import find_engine
@@ -70,16 +70,22 @@ class Servers:
         self._stack.close()
 
     def start_ledger(
-        self, validators: int, *, accounts: Sequence[GenesisAccount] = (), speed: int = 1
+        self,
+        validators: int,
+        *,
+        accounts: Sequence[GenesisAccount] = (),
+        speed: int = 1,
+        carried: Sequence[GenesisEntry] = (),
     ) -> None:
         """Start a ledger of four organisations; one validator is a solo ledger.
 
-        With a `speed` its contracts live so much faster than the machine.
+        With a `speed` its contracts live so much faster than the machine. Only a network takes `carried`,
+        the state with which it begins.
         """
         if validators == 1:
             self._start_solo(accounts, speed)
         else:
-            self._start_network(validators, accounts, speed)
+            self._start_network(validators, accounts, speed, carried)
         self.ca_pem = TlsAuthority.load(self.ledger_path / "tls").ca_pem
         auditor = self.member(HOMES_OF, "load-auditor", "auditor")
         self.gateways = [
@@ -176,7 +182,9 @@ class Servers:
         self.addresses = [address]
         self.processes["solo", Kind.APPLICATION] = psutil.Process(process.pid)
 
-    def _start_network(self, validators: int, accounts: Sequence[GenesisAccount], speed: int) -> None:
+    def _start_network(
+        self, validators: int, accounts: Sequence[GenesisAccount], speed: int, carried: Sequence[GenesisEntry]
+    ) -> None:
         find_engine()
         members: list[str | OrganisationSpec] = [
             OrganisationSpec(name=name, validators=len(range(place, validators, len(ORGANISATIONS))))
@@ -184,7 +192,9 @@ class Servers:
         ]
         clock = ClockSpec(start=datetime.now(UTC), speed=speed) if speed > 1 else None
         spec = NetworkSpec(chain_id=CHAIN_ID, organisations=members, accounts=[*accounts], market_clock=clock)
-        folder = create_network(with_free_ports(spec), self.ledger_path)
+        folder = create_network(
+            with_free_ports(spec), self.ledger_path, predecessor=Predecessor(carried=carried)
+        )
         self.authorities = {name: Authority.load(folder.organisation_path(name)) for name in ORGANISATIONS}
         self.nodes = folder.nodes()
         self.addresses = [node.settings().gateway_address for node in self.nodes]

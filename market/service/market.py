@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, TypeVar
 import numpy as np
 
 from chaincode.api import Record
+from chaincode.api.versions import PEER_TO_PEER_PERIODS
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.transactive.grid_records import DayLimits
 from identity.credentials import AgentIdentity
@@ -33,6 +34,7 @@ from market.office.invoice_runs.process import Invoicing
 from market.service.computing.executor import MarketExecutor
 from market.service.hosted_services import HostedServices
 from market.service.hosting import Hosting, Houses
+from market.service.known_trades import KnownTrades
 from market.service.meters.registry import MarketParts
 from market.service.meters.service import MeterService
 from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
@@ -143,6 +145,8 @@ class Market:
         self.utility: Final = endpoint.client(town.member("utility"))
         self.reader: LedgerClient = self.utility
         self._plans: dict[tuple[date, int], dict[str, Ints]] = {}
+        self._known_trades: dict[date, KnownTrades] = {}
+        self._following_trades = asyncio.Lock()
         self._members: dict[str, AsyncClient] = {}
         parts = MarketParts(
             town, records, clock, self.tasks, self.utility, self.member, lambda home: home in self.on_ledger
@@ -197,18 +201,40 @@ class Market:
         slots = self.slots_of(day)
         homes = self.homes if homes is None else homes
         found = np.zeros((len(homes), len(slots)), dtype=np.int64)
-        ref = PeriodRef(organisation=self.settings.organisation, slot_start_s=slots.start)
+        trading = self.settings.trading
+        has_only_auctions = trading.kind == "peer-to-peer" and trading.settlement == "metered"
         try:
-            traded = await read_traded(self.reader, ref, len(slots))
+            bought_wh = await (self._follow_trades(day) if has_only_auctions else self._read_trades(day))
         except Refused as refusal:
             if refusal.code != "NOT_FOUND":
                 raise
             return found
-        period = await self.period(day) if any(own.grid_wh for own in traded.values()) else None
-        for row, each in enumerate(homes if traded else ()):
-            if (own := traded.get(self.town.party(each.home))) is not None:
-                found[row] = binding_wh(own, period)
+        for row, home in enumerate(homes if bought_wh else ()):
+            found[row] = bought_wh.get(self.town.party(home.home), 0)
         return found
+
+    async def _read_trades(self, day: date) -> dict[str, Ints]:
+        slots = self.slots_of(day)
+        ref = PeriodRef(organisation=self.settings.organisation, slot_start_s=slots.start)
+        traded = await read_traded(self.reader, ref, len(slots))
+        period = await self.period(day) if any(own.grid_wh for own in traded.values()) else None
+        return {
+            party_id: np.array(binding_wh(own, period), dtype=np.int64) for party_id, own in traded.items()
+        }
+
+    async def _follow_trades(self, day: date) -> dict[str, Ints]:
+        """Return what `_read_trades` would. Every new plan asks, so read only the newest books."""
+        async with self._following_trades:
+            ledger = await self.utility.describe()
+            if ledger.rules_version < PEER_TO_PEER_PERIODS:
+                return await self._read_trades(day)
+            known = self._known_trades.pop(day, None)  # after an error, it would be only half up to date
+            if known is None or not await known.catch_up(self.utility, ledger.height):
+                bought_wh = await self._read_trades(day)
+                heights = ledger.height, (await self.utility.describe()).height
+                known = KnownTrades(self.slots_of(day), bought_wh, heights)
+            self._known_trades = dict([*self._known_trades.items(), (day, known)][-3:])
+            return known.bought_wh
 
     async def plans(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
         """Return each home's planned energy from neighbours on a day, (N, T) Wh; negative: to neighbours.

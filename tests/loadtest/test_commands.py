@@ -101,6 +101,7 @@ def test_a_run_on_small_validators_measures_each_process(tmp_path, engine_progra
     ("scenario", "request_name"),
     [
         ("sessions", "transactive:submit_decision"),
+        ("batches", "auction:place_batch"),
         ("readings", "metering:commit_readings"),
         ("holds", "hold certificate"),
         ("portal", "/today"),

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from chaincode.accounts.records import Party
 from chaincode.api import ChaincodeError, Forbidden, Int64Array, NotFound, Page
 from chaincode.api.errors import UnknownFunction
-from chaincode.auction import batch_orders, clearing, places
+from chaincode.auction import batch_orders, clearing, late_settlement, places
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS, MAX_ROWS
 from chaincode.auction.errors import BookClosed, BookFull, OtherSide, TooManyOrders, WrongForm
 from chaincode.auction.matching import Pricing
@@ -141,6 +141,18 @@ def test_the_same_orders_give_the_same_money_trades_and_answers(seed, pricing, m
     assert seen(batched) == seen(single)
     assert batched.slot().volume_wh > 0
     assert batched.locked_nano() == 0
+
+
+def test_a_book_that_settles_after_its_bills_treats_batched_and_single_orders_alike(monkeypatch):
+    monkeypatch.setattr(clearing, "HOMES_PER_BLOCK", 5)
+    monkeypatch.setattr(late_settlement, "_billed_homes", lambda _, homes, __: set(homes))
+    single, batched = (random_book(1, Pricing.UNIFORM, in_batches=choice)[0] for choice in (False, True))
+    for street in (single, batched):
+        street.advance_to(SLOT_S - 1)
+        street.clear()
+        street.assert_timers_never_fail()
+    assert seen(batched) | {"fills": []} == seen(single) | {"fills": []}  # another order may carry a refund
+    assert sum(fill.energy_wh for fill in seen(batched)["fills"]) < 2 * batched.slot().volume_wh
 
 
 def test_a_buyer_pays_from_locked_money_and_the_seller_s_earnings_are_held(street):

@@ -8,14 +8,16 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.api import Mandate
-from chaincode.auction.messages import SlotRef
-from chaincode.auction.records import OrderTerms, Side, Slot
+from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy, SlotRef
+from chaincode.auction.records import OrderTerms, Request, Side, Slot
 from chaincode.registry.records import AgentKey, ClientId
 from market.data.curves.quality import Quality
 from market.households.readings import Reading, Source
+from market.service import market as market_module
 from market.service import run as service
 from market.service.duties.order_batches import delegated_mandates, send_batches
 from market.service.health.work import check_order_batches
+from market.service.known_trades import KnownTrades
 from market.town.agenda import INCOMPLETE, Duty
 from market.town.clock import LiveClock
 from market.town.folder import SETTINGS, Town
@@ -109,6 +111,37 @@ async def test_a_changed_mandate_is_delegated_again_and_a_revoked_key_is_not(tow
         await market.clock.wait_until(NOON_S - 1)
         late = await send_batches(market, NOON_S, bids())
         assert (late.status, late.note) == (INCOMPLETE, "0 of 2 orders are in the book: 2 came too late")
+
+
+async def test_the_service_follows_books_and_requests_without_reading_all_trades_for_each_book(
+    town, monkeypatch
+):
+    reads = []
+    read_traded = market_module.read_traded
+    monkeypatch.setattr(market_module, "read_traded", lambda *asked: reads.append(1) or read_traded(*asked))
+    async with opened(town) as market:
+        assert not (await market.trades(FIRST)).any()
+        before_height = (await market.utility.describe()).height
+        for home, side, price in (("ann", Side.BUY, 160_000), ("bob", Side.SELL, 100_000)):
+            terms = OrderTerms(side=side, energy_wh=300, price_nano_per_wh=price)
+            order = PlaceOrder(market_id="town", slot_start_s=NOON_S, terms=terms)
+            await market.agent(home).submit("auction:place_order", order)
+        await market.clock.wait_until(NOON_S - 299)
+        for _ in range(2):
+            assert (await market.trades(FIRST))[:, 12].tolist() == [300, -300]
+        assert len(reads) == 1
+
+        height = (await market.utility.describe()).height
+        read_while_clearing = KnownTrades(market.slots_of(FIRST), {}, (before_height, height))
+        assert not await read_while_clearing.catch_up(market.utility, height)
+
+        need = RequestEnergy(market_id="town", start_s=NOON_S + 3_600, duration_s=3_600, need_wh=90)
+        asked = (await market.agent("ann").submit("auction:request_energy", need, Request)).result
+        where = {"market_id": "town", "slot_start_s": asked.slot_start_s, "request_id": asked.request_id}
+        offer = PlaceOffer(**where, energy_wh=70, price_nano_per_wh=100_000)
+        await market.agent("bob").submit("auction:place_offer", offer)
+        await market.clock.wait_until(NOON_S)
+        assert (await market.trades(FIRST))[:, 12:14].tolist() == [[300, 70], [-300, -70]]
 
 
 def test_status_recommends_batches_only_to_a_large_market_without_them(town, tmp_path):
