@@ -226,11 +226,15 @@ class GuardedPlugin(Contract):
 
 def _check_result(budget: Budget, declared: type, result: object, data: bytes) -> None:
     """Refuse a result that a client could not read as the declared type."""
+    kind = declared if type(result) is declared else _kind_to_read(declared, result)
+    if kind is not NoneType:
+        budget.require_readable("result", data, kind)
+
+
+def _kind_to_read(declared: type, result: object) -> type:
+    """Return the result's own class if it is a declared one or a subclass, and else the declared type."""
     options = get_args(declared) if get_origin(declared) in (Union, UnionType) else (declared,)
-    if result is None and NoneType in options:
-        return
-    is_subclass = any(base in options for base in type(result).__mro__)
-    budget.require_readable("result", data, type(result) if is_subclass and result is not None else declared)
+    return type(result) if any(base in options for base in type(result).__mro__) else declared
 
 
 def _budget(function: str, state: Reader, other_plugins: Container[object]) -> Budget:

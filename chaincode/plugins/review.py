@@ -23,8 +23,13 @@ class Review(NamedTuple):
 
 def review_plugin(contract: Contract, installed: Iterable[Contract]) -> Review:
     """Lint a plug-in, and load it again as a trial would. It may import the other `installed` plug-ins."""
-    findings = lint([Path(module.__file__ or "") for module in modules_of(contract) if source_of(module)])
+    paths = [Path(module.__file__ or "") for module in modules_of(contract) if source_of(module)]
+    findings = []
     risks = []
+    try:
+        findings = lint(paths)
+    except Exception as error:  # noqa: BLE001 - a review must not keep a node from starting
+        risks.append(f"the linter cannot check it: {type(error).__name__}")
     isolation = Isolation(contract, installed)
     if isolation.blueprint() is None:
         risks.append(f"it cannot be tried, because {isolation.obstacle}")
