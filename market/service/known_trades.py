@@ -43,9 +43,9 @@ class KnownTrades:
             if event.name == "book_cleared" and event.height > self._read_height:
                 cleared = event.read(BookCleared)
                 self._new_books.add((cleared.market_id, cleared.slot_start_s))
-            elif event.name == "request_closed":
+            if event.name == "request_closed":
                 return False
-            elif event.name == "book_results" and not await self._add(client, event.read(BookResults)):
+            if event.name == "book_results" and not await self._add(client, event.read(BookResults)):
                 return False
         return True
 
