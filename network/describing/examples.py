@@ -74,6 +74,8 @@ def value_of(name: str, kind: inspect.Type, *, at_s: int) -> Any:  # noqa: ANN40
             if isinstance(first, dict) and "organisation" in first:
                 other = first | {"organisation": "south"}
             return [first, *[other] * ((low or 1) - 1)]
+        case inspect.TupleType(item_types=items):
+            return [value_of(name, item, at_s=at_s) for item in items]
         case inspect.DictType(key_type=key, value_type=value):
             return {value_of(name, key, at_s=at_s): value_of(name, value, at_s=at_s)}
         case inspect.StructType(cls=cls) if get_origin(cls) is Private:

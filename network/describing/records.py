@@ -141,6 +141,8 @@ class Writer:
                 return self.record(cls)
             case inspect.ListType(item_type=item):
                 return f"list of {self._words(item)}"
+            case inspect.TupleType(item_types=items):
+                return f"({', '.join(map(self._words, items))})"
             case inspect.DictType(key_type=key, value_type=value):
                 return f"object of {self._words(key)} to {self._words(value)}"
             case inspect.UnionType(types=types):

@@ -106,6 +106,9 @@ class Writer:
                 most = min(kind.max_length or 4, max(4, least))
                 items = st.lists(self._any(kind.item_type), min_size=least, max_size=most)
                 return items.map(lambda each: b"[" + b",".join(each) + b"]")
+            case inspect.TupleType():
+                items = st.tuples(*map(self._any, kind.item_types))
+                return items.map(lambda texts: b"[" + b",".join(texts) + b"]")
             case inspect.DictType():
                 return st.lists(
                     st.tuples(self._any(kind.key_type), self._any(kind.value_type)), max_size=3
