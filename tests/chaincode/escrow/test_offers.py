@@ -14,6 +14,7 @@ from chaincode.escrow.offers import (
     PageOfOffers,
     PublicOffer,
 )
+from chaincode.escrow.records import Paid
 from chaincode.escrow.statements import publication_statement, purpose_of
 from chaincode.existence.errors import ProofRefused
 from chaincode.testing import caller
@@ -110,7 +111,9 @@ def test_a_negotiable_offer_can_be_settled_at_another_price(world, offer):
     opening = world.buy("sun")
     request = placing("sun", replace(offer, negotiable=True), opening=opening)
     offered = world.call(RELAY, "escrow:place_offer", request, Offered)
-    world.submit(RELAY, "escrow:settle", buying(world, offered, price_nano_per_wh=150_000))
+    paid = world.call(RELAY, "escrow:settle", buying(world, offered, price_nano_per_wh=150_000), Paid)
+    assert paid.payee == offer.purse
+    assert paid.amount_nano == 1_000 * 150_000
 
 
 def test_a_deal_on_an_offer_is_refused_without_the_producers_signature(world, offer):

@@ -87,17 +87,23 @@ def test_a_client_whose_transactions_each_take_long_is_not_busy(connect, gateway
 def test_an_idle_stream_ends_with_its_threads_but_not_while_it_awaits_an_answer(
     connect, gateway, engine, threads
 ):
-    before, client = set(threading.enumerate()), connect(gateway.address, closes_after_s=0.02)
+    before, client = set(threading.enumerate()), connect(gateway.address)
     write(client)
     engine.holds = True
     writing = threads.submit(write, client)
     engine.wait_held(1)
     started = [each for each in set(threading.enumerate()) - before if each.daemon]
     stream = client._submitters[0]._stream
+    # The idle time is shortened only now, because the stream could otherwise close before it is used.
+    stream._policy = replace(stream._policy, closes_after_s=0.02)
+    stream._news.put(None)
+    wait_for(stream._news.empty, "the stream has woken up")
     time.sleep(0.1)
-    assert stream.is_open == bool(stream._waiting)  # on a slow machine it has closed before it was used
+    assert len(stream._waiting) == 1
+    assert stream.is_open
     engine.release()
     writing.result()
+    assert calls_ended(gateway, "Submit") == 1
     wait_for(lambda: not streams(gateway) and not any(each.is_alive() for each in started), "the end")
 
 
