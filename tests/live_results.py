@@ -68,6 +68,10 @@ class Sender:
     def __init__(self, descriptor):
         self._descriptor = descriptor
 
+    def pytest_deselected(self, items):
+        long = [item for item in items if item.get_closest_marker("long")]
+        self.send(deselected=[item.nodeid for item in long if not item.get_closest_marker("soak")])
+
     def pytest_collectreport(self, report):
         if not report.passed:
             self._send_result(report)

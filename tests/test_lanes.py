@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.selection import QUICK
-from tools.lanes import LANES, changed_first, files_in, group_by_lane
+from tools.lanes import LANES, PROMISES, STORED_DATA, changed_first, files_in, group_by_lane, split_required
 
 ROOT = Path(__file__).parent.parent
 RUNS = pytest.mark.parametrize("lanes", LANES.values(), ids=["quick", "long"])
@@ -43,16 +43,29 @@ def test_each_file_is_run_by_exactly_one_group_in_either_order(lanes):
         ("deploy/prometheus/alerts.yml", "tests/deploy"),
     ],
 )
-def test_the_released_rules_run_first_and_then_the_tests_of_a_changed_folder(changed, folder):
-    first, second, *_ = changed_first(group_by_lane(LANES[True]), [changed], "1234567")
-    assert first.files == ["tests/releases/test_rules.py"]
-    assert {ROOT / file for file in second.files} == set((ROOT / folder).glob("test_*.py"))
+def test_the_tests_of_a_changed_folder_follow_the_required_ones(changed, folder):
+    groups = split_required(group_by_lane(LANES[True]), {}, "abc")
+    *required, following = changed_first(groups, [changed], "1234567")[:4]
+    assert [group.name for group in required] == ["rules", "interfaces", "release-abc"]
+    assert {ROOT / file for file in following.files} == set((ROOT / folder).glob("test_*.py"))
+
+
+def test_the_promises_and_the_cheap_files_are_required_and_no_test_is_lost_or_repeated():
+    times_s = {"tests/test_cli.py": 0.5, "tests/test_tls.py": 60, STORED_DATA[0]: 0.5}
+    times_s[min(files_in(["tests/conformance"]))] = 0.5  # that suite runs only as a whole
+    groups = changed_first(split_required(group_by_lane(LANES[True]), times_s, "abc"), [], "1234567")
+    required = {file for group in groups if group.is_required for file in group.files}
+    assert required == {*PROMISES["rules"], *PROMISES["interfaces"], *STORED_DATA, "tests/test_cli.py"}
+    runs = [(file, group.keyword) for group in groups for file in group.files]
+    whole = [(file, "") for file in files_in(["tests", "examples"]) - set(STORED_DATA)]
+    halves = [(file, keyword) for file in STORED_DATA for keyword in ("abc", "not abc")]
+    assert sorted(runs) == sorted(whole + halves)
 
 
 def test_each_lane_and_each_of_its_files_comes_first_with_some_commit():
     by_lane = group_by_lane(LANES[True])
     orders = [changed_first(by_lane, [], str(commit)) for commit in range(300)]
-    assert {order[1].name for order in orders} == set(LANES[True]) - {"rules"}
+    assert {order[0].name for order in orders} == set(LANES[True])
     first_files = {group.files[0] for order in orders for group in order}
     assert first_files >= files_in(["tests/network/faults"])
 

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tools.cpu_times import format_times, load_times, merge_times, parse_times
 from tools.lanes import Group
-from tools.run_tests import MARKS, run_groups
+from tools.run_tests import GRACE_S, MARKS, run_groups
 
 ROOT = Path(__file__).parent.parent
 
@@ -33,13 +34,18 @@ def run(tmp_path, monkeypatch):
     monkeypatch.chdir(ROOT)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
 
-    def run(source, *, before="", **options):
+    def run(source, *, before="", keyword="", is_required=False, **options):
         (tmp_path / "pytest.ini").touch()
         (tmp_path / "test_it.py").write_text(source)
         (tmp_path / "then").mkdir(exist_ok=True)
         (tmp_path / "then" / "test_then.py").write_text(before)
         (tmp_path / "test_of_another_group.py").write_text("def test_foreign(): assert False")
-        group = Group("only", [str(tmp_path / "then" / "test_then.py"), str(tmp_path / "test_it.py")])
+        group = Group(
+            "only",
+            [str(tmp_path / "then" / "test_then.py"), str(tmp_path / "test_it.py")],
+            keyword,
+            is_required,
+        )
         return run_groups([group], [], tmp_path, **options)
 
     return run
@@ -71,8 +77,10 @@ def test_no_test_starts_after_the_deadline_and_the_rest_is_counted(run, capsys):
     results = run(MIXED, before=uses_up_the_time, deadline_s=deadline_s)
     assert results.passed == {"then/test_then.py::test_slow"}
     assert results.failed == {}
-    results.print_left_out()
-    assert capsys.readouterr().out.endswith("left out for lack of time: 5 of 6 tests\n")
+    results.print_left_out({"test_it.py": 90, "then/test_then.py": 600})
+    assert capsys.readouterr().out.endswith(
+        "left out for lack of time: 1.5 CPU minutes in 1 measured files (5 of 6 tests)\n"
+    )
 
 
 def test_a_test_that_sets_the_clock_forward_does_not_end_its_group(run):
@@ -83,8 +91,40 @@ def test_a_test_that_sets_the_clock_forward_does_not_end_its_group(run):
 
 
 def test_the_tests_of_a_group_that_never_starts_are_counted(run, capsys):
-    run(MIXED, deadline_s=time.time() - 1).print_left_out()
-    assert capsys.readouterr().out.endswith("left out for lack of time: 5 of 5 tests\n")
+    run(MIXED, deadline_s=time.time() - 1).print_left_out({})
+    assert capsys.readouterr().out.endswith(
+        "an unknown time in 1 files that were never measured (5 of 5 tests)\n"
+    )
+
+
+def test_required_tests_start_after_the_deadline_and_fail_the_run_if_they_are_cut_short(run):
+    uses_up_the_time = (
+        "from tests import live_results\ndef test_slow(): live_results.real_time = lambda: 1e12"
+    )
+    results = run(MIXED, before=uses_up_the_time, is_required=True, deadline_s=time.time() - 1)
+    assert results.passed == {"then/test_then.py::test_slow"}
+    assert list(results.failed) == ["the group only"]
+    results = run(MIXED, is_required=True, deadline_s=time.time() - GRACE_S)
+    assert list(results.failed) == ["the group only"]
+
+
+@pytest.mark.parametrize(
+    "second", ["test_b(): assert False", "test_b(): pytest.skip('no')", "test_omitted(): pass"]
+)
+def test_only_a_file_whose_long_tests_have_all_passed_gets_a_time(run, second):
+    source = f"import pytest\npytestmark = pytest.mark.long\ndef test_a(): pass\ndef {second}"
+    results = run(source, before="def test_a(): pass\ndef test_b(): pass", keyword="not omitted")
+    for test in results.selected:
+        results.cpu_s_by_test[test] = 1.25
+    assert results.cpu_s_by_file() == {"then/test_then.py": 2.5}
+
+
+def test_printed_times_are_merged_into_the_table(tmp_path):
+    table = tmp_path / "times.txt"
+    table.write_text("1.0 tests/test_cli.py\n2.0 tests/test_tls.py\n3.0 tests/test_removed.py\n")
+    measured_s = {"tests/test_tls.py": 120.5, "tests/test_run_tests.py": 0.0, "tests/docs/test_pages.py": 4.0}
+    merge_times(parse_times(f"== long\n12:00 {format_times(measured_s)}\n3 passed"), table)
+    assert load_times(table) == {"tests/test_cli.py": 1.0, **measured_s}
 
 
 def test_a_resumed_run_repeats_only_the_interrupted_test_and_keeps_earlier_failures(run):

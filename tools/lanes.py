@@ -44,18 +44,41 @@ LANES: dict[bool, Lanes] = {
 Lanes start in this order. Those that last long or mostly wait come first, so that no core idles at the end.
 """
 
-ALWAYS_RUN = "rules"
-"""The lane that a deadline never cuts short."""
+PROMISES: Lanes = {
+    "rules": ("tests/releases/test_rules.py",),
+    "interfaces": (
+        "tests/releases/test_aliases.py",
+        "tests/releases/test_answers.py",
+        "tests/releases/test_names.py",
+        "tests/releases/test_surface.py",
+    ),
+}
+"""The files that every CI run checks for all releases."""
+
+STORED_DATA = (
+    "tests/releases/test_same_bills.py",
+    "tests/releases/test_stored.py",
+    "tests/releases/test_stored_markets.py",
+)
+"""The files that every CI run checks for the newest release."""
+
+CHEAP_CPU_S = 3.0
+"""Every CI run includes the files whose long tests were measured to take at most this CPU time."""
+
+UNDIVIDED_LANE = "engines"
+"""Its last tests look back on what all the others have done, so its cheap files stay with them."""
 
 RECENT_S = 4 * 3_600
 """A change is recent if it was committed this long before the newest commit, or later."""
 
 
 class Group(NamedTuple):
-    """The test files that one pytest process runs, in their order."""
+    """The test files that one pytest process runs, in their order; `keyword` is for pytest's `-k`."""
 
     name: str
     files: list[str]
+    keyword: str = ""
+    is_required: bool = False
 
 
 def files_in(paths: Iterable[str]) -> set[str]:
@@ -78,25 +101,55 @@ def group_by_lane(lanes: Lanes) -> list[Group]:
     return groups
 
 
+def split_required(groups: Sequence[Group], times_s: Mapping[str, float], release: str) -> list[Group]:
+    """Give the tests that every CI run includes groups of their own. An unmeasured file is not cheap."""
+    chosen = {file for group in groups for file in group.files}
+    stored = [file for file in STORED_DATA if file in chosen]
+    split = [
+        Group(name, sorted(chosen.intersection(files)), is_required=True) for name, files in PROMISES.items()
+    ]
+    split.append(Group(f"release-{release}", stored, release, is_required=True))
+    split.append(Group("older-releases", stored, f"not {release}"))
+    of_promises = {file for group in split for file in group.files}
+    for group in groups:
+        if group.name == UNDIVIDED_LANE:
+            split.append(group)
+            continue
+        files = [file for file in group.files if file not in of_promises]
+        cheap = [file for file in files if file in times_s and times_s[file] <= CHEAP_CPU_S]
+        split.append(Group(f"{group.name}-cheap", cheap, is_required=True))
+        split.append(Group(group.name, [file for file in files if file not in cheap]))
+    return [group for group in split if group.files]
+
+
+def newest_stored_release() -> str:
+    """Return the commit of the newest release whose data is in `tests/releases`."""
+    from tests.releases.installations import RULES_OF_RELEASE  # needs the packages of the long tests
+
+    return next(
+        commit for commit in reversed(RULES_OF_RELEASE) if (ROOT / "tests/releases" / commit).is_dir()
+    )
+
+
 def changed_first(groups: Sequence[Group], changed_paths: Collection[str], commit: str) -> list[Group]:
-    """Return the lane that always runs, then the tests of the changed folders, and then all others.
+    """Return the required groups, then the tests of the changed folders, and then all others.
 
     The commit decides with which lane each part begins, and with which file each lane begins. Successive
     commits therefore leave out different tests.
     """
     turn = int(hashlib.sha256(commit.encode()).hexdigest(), 16)
     changed_folders = {folder_of_tests(path) for path in changed_paths}
-    always = [group for group in groups if group.name == ALWAYS_RUN]
+    always = [group for group in groups if group.is_required]
     recent, others = [], []
-    for name, files in groups:
-        if name == ALWAYS_RUN:
+    for name, files, keyword, is_required in groups:
+        if is_required:
             continue
         near = [file for file in files if PurePosixPath(file).parent in changed_folders]
         far = [file for file in files if file not in near]
         if near:
-            recent.append(Group(f"{name}-changed", _rotated(near, turn)))
+            recent.append(Group(f"{name}-changed", _rotated(near, turn), keyword))
         if far:
-            others.append(Group(name, _rotated(far, turn)))
+            others.append(Group(name, _rotated(far, turn), keyword))
     return always + _rotated(recent, turn) + _rotated(others, turn)
 
 

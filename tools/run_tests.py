@@ -22,18 +22,23 @@ from typing import Any, TextIO
 
 import pytest
 
+from tools.cpu_times import format_times, load_times, merge_times
 from tools.lanes import (
-    ALWAYS_RUN,
     LANES,
     Group,
     changed_first,
     checked_out_version,
     group_by_lane,
+    newest_stored_release,
     recent_changes,
+    split_required,
 )
 
 AT_ONCE = 4
 """Lanes that run at the same time. With more, tests that have deadlines starve on two cores."""
+
+GRACE_S = 300
+"""Required tests still start for this long after the deadline. If that is not enough, the run fails."""
 
 MARKS = {False: "not long and not soak", True: "long and not soak"}
 MOST_EXPENSIVE = 30
@@ -50,6 +55,7 @@ class Results:
         self.cpu_s_by_test: Counter[str] = Counter()
         self.cpu_s_by_lane: dict[str, float] = {}
         self.selected: set[str] = set()
+        self.deselected: set[str] = set()
         self.journal = journal
         self._collected_groups = 0
         self._groups = groups
@@ -65,6 +71,8 @@ class Results:
                 case {"collected": tests}:
                     self.selected.update(tests)
                     self._collected_groups += 1
+                case {"deselected": tests}:
+                    self.deselected.update(tests)
                 case {"test": test, "cpu_s": cpu_s}:
                     self.cpu_s_by_test[test] = cpu_s
                 case {"test": test, "outcome": "passed"}:
@@ -103,10 +111,28 @@ class Results:
             print(f"{cpu_s / 60:8.1f}  {lane}")
         print(f"{sum(self.cpu_s_by_lane.values()) / 60:8.1f}  in all")
 
-    def print_left_out(self) -> None:
-        """Print how many of the selected tests have not run."""
-        left_out = self.selected - self.cpu_s_by_test.keys()
-        print(f"left out for lack of time: {len(left_out)} of {len(self.selected)} tests")
+    def cpu_s_by_file(self) -> dict[str, float]:
+        """Return the times of the files whose long tests have all passed; any other would seem too cheap."""
+        finished = self.passed & self.cpu_s_by_test.keys()
+        incomplete = set(map(file_of, (self.selected | self.deselected) - finished))
+        times_s: dict[str, float] = {}
+        for test in finished:
+            file = file_of(test)
+            if file not in incomplete:
+                times_s[file] = times_s.get(file, 0.0) + self.cpu_s_by_test[test]
+        return times_s
+
+    def print_left_out(self, times_s: Mapping[str, float]) -> None:
+        """Print the cost of the tests that have not run. The tests of a file share its time equally."""
+        selected = Counter(map(file_of, self.selected))
+        left_out = Counter(map(file_of, self.selected - self.cpu_s_by_test.keys()))
+        measured = left_out.keys() & times_s.keys()
+        unmeasured = left_out.keys() - measured
+        cpu_s = sum(times_s[file] * left_out[file] / selected[file] for file in measured)
+        cost = f"{cpu_s / 60:.1f} CPU minutes in {len(measured)} measured files"
+        if unmeasured:
+            cost += f", and an unknown time in {len(unmeasured)} files that were never measured"
+        print(f"left out for lack of time: {cost} ({left_out.total()} of {selected.total()} tests)")
 
     def print_summary(self) -> None:
         """Print the reasons for skips, the failed tests, and `N passed, N failed, N skipped`."""
@@ -117,11 +143,23 @@ class Results:
         print(f"{len(self.passed)} passed, {len(self.failed)} failed, {self.skipped.total()} skipped")
 
 
+def file_of(test: str) -> str:
+    """Return the file in a test's ID."""
+    return test.partition("::")[0]
+
+
 def run_group(
     group: Group, arguments: Sequence[str], folder: Path, results: Results, deadline_s: float
 ) -> None:
     """Run one pytest process. If it crashes, or fails outside a test, that counts as a failure."""
+    unfinished = {
+        "test": f"the group {group.name}",
+        "outcome": "failed",
+        "details": "Every run must include these tests, but some have not run in time.",
+    }
     if time.time() >= deadline_s:
+        if group.is_required:
+            results.add(unfinished)
         return
     log = folder / f"{group.name}.log"
     plan = folder / f"{group.name}.json"
@@ -134,15 +172,18 @@ def run_group(
         "--tb=short",
         "--continue-on-collection-errors",
         *arguments,
+        *(["-k", group.keyword] if group.keyword else []),
         os.path.commonpath(group.files) or ".",
     ]
     with log.open("w") as output:
         process = subprocess.Popen(command, stdout=output, stderr=output, pass_fds=[writer])
     os.close(writer)
     expected_codes = {pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED}
+    collected: set[str] = set()
     with os.fdopen(reader, encoding="utf-8") as pipe:
         for message in map(json.loads, pipe):
             results.add(message)
+            collected.update(message.get("collected", ()))
             if message.get("outcome") == "failed":
                 expected_codes.add(pytest.ExitCode.TESTS_FAILED)
             if message.get("out_of_time"):
@@ -155,6 +196,8 @@ def run_group(
         if process.returncode != pytest.ExitCode.INTERRUPTED:
             details += "\n" + log.read_text(errors="replace")[-8_000:]
         results.add({"test": f"the group {group.name}", "outcome": "failed", "details": details})
+    elif group.is_required and any(test not in results.cpu_s_by_test for test in collected):
+        results.add(unfinished)
 
 
 def run_groups(
@@ -167,10 +210,10 @@ def run_groups(
 ) -> Results:
     """Run the groups, and print the progress regularly.
 
-    No test starts after the Unix time `deadline_s`. With `resumes`, the tests that an earlier run of this
-    version has finished keep their results, even if they have failed.
+    Only required tests start after the Unix time `deadline_s`. With `resumes`, the tests that an earlier run
+    of this version has finished keep their results, even if they have failed.
     """
-    runs = [(group, arguments, math.inf if group.name == ALWAYS_RUN else deadline_s) for group in groups]
+    runs = [(group, arguments, deadline_s + GRACE_S if group.is_required else deadline_s) for group in groups]
     if deadline_s < math.inf:  # this counts the tests of the groups that will never start
         everything = Group("count", [file for group in groups for file in group.files])
         runs.insert(0, (everything, [*arguments, "--collect-only", "-qq"], math.inf))
@@ -213,20 +256,26 @@ def main() -> int:
     parser.add_argument("--long", action="store_true", help="run the long tests")
     parser.add_argument("--lane", action="append", help="run only this lane; may be repeated")
     parser.add_argument("--resume", action="store_true", help="continue the last run of this commit")
+    parser.add_argument("--write-times", action="store_true", help="update tests/cpu_times.txt; needs --long")
     parser.add_argument(
         "--deadline",
         type=float,
         default=math.inf,
         metavar="UNIX_TIME",
-        help="begin with recently changed folders, and start no test after this time",
+        help="begin with the promises, the cheap files and the changed folders, and stop at this time",
     )
     options, for_pytest = parser.parse_known_args()
+    if options.write_times and not options.long:
+        parser.error("--write-times needs --long")
+    times_s = load_times() if options.long else {}
     lanes = LANES[options.long]
     chosen = options.lane or lanes
     if not set(chosen) <= set(lanes):
         parser.error(f"--lane must be one of: {', '.join(lanes)}")
     groups = [group for group in group_by_lane(lanes) if group.name in chosen]
     has_deadline = options.deadline < math.inf
+    if has_deadline and options.long:
+        groups = split_required(groups, times_s, newest_stored_release())
     if has_deadline:
         groups = changed_first(groups, recent_changes(), checked_out_version())
 
@@ -242,8 +291,12 @@ def main() -> int:
     results = run_groups(groups, arguments, folder, deadline_s=options.deadline, resumes=options.resume)
     if os.environ.get("CI"):
         results.print_cpu_times()
+        if options.long:
+            print(format_times(results.cpu_s_by_file()))
+    if options.write_times:
+        merge_times(results.cpu_s_by_file())
     if has_deadline:
-        results.print_left_out()
+        results.print_left_out(times_s)
     results.print_summary()
     return 1 if results.failed or not (results.passed or results.skipped) else 0
 
