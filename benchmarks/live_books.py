@@ -3,7 +3,7 @@
 import time
 from typing import Any
 
-from chaincode.auction.batch_records import BatchPlaced
+from chaincode.auction.batch_records import BatchRef
 from chaincode.auction.messages import BookSettled, SlotRef
 from chaincode.auction.records import Slot
 from market.agents.orders.placing import order_time_s
@@ -27,7 +27,7 @@ async def books_since(town: Town, began_s: int) -> list[dict[str, Any]]:
     async with endpoint_of(town).client(town.member("utility")) as client:
         async for event in client.events(1, to_height=(await client.describe()).height, contract="auction"):
             if event.name == "batch_placed":
-                ordered_s[event.read(BatchPlaced).slot_start_s] = event.block_time_s
+                ordered_s[event.read(BatchRef).slot_start_s] = event.block_time_s
             elif event.name == "book_settled":
                 settled_s[event.read(BookSettled).slot_start_s] = event.block_time_s
         last_s = int(time.time()) + gate_s - SETTLING_S

@@ -20,7 +20,7 @@ from chaincode.auction.batch_records import (
     MAX_BATCHED_ORDERS,
     MAX_BATCHES,
     MAX_ORDERS_OF_ROW,
-    BatchPlaced,
+    BatchRef,
     BatchResult,
     OrderBatch,
     PlaceBatch,
@@ -180,13 +180,7 @@ class _NewBatch:
         slot = slots.add_energy(slot, Side.BUY, sum(wh for wh in batch.energy_wh if wh > 0))
         slot = slots.add_energy(slot, Side.SELL, sum(-wh for wh in batch.energy_wh if wh < 0))
         slots.save_open_slot(ctx, self._market, slot, has_orders=True)
-        placed = BatchPlaced(
-            market_id=market_id,
-            slot_start_s=self._start_s,
-            first_order_id=batch.first_order_id,
-            energy_wh=batch.energy_wh,
-            price_nano_per_wh=batch.price_nano_per_wh,
-        )
+        placed = BatchRef(market_id=market_id, slot_start_s=self._start_s, position=batch.position)
         ctx.emit("batch_placed", placed)
         return len(batch.energy_wh)
 

@@ -6,7 +6,7 @@ from msgspec import Meta, field
 
 from chaincode.api import Record
 from chaincode.api.records import Name, TimeS
-from chaincode.auction.records import Connection
+from chaincode.auction.records import Connection, OrderId
 
 MAX_ROWS = 1_000
 """Maximum number of homes in one batch."""
@@ -60,11 +60,17 @@ class BatchResult(Record, frozen=True, kw_only=True):
     refusals: list[RowRefusal]
 
 
-class BatchPlaced(Record, frozen=True, kw_only=True):
-    """Event: a batch's orders were placed. Their IDs count up from the first; negative energy sells."""
+class BatchRef(Record, frozen=True, kw_only=True):
+    """Reference to a batch; as an event, a batch that was placed."""
 
-    market_id: str
-    slot_start_s: int
+    market_id: Name
+    slot_start_s: TimeS
+    position: OrderId
+
+
+class BatchSummary(Record, frozen=True, kw_only=True):
+    """A batch's orders without their homes, as in `OrderBatch`. Their IDs count up from the first."""
+
     first_order_id: str
     energy_wh: list[int]
     price_nano_per_wh: list[int]

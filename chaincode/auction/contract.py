@@ -26,6 +26,7 @@ from chaincode.auction import (
     slots,
     tariffs,
 )
+from chaincode.auction.batch_records import BatchRef, BatchSummary, OrderBatch
 from chaincode.auction.messages import (
     ComingRef,
     ComingSlot,
@@ -150,6 +151,25 @@ def list_orders(ctx: Context, request: PageOfSlot) -> Page[Order]:
     return book_pages.page_of_orders(ctx, request)
 
 
+def read_batch(ctx: Context, request: BatchRef) -> BatchSummary:
+    """Show a batch's orders without their homes. Negative energy sells; zero was cancelled or amended.
+
+    Raises
+    ------
+    NotFound : no such batch
+    SlotDropped : the slot's day lies more than eight days back, and this is not an archive node
+    """
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
+    batch = ctx.state.get(
+        keys.order_batch(request.market_id, request.slot_start_s, request.position), OrderBatch
+    )
+    return BatchSummary(
+        first_order_id=batch.first_order_id,
+        energy_wh=batch.energy_wh,
+        price_nano_per_wh=batch.price_nano_per_wh,
+    )
+
+
 def read_request(ctx: Context, request: RequestRef) -> Request:
     """Show a request to its home, to the market's utility or to an auditor.
 
@@ -247,6 +267,7 @@ auction.query(roles=MEMBERS, since=6)(list_coming)
 auction.query(roles=[UTILITY, AUDITOR])(list_exposures)
 auction.query(roles=MEMBERS)(read_order)
 auction.query(roles=[UTILITY, AUDITOR])(list_orders)
+auction.query(roles=MEMBERS, since=ORDER_BATCHES)(read_batch)
 auction.query(roles=MEMBERS)(read_request)
 auction.query(roles=MEMBERS)(list_requests)
 auction.query(roles=MEMBERS)(read_offer)

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from typing import Final
 
 from chaincode.api import Record
+from chaincode.auction.batch_records import BatchRef, BatchSummary
 from chaincode.auction.errors import SlotDropped
 from chaincode.auction.messages import (
     BookResults,
@@ -24,6 +25,16 @@ from network.client import AsyncClient, Event, Refused, list_all_async
 
 PAGE: Final = 1_000
 FORBIDDEN: Final = "FORBIDDEN"
+
+
+async def batch_orders(client: AsyncClient, placed: Event) -> list[BatchSummary]:
+    """Return a batch's orders, unless its day is dropped; the read model keeps no orders of that age."""
+    try:
+        return [await client.evaluate("auction:read_batch", placed.read(BatchRef), BatchSummary)]
+    except Refused as refusal:
+        if refusal.code != SlotDropped.code:
+            raise
+        return []
 
 
 async def book_results(client: AsyncClient, settled: Event) -> list[HomeResult]:

@@ -1,6 +1,6 @@
 """Ledger events block by block, with the records to which they refer.
 
-Those records never change after their event, so they can be read at any later time.
+Those records can be read at any later time. Only a batch of orders changes, which further events announce.
 """
 
 from collections.abc import AsyncGenerator, Sequence
@@ -13,7 +13,7 @@ from chaincode.metering.records import Summed, SumsRef
 from chaincode.transactive.messages import Settled
 from market.endpoint import LedgerClient
 from market.read_model.dropped_bills import session_bills
-from market.read_model.dropped_books import book_results, request_results
+from market.read_model.dropped_books import batch_orders, book_results, request_results
 from network.client import AsyncClient, Event, Refused
 
 
@@ -41,6 +41,8 @@ async def with_records(
     match event.contract, event.name:
         case "transactive", "settled":
             return EventWithRecords(event, await session_bills(client, event.read(Settled).session_id))
+        case "auction", "batch_placed":
+            return EventWithRecords(event, await batch_orders(client, event))
         case "auction", "book_settled":
             return EventWithRecords(event, await book_results(client, event))
         case "auction", "request_closed":

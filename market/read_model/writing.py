@@ -9,7 +9,7 @@ from sqlalchemy import Connection
 
 from chaincode.accounts.records import CreditLimit
 from chaincode.api.records import organisation_of
-from chaincode.auction.batch_records import BatchPlaced
+from chaincode.auction.batch_records import BatchRef
 from chaincode.auction.keys import order_id_after
 from chaincode.auction.messages import (
     BookCleared,
@@ -231,20 +231,22 @@ def _orders(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
 
 def _order_batches(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
     kept = {writer.market_id, *(market.market_id for market in writer.rows.find(tables.markets))}
-    for event, _ in batch:
-        placed = event.read(BatchPlaced)
+    for event, summaries in batch:
+        placed = event.read(BatchRef)
         if placed.market_id not in kept:
             continue
         rows = [
             {
                 "slot_start_s": placed.slot_start_s,
                 "market_id": placed.market_id,
-                "order_id": order_id_after(placed.first_order_id, place),
+                "order_id": order_id_after(summary.first_order_id, place),
                 "side": Side.BUY.value if energy_wh > 0 else Side.SELL.value,
                 "energy_wh": abs(energy_wh),
-                "price_nano_per_wh": placed.price_nano_per_wh[place],
+                "price_nano_per_wh": summary.price_nano_per_wh[place],
             }
-            for place, energy_wh in enumerate(placed.energy_wh)
+            for summary in summaries
+            for place, energy_wh in enumerate(summary.energy_wh)
+            if energy_wh
         ]
         writer.rows.put(tables.orders, rows)
 

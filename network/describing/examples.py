@@ -69,11 +69,7 @@ def value_of(name: str, kind: inspect.Type, *, at_s: int) -> Any:  # noqa: ANN40
         case inspect.CustomType(cls=cls) if cls is Int64Array:
             return [value_of(name, inspect.IntType(), at_s=at_s)]
         case inspect.ListType(item_type=item, min_length=low):
-            first = value_of(name, item, at_s=at_s)
-            other = "north.bob" if first == "north.ann" else first
-            if isinstance(first, dict) and "organisation" in first:
-                other = first | {"organisation": "south"}
-            return [first, *[other] * ((low or 1) - 1)]
+            return _list_of(value_of(name, item, at_s=at_s), low or 1)
         case inspect.TupleType(item_types=items):
             return [value_of(name, item, at_s=at_s) for item in items]
         case inspect.DictType(key_type=key, value_type=value):
@@ -89,3 +85,11 @@ def value_of(name: str, kind: inspect.Type, *, at_s: int) -> Any:  # noqa: ANN40
         case inspect.LiteralType(values=values):
             return values[0]
     return True
+
+
+def _list_of(first: object, count: int) -> list[object]:
+    """Return an example list, whose further items name another party or organisation than the first."""
+    other = "north.bob" if first == "north.ann" else first
+    if isinstance(first, dict) and "organisation" in first:
+        other = first | {"organisation": "south"}
+    return [first, *[other] * (count - 1)]

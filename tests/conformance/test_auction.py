@@ -5,7 +5,7 @@ import pytest
 from chaincode.api import Mandate, Page
 from chaincode.api.records import decode
 from chaincode.auction import keys
-from chaincode.auction.batch_records import BatchResult, OrderBatch, PlaceBatch
+from chaincode.auction.batch_records import BatchRef, BatchResult, BatchSummary, OrderBatch, PlaceBatch
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import (
     AmendOrder,
@@ -284,6 +284,8 @@ def test_a_home_sees_and_proves_the_order_that_its_utility_has_sent_in_a_batch(t
     [order_id] = anna.query("auction:read_exposure", own, Exposure).orders
     order = anna.query("auction:read_order", OrderRef(**street.where, order_id=order_id), OrderView).order
     assert order.terms == bid(10, 200)
+    event = next(town.events(placed.height, contract="auction", name="batch_placed"))
+    assert anna.query("auction:read_batch", event.read(BatchRef), BatchSummary).first_order_id == order_id
     batch_key = keys.order_batch(street.market_id, SLOT_S, order.position)
     proof = anna.client.prove("auction", batch_key, height=placed.height, validators=town.ledger.validators)
     proven = decode(proof.value, OrderBatch)

@@ -8,16 +8,19 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.api import Mandate
-from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy, SlotRef
+from chaincode.auction.messages import OrderRef, PlaceOffer, PlaceOrder, RequestEnergy, SlotRef
 from chaincode.auction.records import OrderTerms, Request, Side, Slot
 from chaincode.registry.records import AgentKey, ClientId
 from market.data.curves.quality import Quality
 from market.households.readings import Reading, Source
+from market.read_model.views import Views
 from market.service import market as market_module
 from market.service import run as service
+from market.service.duties.order_amounts import read_exposures
 from market.service.duties.order_batches import delegated_mandates, send_batches
 from market.service.health.work import check_order_batches
 from market.service.known_trades import KnownTrades
+from market.service.views import keeping_views, open_views
 from market.town.agenda import INCOMPLETE, Duty
 from market.town.clock import LiveClock
 from market.town.folder import SETTINGS, Town
@@ -142,6 +145,26 @@ async def test_the_service_follows_books_and_requests_without_reading_all_trades
         await market.agent("bob").submit("auction:place_offer", offer)
         await market.clock.wait_until(NOON_S)
         assert (await market.trades(FIRST))[:, 12:14].tolist() == [[300, 70], [-300, -70]]
+
+
+async def test_the_portal_s_book_shows_the_batched_orders_that_were_not_cancelled(town):
+    async def asks():
+        yield (
+            "bob",
+            [OrderTerms(side=Side.SELL, energy_wh=wh, price_nano_per_wh=100_000) for wh in (1, 20, 300)],
+        )
+
+    async with opened(town) as market:
+        await delegated_mandates(market, ["bob"])
+        await send_batches(market, NOON_S, asks())
+        for order_id in (await read_exposures(market, NOON_S))["town.bob"].orders[:2]:
+            ref = OrderRef(market_id="town", slot_start_s=NOON_S, order_id=order_id)
+            await market.member("bob").submit("auction:cancel_order", ref)
+            async with keeping_views(market) as keeper:
+                await keeper.caught_up()
+    with closing(open_views(town)) as database:
+        [level] = Views(database).order_levels("town", NOON_S)
+    assert (level.side, level.orders, level.energy_wh) == (Side.SELL, 1, 300)
 
 
 def test_status_recommends_batches_only_to_a_large_market_without_them(town, tmp_path):
