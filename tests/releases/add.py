@@ -65,6 +65,8 @@ def main(commit):
     store(stored, "alone", making_markets.alone, looks.alone)
     store(stored, "joint", making_consortia.joint, looks.joint)
     store(stored, "plugin", making_consortia.plugin, looks.plugin)
+    store(stored, "peers", making_markets.peers, looks.peers)
+    store(stored, "private", making_consortia.private, looks.private)
     store(stored, "staff", making_consortia.staff, looks.staff)
     with running_postgres() as postgres:
         town = partial(making.on_postgres, making.town, postgres, "records", "views", "accounts")

@@ -25,6 +25,7 @@ from chaincode.genesis import GenesisSeat, GenesisState
 from chaincode.governance.authorities import NewAuthority
 from chaincode.governance.clock import MoveClock
 from chaincode.governance.messages import AddValidator, CastVote, Proposal, Propose, TakeSeat
+from chaincode.governance.readers import NodeContact
 from chaincode.governance.validators import OFFER_S, seat_statement
 from chaincode.registry.records import Manufacturer, Organisation
 from identity.certificates import Authority
@@ -156,6 +157,10 @@ def seats(out):
     statement = seat_statement("seats", organisation="north", node=node, block_hash=block.hash.hex())
     ledger.submit(*admin, "governance:take_seat", TakeSeat(node=node, signature=key.sign(statement)))
     ledger.submit(*admin, "governance:declare_packages", {"plugins": []})
+    contact = NodeContact(node="north-1", node_key=first.public_key, address="north:7490", tls_root=b"root")
+    ledger.submit(*admin, "governance:declare_reader", contact)
+    ledger.submit(*admin, "governance:withdraw_reader", {"node": "north-1"})
+    ledger.submit(*admin, "governance:retry_timers", {})
     ledger.wait(OFFER_S + 1)
     new = Authority.create("next", organisation="north", not_before_s=ledgers.START_S).certificate
     asked = {"organisation": "north", "ca_certificate": new, "until_s": ledger.now_s + DAY_S}

@@ -1,12 +1,13 @@
 """What a user sees of stored data: a release notes it, and every later one must see it again."""
 
+import asyncio
 import hashlib
 import json
 import os
 import subprocess
 import sys
 from contextlib import closing, contextmanager
-from datetime import date
+from datetime import date, datetime
 from pathlib import Path
 
 import msgspec
@@ -21,12 +22,18 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.town.clock import ReplayClock
 from market.town.folder import Town
+from tests.market.service.town import opened
 from tests.releases.shell import HERE, ask, attempt, run, serving
 
 PERSON = {"name": "stored", "password": "three plain words"}
 UTILITIES = ("north", "east")
 LEDGER = ("chain_id", "genesis_hash", "height", "transactions")
+PEER_SLOTS = {
+    name: {"market_id": "town", "slot_start_s": int(datetime.fromisoformat(f"{day}T12:00+01:00").timestamp())}
+    for name, day in (("billed", "2024-06-30"), ("cleared", "2024-07-03"), ("open", "2024-07-04"))
+}
 
 
 @contextmanager
@@ -146,6 +153,24 @@ def dropped():
     }
 
 
+def peers():
+    found = town()
+    run("identity renew-tls town/ledger/tls --authority town/ledger/tls")
+    return found | asyncio.run(_order_books())
+
+
+async def _order_books():
+    found = {}
+    clock = ReplayClock(PEER_SLOTS["cleared"]["slot_start_s"])
+    async with opened(Town(Path("town")), clock) as market:
+        for name, slot in PEER_SLOTS.items():
+            found[name] = {
+                query: await raw_answer(market.member("auditor"), f"auction:{query}", slot)
+                for query in ("read_slot", "list_orders", "list_exposures")
+            }
+    return found
+
+
 def home():
     folder = HomeFolder(Path("home"))
     store = folder.store(folder.settings(), folder.facts())
@@ -203,6 +228,10 @@ def plugin():
         "verify": json.loads(python_with_plugin("-m", "wattloom", "ledger", "verify", "ledger", "--json")),
         "digests": python_with_plugin("-c", digests),
     }
+
+
+def private():
+    return json.loads(python_with_plugin("-m", "tests.releases.private_prices", "look"))
 
 
 def staff():

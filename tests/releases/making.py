@@ -31,7 +31,7 @@ TRADED_DAYS, MEASURED_DAYS = 4, 6
 KEY_DAYS = 3_600
 
 
-def town(databases=None):
+def town(databases=None, kind="sharing"):
     """Three homes trade from 29 June to 2 July and get June's invoices; one signs in to the portal."""
     data = write_days(Path("data"), days=8 + MEASURED_DAYS, start=JUNE + timedelta(days=20))
     template = replayed_town.TEMPLATE
@@ -41,7 +41,7 @@ def town(databases=None):
         urls and f"[databases]\n{urls}"
     )
     made = replayed_town.open_town(
-        Path("town"), data, days=MEASURED_DAYS, tariff=str(data / "tariff.yaml"), most_homes=3
+        Path("town"), data, days=MEASURED_DAYS, tariff=str(data / "tariff.yaml"), most_homes=3, kind=kind
     )
     template.template = usual
     customers = CUSTOMERS.replace("  ann:", "  home0002:").replace("  bob:", "  home0001:")

@@ -56,13 +56,23 @@ async def _share_a_day():
     Path("proof.json").write_bytes(encode(proof))
 
 
+def _install(source, contract):
+    info = Path(f"site/{source.stem}-1.dist-info")
+    info.mkdir(parents=True)
+    (info / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {source.stem}\nVersion: 1\n")
+    (info / "entry_points.txt").write_text(f"[wattloom.contracts]\n{contract} = {source.stem}:{contract}\n")
+    shutil.copy(source, "site")
+
+
+def private():
+    """A ledger with its plug-in's package, a key's history, and private fields of which one is erased."""
+    _install(HERE.parents[1] / "examples/private-price/private_price.py", "deliveries")
+    python_with_plugin("-m", "tests.releases.private_prices", "make")
+
+
 def plugin():
     """A ledger with the installed package of its plug-in, two paid calls, and a pending timer."""
-    info = Path("site/raffle-1.dist-info")
-    info.mkdir(parents=True)
-    (info / "METADATA").write_text("Metadata-Version: 2.1\nName: raffle\nVersion: 1\n")
-    (info / "entry_points.txt").write_text("[wattloom.contracts]\nraffle = raffle:raffle\n")
-    shutil.copy(HERE / "raffle.py", "site")
+    _install(HERE / "raffle.py", "raffle")
     north = ledgers.authority("north")
     north.save(Path("north"))
     accounts = [GenesisAccount(party_id=f"north.{name}", free_nano=1_000) for name in ("ann", "ben", "cy")]

@@ -33,7 +33,7 @@ from tests.market.service.duties.support import wait_for
 from tests.market.service.town import morning_after, opened, start_s
 from tests.market.town.support import prove
 from tests.releases import making
-from tests.releases.looks import raw_answer
+from tests.releases.looks import PEER_SLOTS, raw_answer
 from tests.releases.shell import run, serving
 from wattloom.ports import LOOPBACK, free_address
 
@@ -112,6 +112,27 @@ async def _archive(town, clock):
         async with keeping_views(market) as keeper:
             await keeper.caught_up()
         Path("proof.json").write_bytes(encode(await prove(market, "home0002")))
+
+
+def peers():
+    """A peer-to-peer town with billed trades, a trade that is not billed yet, and a book that is open."""
+    making.town(kind="peer-to-peer")
+    asyncio.run(_trade_ahead(Town(Path("town"))))
+
+
+async def _trade_ahead(town):
+    with closing(town.records()) as records:
+        clock = ReplayClock(records.last_entry().at_s)
+    async with opened(town, clock) as market:
+        for slot in (PEER_SLOTS["cleared"], PEER_SLOTS["open"]):
+            for home, side, price in (("home0002", Side.BUY, 160_000), ("home0001", Side.SELL, 100_000)):
+                order = PlaceOrder(
+                    **slot, terms=OrderTerms(side=side, energy_wh=300, price_nano_per_wh=price)
+                )
+                await market.agent(home).submit("auction:place_order", order, Order)
+            await clock.wait_until(PEER_SLOTS["cleared"]["slot_start_s"] - 60)
+        async with keeping_views(market) as keeper:
+            await keeper.caught_up()
 
 
 def home():

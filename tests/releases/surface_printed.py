@@ -194,6 +194,9 @@ def network(shell: Shell) -> None:
     shell.run("network propose town action.json --as north")
     for command in ("status", "readiness", "proposals"):
         shell.record(f"network {command} --json", "town", codes=(0, 1))
+    shell.record("network hash-secret --json", "town --export town.secret")
+    shell.run("network declare-readers town --as north")
+    shell.record("network private-data --json", f"town {'0' * 64} --as north", codes=(0, 1))
 
 
 def studies(shell: Shell) -> None:

@@ -12,10 +12,17 @@ from network.solo.verify import verify_ledger
 from tests.releases import vectors
 from tests.releases.shell import RELEASES, unpack
 
-ONLY_IN_CALLS = {version: {"metering:drop_offer", "transactive:enter_joint"} for version in (4, 5)}
+ONLY_IN_CALLS = {version: {"metering:drop_offer", "transactive:enter_joint"} for version in (4, 5, 6)}
 ONLY_IN_LEDGERS = {
     4: {"accounts:book_debt_statement", "registry:record_log_head"},
     5: {"accounts:book_debt_statement", "registry:record_log_head", "governance:declare_packages"},
+    6: {
+        "accounts:book_debt_statement",
+        "registry:record_log_head",
+        "governance:declare_packages",
+        "governance:declare_reader",
+        "governance:withdraw_reader",
+    },
 }
 """By version of the rules, the functions that succeed in only one of the two kinds of record."""
 

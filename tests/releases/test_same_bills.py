@@ -95,11 +95,11 @@ def go_on(source, folder, files):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize(("release", "part"), [*((name, "town") for name in RELEASES), ("8be2667", "peers")])
 def test_a_stored_market_bills_invoices_and_collects_as_under_the_last_release(
-    release, last_release, tmp_path
+    release, part, last_release, tmp_path
 ):
-    stored = unpack(f"{release}/stored.tar.xz", tmp_path, "town") / "town"
+    stored = unpack(f"{release}/stored.tar.xz", tmp_path, part) / part
     run("identity renew-tls", stored / "town/ledger/tls", "--authority", stored / "town/ledger/tls")
     files = meter_files(tmp_path / "measured")
     folders = [shutil.copytree(stored, tmp_path / name) for name in ("before", "today")]

@@ -13,6 +13,7 @@ from tests.releases.shell import RELEASES, run, unpack
 WITHOUT_THESE_PARTS = {"861bf0a"}
 WITHOUT_AN_AGENT_ALONE = WITHOUT_THESE_PARTS | {"4b3a78b", "66c7cf1"}
 WITH_A_CONSORTIUM = sorted(set(RELEASES) - WITHOUT_AN_AGENT_ALONE - {"71083aa"})
+FROM_RULES_6 = sorted(set(WITH_A_CONSORTIUM) - {"4bca5c6", "28ee4b6"})
 
 
 @pytest.fixture(params=[each for each in RELEASES if each not in WITHOUT_THESE_PARTS])
@@ -80,6 +81,26 @@ def test_staff_and_their_token_keep_exactly_their_permissions(opened):
     assert list(looks.differences(seen, looks.staff())) == []
     assert seen["pages"] == {"invoices": 200, "users": 403}
     assert seen["beyond the token"] == 403
+
+
+@pytest.mark.parametrize("release", FROM_RULES_6)
+def test_a_peer_to_peer_market_shows_the_same_orders_trades_and_bills(opened):
+    seen = opened("peers")
+    assert list(looks.differences(seen, looks.peers())) == []
+    assert seen["billed"]["read_slot"]["volume_wh"] > 0
+    assert seen["cleared"]["read_slot"]["volume_wh"] == 300
+    assert seen["open"]["read_slot"]["status"] == "open"
+    assert len(seen["open"]["list_orders"]["items"]) == 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("release", FROM_RULES_6)
+def test_private_fields_stay_readable_or_erased_and_a_key_keeps_its_history(opened):
+    seen = opened("private")
+    assert list(looks.differences(seen, looks.private())) == []
+    assert [step["price"]["price_nano_per_wh"] for step in seen["story"]["steps"]] == [95_000, 91_000, 91_000]
+    assert [change["caller"] for change in seen["history"]["items"]] == ["south.desk", *["north.desk"] * 2]
+    assert seen["closed"] == "PRIVATE_DATA_ERASED"
 
 
 def test_invoices_and_journal_open_as_accounts_and_no_file_changes(opened):

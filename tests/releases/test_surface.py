@@ -20,6 +20,7 @@ QUICK = ("files", "ledger")
 
 NOT_RUN = {
     "wattloom bill collect --json": "needs a billed day; tests/market/billing reads it with `bill received`",
+    "wattloom history --json": "needs a plug-in; the stored part `private` has the page that it prints",
     "wattloom home check --json": "needs devices",
     "wattloom market approvals --json": "needs a request under four eyes",
     "wattloom market charters --json": "needs two utilities on one ledger",
