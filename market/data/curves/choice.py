@@ -7,6 +7,7 @@ from itertools import combinations
 import numpy as np
 
 from market.data.columns import Channel
+from market.data.curves.double_counts import is_repeat, warn_of_double_counts
 from market.data.curves.misreads import doubt_use
 from market.data.curves.recording import RawSeries, Recording, read_options
 from market.data.findings import Treatment
@@ -18,6 +19,9 @@ SAME_SUM = 0.02
 SAME_ENERGY = 0.25
 """Relative tolerance between a column of energy and one of power, which may hold momentary samples."""
 
+MAX_SERIES = 500
+"""Most columns and kinds of rows of one home; they are compared in pairs."""
+
 
 def choose_series(recording: Recording) -> None:
     """Drop redundant series of tables and record why; ask the user about ambiguous ones."""
@@ -25,7 +29,11 @@ def choose_series(recording: Recording) -> None:
     for raw in recording.series.values():
         if raw.name is not None:
             homes[raw.home].append(raw)
+    if any(len(series) > MAX_SERIES for series in homes.values()):
+        problem = f"has more than {MAX_SERIES} columns or kinds of rows for one home"
+        raise recording.fail(None, None, problem, "if each column is a home, give --home-columns")
     kept = [each for series in homes.values() for each in _Home(recording, series).chosen()]
+    warn_of_double_counts(recording, kept)
     asked = {each.subject for each in recording.findings.entries if each.verdict is Treatment.ASKED}
     meanings = defaultdict[str, dict[str, str]](dict)
     for candidate in kept:
@@ -108,6 +116,7 @@ class _Home:
         blank = [each for each in self._series if each.fault is None and np.isnan(each.values).all()]
         self._drop("has no values", lambda each: any(each is other for other in blank))
         self._drop_beside("a residual; the full energy has its own column", _is_rest_of)
+        self._drop_beside("netted; the meter's own values count", _is_netted_from)
         self._compare_power_with_energy()
         self._drop_beside("a counter or power beside more exact values", _is_less_exact)
         if len({each.channel for each in self._series if _name(each).grid and not _name(each).unknown}) == 2:
@@ -122,6 +131,7 @@ class _Home:
         for candidate in self._series:
             self._doubt(candidate)
         doubt_use(self._recording, self._series)
+        warn_of_double_counts(self._recording, self._series)
         if self._series and not any(
             each.channel is Channel.LOAD and not _name(each).register for each in self._series
         ):
@@ -222,21 +232,22 @@ class _Home:
 
         All that the user marks as use are summed.
         """
+        # An answer about rows cannot tell the columns of the same rows apart, so these come first.
+        for kind in dict.fromkeys(raw.kind for raw in rivals):
+            same_rows = [raw for raw in rivals if raw.kind == kind]
+            if len({raw.column for raw in same_rows}) > 1 and not all(map(_is_described_column, same_rows)):
+                rivals = same_rows
+                break
         by_kind = len({each.kind for each in rivals}) > 1
         texts = {id(each): each.kind if each.kind and by_kind else each.column for each in rivals}
+        names = list(dict.fromkeys(texts.values()))
+        is_stated_twice = len(rivals) == 2 and is_repeat(*rivals)
         for candidate in sorted(rivals, key=_is_little_known)[::-1]:
             text = texts[id(candidate)]
-            role = "use" if candidate.channel is Channel.LOAD else "generation"
-            added = " ".join(read_options(name, role)[0] for name in dict.fromkeys(texts.values()))
-            ignored, other, own = read_options(
-                text, "ignore", "generation" if role == "use" else "use", f"{role}, home NAME"
-            )
-            options = [
-                added + " to add them up" * (len(rivals) > 1),
-                f"{ignored} if it is within another",
-                other,
-                own,
-            ]
+            options = _answers_for(candidate, text, names)
+            if is_stated_twice:
+                problem = "has nearly the same values as another series, so only one may count"
+                options = [read_options(name, "ignore")[0] for name in names]
             self._recording.part = candidate.part
             self._recording.question(
                 candidate.subject,
@@ -248,15 +259,47 @@ class _Home:
             )
 
 
+def _answers_for(raw: RawSeries, text: str, names: Sequence[str]) -> list[str]:
+    """Return the answers for the column or kind of row `text`, which is one of several `names`."""
+    role, opposite = ("use", "generation") if raw.channel is Channel.LOAD else ("generation", "use")
+    added = " ".join(read_options(name, role)[0] for name in names)
+    ignored = read_options(text, "ignore")[0]
+    options = [added + " to add them up" * (len(names) > 1), f"{ignored} if it is within another"]
+    if raw.kind in ("", text):  # otherwise the rows give the direction
+        options += read_options(text, opposite, f"{role}, home NAME")
+    if others := [name for name in names if name != text]:
+        options.append(" ".join(read_options(name, "ignore")[0] for name in others))
+    return options
+
+
 def _is_little_known(raw: RawSeries) -> bool:
     name = _name(raw)
     return bool(name.unknown or name.device or name.rest or "described" in dict(name.register))
 
 
+def _is_described_column(raw: RawSeries) -> bool:
+    return ("described", raw.column) in _name(raw).register
+
+
+def _is_netted_from(one: RawSeries, other: RawSeries) -> bool:
+    """Tell whether `one` states the energy of `other` again, after the directions were netted."""
+    first = _name(one)
+    second = _name(other)
+    is_same = (first.register, first.unknown, first.device) == (
+        second.register,
+        second.unknown,
+        second.device,
+    )
+    return first.netted and not second.netted and is_same and _has_as_many_values(other, one)
+
+
+def _has_as_many_values(one: RawSeries, other: RawSeries) -> bool:
+    return bool(np.isfinite(one.values).sum() >= 0.9 * np.isfinite(other.values).sum())
+
+
 def _is_rest_of(one: RawSeries, other: RawSeries) -> bool:
     """Tell whether `one` is the energy left after community sharing, and `other` is the total."""
-    counts = [np.count_nonzero(~np.isnan(each.values)) for each in (one, other) if _name(one).rest]
-    return _name(one).rest > _name(other).rest and bool(counts[1] >= 0.9 * counts[0])
+    return _name(one).rest > _name(other).rest and _has_as_many_values(other, one)
 
 
 def _is_less_exact(one: RawSeries, other: RawSeries) -> bool:

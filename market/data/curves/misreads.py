@@ -8,10 +8,13 @@ from market.data.columns import Channel, FlowDirection
 from market.data.curves.recording import RawSeries, Recording, read_options
 from market.data.meter_table.part_names import other_medium, suggested
 from market.data.meter_table.words import read_name
+from market.local_time import local_time, time_zone
 
 NIGHT_HOURS, NOON_HOURS = (22, 23, 0, 1, 2, 3), (10, 11, 12, 13)
 NIGHT_SHARE = 0.002
 """A series looks like solar output if its night energy is below this share of its noon energy."""
+ANSWERED_NIGHT_SHARE = 0.05
+"""The same for a series whose direction is only an answer. A battery feeds in a little at night."""
 
 
 def doubt_use(recording: Recording, series: Sequence[RawSeries]) -> None:
@@ -19,6 +22,9 @@ def doubt_use(recording: Recording, series: Sequence[RawSeries]) -> None:
     use = [each for each in series if each.channel is Channel.LOAD and each.name and not each.name.net]
     names = [each.name for each in use if each.name]
     is_said = any(family == "described" for name in names for family, _ in name.register)
+    for raw in use:
+        if raw.is_answered:
+            _doubt_answer(recording, raw, is_only_use=len(use) == 1)
     if not use or is_said or recording.given.direction is FlowDirection.USE or not _follows_the_sun(use):
         return
     first, problem = use[0], "has energy by day and none at night"
@@ -33,20 +39,42 @@ def doubt_use(recording: Recording, series: Sequence[RawSeries]) -> None:
         problem = f"{problem}, but is named as use"
         options = read_options(text, "generation", "use")
     else:
-        remedy = f"if it is generation, give {read_options(text, 'generation')[0]}"
-        recording.findings.warn(
-            f"{first.home}: {first.subject} is read as use, but {problem}; {remedy}", home=first.home
-        )
+        _warn_of_use(recording, first, problem)
         return
     recording.part = first.part
     recording.question(first.subject, first.lines[0], first.column, problem, options)
 
 
-def _follows_the_sun(series: Sequence[RawSeries]) -> bool:
+def _doubt_answer(recording: Recording, raw: RawSeries, *, is_only_use: bool) -> None:
+    """Warn if the user calls a series use, although its name or its values speak of feed-in."""
+    text = raw.kind or raw.column
+    own_name = read_name(text)
+    shift_s = 0
+    if recording.zone and raw.offset_s[0] == 0:  # noon in UTC may be night at the home
+        offset = local_time(raw.clock_s[0], time_zone(recording.zone)).utcoffset()
+        shift_s = int(offset.total_seconds()) if offset else 0
+    is_named_as_use = own_name.channel is Channel.LOAD and (own_name.register or is_only_use)
+    if own_name.channel is Channel.PV:
+        problem = "is named as generation"
+    elif not is_named_as_use and _follows_the_sun([raw], ANSWERED_NIGHT_SHARE, shift_s):
+        problem = "has energy by day and hardly any at night"
+    else:
+        return
+    _warn_of_use(recording, raw, problem)
+
+
+def _warn_of_use(recording: Recording, raw: RawSeries, problem: str) -> None:
+    remedy = f"if it is generation, give {read_options(raw.kind or raw.column, 'generation')[0]}"
+    recording.findings.warn(
+        f"{raw.home}: {raw.subject} is read as use, but {problem}; {remedy}", home=raw.home
+    )
+
+
+def _follows_the_sun(series: Sequence[RawSeries], night_share: float = NIGHT_SHARE, shift_s: int = 0) -> bool:
     sums = np.zeros(24)
     counts = np.zeros(24)
     for candidate in series:
-        hours = np.asarray(candidate.clock_s) // 3600 % 24
+        hours = (np.asarray(candidate.clock_s) + shift_s) // 3600 % 24
         values = np.asarray(candidate.values)
         values = np.abs(np.diff(values, prepend=values[:1])) if candidate.counter else values
         known = ~np.isnan(values)
@@ -54,7 +82,9 @@ def _follows_the_sun(series: Sequence[RawSeries]) -> bool:
         counts += np.bincount(hours[known], minlength=24)
     night = sums[list(NIGHT_HOURS)].sum()
     noon = sums[list(NOON_HOURS)].sum()
-    return bool(counts[list(NIGHT_HOURS)].any() and noon > 0 and night < NIGHT_SHARE * noon)
+    # Rows of feed-in may be left out at night.
+    covers_night = counts[list(NIGHT_HOURS)].any() or all(raw.is_answered and raw.kind for raw in series)
+    return bool(covers_night and noon > 0 and night < night_share * noon)
 
 
 def doubt_file(recording: Recording) -> None:

@@ -107,6 +107,11 @@ class RawSeries:
     lines: "array[int]" = field(default_factory=lambda: array("i"))
     qualities: "array[int]" = field(default_factory=lambda: array("b"))
 
+    @property
+    def is_answered(self) -> bool:
+        """Whether the user has given its direction, with an option or a layout file."""
+        return self.name is not None and self.name.answered
+
     def extend(self, *columns: npt.ArrayLike) -> None:
         """Append local times, UTC offsets, values, lines and qualities; a scalar applies to all cells."""
         count = np.size(columns[0])
@@ -147,6 +152,8 @@ class Recording:
     questions : what must be answered before any value counts
     meanings, used_meanings : the user's `--read` options, and those that matched the file
     used_direction : whether the direction that a person gave was needed
+    has_own_layout : whether the table is read by a layout file of the user
+    possible_kinds : the ignored columns that might name the direction of each row
     states_connections : whether a table has a column of connection limits, as `convert` writes
     extent : the first and the last time in a table, also outside of the days that are read
     weather : whether temperature and wind are read, in place of energy
@@ -187,6 +194,8 @@ class Recording:
         self.meanings = dict(map(self._meaning, answers.meanings))
         self.used_meanings = set[str]()
         self.used_direction = False
+        self.has_own_layout = False
+        self.possible_kinds = list[str]()
         self.states_connections = False
         self.messages: dict[str, list[SeriesDelivery]] = {}
         self.created_s: dict[str, int] = {}
@@ -245,6 +254,8 @@ class Recording:
             file=self.file, part=self.part, line=line, column=column, problem=problem, remedy=remedy
         )
         question.findings, (name, _, said) = self.findings, option.removeprefix("--").partition(" ")
+        if any(other.startswith("--direction") for other in others):
+            name = "direction"
         if self.findings.draft and name in ("time-zone", "label", "unit", "dates", "direction"):
             self.findings.draft[name.replace("-", "_")] = OPEN
         elif name == "counter":

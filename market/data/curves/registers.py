@@ -43,8 +43,12 @@ def add_registers(recording: Recording, registers: Sequence[TimeSeries]) -> Time
         starts_s = np.arange(first_s, end_s, step_s)
         for each, has_value in zip(whole, counted, strict=True):
             is_due = (each.start_s <= starts_s) & (starts_s < each.end_s)
-            missing |= is_due & ~has_value
-            if not is_due.all():
+            is_covered = has_value
+            if each.raw.alternates and not has_value.all():  # as day and night do beside a controlled load
+                takes_turns = ~(counted & has_value).any(axis=1)
+                is_covered = has_value | counted[takes_turns].any(axis=0)
+            missing |= is_due & ~is_covered
+            if not (is_due | is_covered).all():
                 home = each.raw.home
                 name = each.raw.register or each.raw.column
                 text = f"{home}: register {name} covers only a part of the time; the others count alone there"

@@ -11,7 +11,7 @@ from market.data.columns import Channel, Label
 from market.data.curves.clocks import instants, split_repeated_hour
 from market.data.curves.late_times import nearest_minute_s, on_time
 from market.data.curves.quality import Quality
-from market.data.curves.recording import RawSeries, Recording
+from market.data.curves.recording import RawSeries, Recording, read_options
 from market.data.tables.zones import Bools
 from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
@@ -155,9 +155,12 @@ def _once(recording: Recording, raw: RawSeries, rows: _Rows, zone: tzinfo) -> In
             raise recording.ask(line, raw.column, problem, "--time-zone +01:00")
         when = f"{local_time(int(rows.at_s[place]), zone):%Y-%m-%d %H:%M}"
         problem = f"repeats {when} of {raw.home} with another value than line {min(line, other)}"
-        raise recording.fail(
-            max(line, other), raw.column, problem, "remove the wrong row, or name each row's home"
-        )
+        remedy = "remove the wrong row, or name each row's home"
+        if raw.name is not None:
+            kind, home = read_options(next(iter(recording.possible_kinds), "COLUMN"), "kind", "home")
+            remedy = f"if a column tells the two rows apart, give {kind} for directions or {home} for meters"
+            remedy += "; otherwise remove the wrong row"
+        raise recording.fail(max(line, other), raw.column, problem, remedy)
     return np.delete(np.arange(rows.at_s.size), again)
 
 

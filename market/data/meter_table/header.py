@@ -69,6 +69,7 @@ def find_header(recording: Recording, head: Sequence[Line]) -> Header:
         if known := [(at, each) for at, each in found if each is not None]:
             # A line of IDs is the last choice.
             place, layout = min(known, key=lambda each: each[1].home_columns)
+            recording.has_own_layout = layouts is not built_in()
             break
     others = [line for at, line in enumerate(head[:first]) if at != place]
     return Header(*head[place], others, head[first][0], layout, timed)

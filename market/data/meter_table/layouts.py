@@ -59,6 +59,7 @@ class Meaning(NamedTuple):
     home: str = ""
     remark: str = ""
     mark: Mark | None = None
+    is_answer: bool = False
 
 
 def read_meaning(text: str) -> Meaning:
@@ -191,9 +192,11 @@ def recognise(layouts: Sequence[Described], header: Sequence[str], titles: Seque
     DataError : that layout is faulty, or another file's fits just as well
     """
     found = []
+    columns = {_key(cell): cell for cell in header}
+    title_cells = {_key(cell): cell for cell in titles}
     for file, tree in layouts:
-        wanted = ((tree.get("header") or tree["columns"], header), (tree.get("titles", ()), titles))
-        if all(any(fits(str(name), cell) for cell in cells) for names, cells in wanted for name in names):
+        wanted = ((tree.get("header") or tree["columns"], columns), (tree.get("titles", ()), title_cells))
+        if all(_occurs(str(name), cells) for names, cells in wanted for name in names):
             found.append((sum(len(names) for names, _ in wanted), file, tree))
     if not found:
         return None
@@ -203,6 +206,13 @@ def recognise(layouts: Sequence[Described], header: Sequence[str], titles: Seque
             remedy = "remove one, or tell them apart by `titles`"
             raise DataError(file=file, problem=f"fits the same files as {other_file}", remedy=remedy)
     return _checked(file, tree)
+
+
+def _occurs(pattern: str, cells: Mapping[str, str]) -> bool:
+    """Tell whether a pattern fits any cell. The cells' keys rule out most of a wide header cheaply."""
+    start = pattern.partition("*")[0]
+    prefix = _key(start) if start.strip() else ""
+    return any(fits(pattern, cell) for key, cell in cells.items() if key.startswith(prefix))
 
 
 def _checked(file: Path, tree: Mapping[str, Any]) -> Layout:

@@ -13,6 +13,8 @@ from market.data.meter_table.titles import Titles
 from market.data.meter_table.words import GENERATION, NOT_ELECTRICITY, USE, Name, fold, read_name
 
 DIRECTIONS = {FlowDirection.USE: USE, FlowDirection.GENERATION: GENERATION}
+MAX_OFFERED = 3
+"""Number of columns that are offered as the one that names each row's direction."""
 
 
 class ValueSource(NamedTuple):
@@ -30,7 +32,8 @@ def said_of(recording: Recording, table: dict[str, str] | None, *names: str) -> 
         for name in names:
             if entries and (key := key_for(entries, name)) is not None:
                 recording.used_meanings.add(key)
-                return read_meaning(entries[key])
+                is_answer = entries is recording.meanings or recording.has_own_layout
+                return read_meaning(entries[key])._replace(is_answer=is_answer)
     return None
 
 
@@ -47,6 +50,11 @@ class Meanings:
         self._plain = [each for each in self._energy if _is_energy(each.name) or each.home]
         self._has_home_columns = roles.home is None and sum(bool(each.home) for each in self._energy) > (
             not (recording.answers.home_columns or header.layout.home_columns)
+        )
+        self._may_be_homes = len({column.name.unknown for column in self._energy}) > 1
+        self._has_units = all(column.name.unit for column in self._plain)
+        self._has_energy = any(
+            column.name.channel and not _is_derived(column.name) for column in self._energy
         )
         self._known: dict[tuple[int, tuple[str, ...], str], ValueSource | None] = {}
         self.columns = [each for each in roles.values if each.fixed is not None or self._counts(each)]
@@ -77,14 +85,13 @@ class Meanings:
         if name.directions or not self._plain:
             return True
         if not (_is_energy(name) or column.home):
-            if len(self._named) < 2 and not all(each.name.unit for each in self._plain):
+            if len(self._named) < 2 and not self._has_units:
                 self._ask(column, "holds numbers of unknown meaning")
                 return False
             findings.ignored(column.subject, "numbers without a unit of energy")
             findings.warn(f"column {column.label} holds numbers of unknown meaning, which do not count")
             return False
-        has_energy = any(each.name.channel and not _is_derived(each.name) for each in self._energy)
-        if has_energy and _is_derived(name) and not name.unknown:
+        if self._has_energy and _is_derived(name) and not name.unknown:
             findings.ignored(column.subject, "a counter or power beside the energy of each interval")
             return False
         return True
@@ -178,7 +185,9 @@ class Meanings:
         if is_open and titles.described:
             part = described_name(titles.described, self._recording.part)
             if part.channel:
-                return replace(name, directions=part.directions, register=name.register | part.register)
+                return replace(
+                    name, directions=part.directions, register=name.register | part.register, answered=True
+                )
         follows_title = (is_open and not column.home) or not name.directions
         title = titles.whole.channel if follows_title else None
         if problem := self._contradiction(column, name, title, is_open=is_open):
@@ -217,7 +226,13 @@ class Meanings:
             if other := self._against(Name(directions=DIRECTIONS[said])):
                 self._recording.findings.warn(f"column {column.label} is read as {said}, against {other}")
             is_assumed = self._recording.given.direction is None and not layout.home_columns
-            return replace(name, directions=DIRECTIONS[said], assumed=is_assumed)
+            for label in self._roles.possible_kinds[:MAX_OFFERED]:
+                option = read_options(label, ColumnRole.KIND)[0]
+                self._recording.findings.warn(
+                    f"all rows are read as {said}; if column {label} names their direction, give {option}"
+                )
+            is_answer = self._recording.given.direction is not None or self._recording.has_own_layout
+            return replace(name, directions=DIRECTIONS[said], assumed=is_assumed, answered=is_answer)
         if layout.usual_direction and not self._titles.hint_generation:
             return replace(name, directions=DIRECTIONS[layout.usual_direction], assumed=True)
         self._ask_direction(column, "does not say whether the home used or generated it")
@@ -237,8 +252,12 @@ class Meanings:
         self._recording.question(column.subject, self._header.line, text, problem, options, ("columns", text))
 
     def _ask_direction(self, column: ValueColumn, problem: str) -> None:
-        has_homes = len({each.name.unknown for each in self._energy}) > 1
-        options = [f"--direction {each}" + " --home-columns" * has_homes for each in FlowDirection]
+        options = [
+            read_options(label, ColumnRole.KIND)[0] for label in self._roles.possible_kinds[:MAX_OFFERED]
+        ]
+        if len(self._energy) > 1:
+            options += read_options(column.label, ColumnRole.USE, ColumnRole.GENERATION, ColumnRole.IGNORE)
+        options += [f"--direction {each}" + " --home-columns" * self._may_be_homes for each in FlowDirection]
         if part := self._recording.part:
             alone = read_options(part, ColumnRole.USE, ColumnRole.GENERATION)
             options += [f"for this part alone {alone[0]}", alone[1]]

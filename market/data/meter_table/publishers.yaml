@@ -42,6 +42,23 @@
   header: [Horodate, Valeur]
   time_zone: Europe/Paris
   label: end
+- name: Enedis R63
+  header: [Identifiant PRM, Grandeur physique, Grandeur métier, Horodate, Valeur]
+  time_zone: Europe/Paris
+  label: end
+  columns:
+    Horodate: time
+    Grandeur physique: kind
+    Nature: quality
+    Indice de vraisemblance: ignore, a code
+    Etat complémentaire: ignore, a code
+  rows:
+    CONS: use
+    PROD: generation
+    "PRI, *": ignore, reactive power
+    "PRC, *": ignore, reactive power
+    "U, *": ignore, voltage
+  quality: {B: measured}
 - name: Datadis and Spanish distributors
   header: [CUPS, Fecha, Hora]
   time_zone: Europe/Madrid
@@ -72,6 +89,10 @@
 - name: Octopus
   header: [Consumption (kwh), Start, End]
   time_zone: Europe/London
+- name: Octopus, with a car
+  header: [Home Consumption (kWh), EV Consumption (kWh), Start, End]
+  time_zone: Europe/London
+  columns: {Home Consumption (kWh): use, EV Consumption (kWh): use}
 - name: n3rgy
   header: [timestamp (UTC), energyConsumption (kWh)]
   time_zone: Europe/London
@@ -204,7 +225,48 @@
   columns: {Fra: start, Til: end, Kvalitet: quality}
   quality: *elhub_quality
 
+# Finland and Poland
+- name: Fingrid Datahub
+  header: [Mittauspisteen tunnus, Alkuaika, Määrä]
+  time_zone: Europe/Helsinki
+  usual_direction: use
+  columns:
+    Mittauspisteen tunnus: home
+    Tuotteen tyyppi: ignore, a product code
+    Resoluutio: ignore, the length of each interval
+    Yksikkötyyppi: unit
+    Lukeman tyyppi: kind
+    Alkuaika: start
+    Määrä: energy
+    Laatu: quality
+- name: Tauron
+  header: [Data, Wartość*, Rodzaj]
+  time_zone: Europe/Warsaw
+  label: end
+  columns: {Rodzaj: kind, Strefa: "ignore, the tariff's time of day"}
+  quality: {licznik: measured}
+
+# Australia
+- name: AGL
+  header: [NMI, RegisterCode, StartDate, EndDate, ProfileReadValue]
+  unit: kWh
+  dates: day-first
+  columns:
+    AccountNumber: ignore, an identifier
+    DeviceNumber: ignore, an identifier
+    RegisterCode: kind
+    RateTypeDescription: kind
+    RegisterReadValue: ignore, a counter beside the energy of each interval
+  rows: {"*E1": use, "*E2": use, "*E3": use, "*B1": generation, "*B2": generation}
+  quality: {N: missing}
+
 # United States
+- name: Southern California Edison
+  header: [Energy Consumption time Period Start, Delivered]
+  time_zone: America/Los_Angeles
+  unit: kWh
+  dates: month-first
+  columns: {Delivered: use, Received: generation}
 - name: Ameren
   header: [Start Interval Date/Time, Meter Id, Usage, Units, Interval]
   dates: month-first

@@ -58,6 +58,7 @@ def record_table(
     titles = Titles(header, recording.findings, sheet=sheet, named=named, zones=zones)
     titles.hint_generation |= Channel.PV in suggested(recording.file.name)
     roles = Columns(recording, header, titles, samples, said).roles(times)
+    recording.possible_kinds = roles.possible_kinds
     if not roles.values:
         raise _no_values_error(recording, header)
     numbers = (cell for each in roles.values for at in each.places for cell in samples[at])
@@ -108,8 +109,9 @@ def _no_values_error(recording: Recording, header: Header) -> NoReadings:
 def _described(recording: Recording, header: Header) -> dict[int, Meaning]:
     """Return the meanings that the user or the layout gives to columns, by column index."""
     found = {}
+    timed = set(header.timed)
     for at, (name, label) in enumerate(zip(header.names, header.labels, strict=True)):
-        if at not in header.timed and (meaning := said_of(recording, header.layout.columns, label, name)):
+        if at not in timed and (meaning := said_of(recording, header.layout.columns, label, name)):
             found[at] = meaning
     return found
 
@@ -143,7 +145,8 @@ def _side_by_side(
 def _draft(recording: Recording, header: Header) -> None:
     """Start a draft layout for this table from the recognised layout and the user's answers."""
     layout, answers = header.layout, recording.answers
-    names: Iterable[str] = (name for at, name in enumerate(header.names) if name and at not in header.timed)
+    timed = set(header.timed)
+    names: Iterable[str] = (name for at, name in enumerate(header.names) if name and at not in timed)
     has_homes = answers.home_columns or layout.home_columns
     columns = {name: said for name, said in recording.meanings.items() if name in header.labels}
     recording.findings.draft |= {

@@ -1,8 +1,9 @@
 """Assign each column its role: from a layout, or else from its name and first cells."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import chain
 from typing import NamedTuple
 
 from market.data.columns import Channel
@@ -33,6 +34,10 @@ from market.data.tables.times import Samples
 
 NUMBER = re.compile(r"[-+\N{MINUS SIGN}]?[.,]?[0-9][0-9.,' \u202f]*([eE][-+]?[0-9]+)?")
 IDENTIFIER = re.compile(r"\b(id|no|nr|row|serial|code)\b|number|nummer|konto|contador|^$")
+LONG_ID = re.compile(r"\d{11,}")
+"""Matches a number that is too long to be energy, such as a meter ID or a product code."""
+MAX_KINDS = 8
+"""A column with more different texts than this does not name directions."""
 OWN_FORM = re.compile(r"(.+)_(?:load|pv)_(?:[km]?wh|k?w)", re.IGNORECASE)
 """Matches a column name that includes the home's name, such as `ann_load_kwh`."""
 FIXED = {
@@ -85,6 +90,8 @@ class Roles:
     kinds: list[int] = field(default_factory=list)
     tariffs: list[int] = field(default_factory=list)
     qualities: list[int] = field(default_factory=list)
+    possible_kinds: list[str] = field(default_factory=list)
+    """The names of ignored columns whose few different words might be directions."""
 
 
 def described_name(meaning: Meaning, label: str) -> Name:
@@ -99,6 +106,7 @@ def described_name(meaning: Meaning, label: str) -> Name:
         unit=meaning.unit,
         counter=meaning.counter,
         energy=True,
+        answered=meaning.is_answer and bool(directions),
         other=(meaning.remark or "as described") if meaning.role is ColumnRole.IGNORE else "",
     )
 
@@ -155,11 +163,8 @@ class Columns:
     def roles(self, times: RowTimes) -> Roles:
         """Return the roles of all columns."""
         roles, findings = self._roles, self._recording.findings
-        free = [
-            at
-            for at in range(len(self._labels))
-            if at not in (*times.start, *times.end, *times.zones, *self._header.timed)
-        ]
+        of_times = {*times.start, *times.end, *times.zones, *self._header.timed}
+        free = [at for at in range(len(self._labels)) if at not in of_times]
         for at in (*times.start, *times.end):
             what = "end" if at in times.end else times.label or self._recording.label or "time"
             findings.understood(f"column {self._labels[at]}", f"{what} of the interval")
@@ -172,19 +177,19 @@ class Columns:
         if timed := self._header.timed:
             roles.values.append(ValueColumn(timed, self._header.names[timed[0]], Name(energy=True)))
         self._name_homes()
+        last = max((column.places[-1] for column in roles.values), default=0)
+        qualities = set(roles.qualities)
+        shared = [at for at in roles.qualities if at > last + 1 or len(qualities) == 1]
         for column in roles.values:
-            column.quality = self._quality_of(column)
+            adjacent = qualities & {column.places[-1] + 1}
+            column.quality = self._quality_of(column, chain(adjacent, shared))
         return roles
 
-    def _quality_of(self, column: ValueColumn) -> int | None:
-        """Return the values' quality column: the only one, the adjacent one, or one after all values."""
-        codes = self._roles.qualities
-        last = max(each.places[-1] for each in self._roles.values)
-        if len(codes) > 1:
-            codes = [at for at in codes if at == column.places[-1] + 1 or at > last + 1]
+    def _quality_of(self, column: ValueColumn, codes: Iterator[int]) -> int | None:
+        """Return the first of some quality columns that applies to the values."""
         if column.fixed is None and column.name.channel is not Channel.PV:
-            codes = [at for at in codes if at not in self._said or not self._said[at].remark]
-        return next(iter(codes), None)
+            codes = (at for at in codes if at not in self._said or not self._said[at].remark)
+        return next(codes, None)
 
     def _home(self, free: list[int]) -> int | None:
         ranks = {
@@ -288,7 +293,11 @@ class Columns:
         is_energy = bool(name.unit or name.directions or name.energy or name.meter_id)
         has_digits = is_energy and any(cell[:1].isdigit() for cell in cells)
         if sample.is_text and not has_digits:
+            if 1 < len(cells) <= MAX_KINDS and not PERSONAL.search(words):
+                self._roles.possible_kinds.append(self._labels[at])
             return Meaning(ColumnRole.IGNORE, remark="text")
+        if not is_energy and cells and all(map(LONG_ID.fullmatch, cells)):
+            return Meaning(ColumnRole.IGNORE, remark="an identifier")
         if (
             not is_energy
             and IDENTIFIER.search(words)

@@ -24,7 +24,8 @@ def find_time_columns(
 ) -> TimeColumns:
     """Return the time columns, preferring start times to end times; raise `NoReadings` if there are none."""
     free = [at for at, role in roles.items() if role in LABELS and samples[at]]
-    free = free or [at for at, cells in enumerate(samples) if cells and at not in (*roles, *header.timed)]
+    taken = {*roles, *header.timed}
+    free = free or [at for at, cells in enumerate(samples) if cells and at not in taken]
     labels = {at: LABELS[role] for at, role in roles.items() if at in free}
     found = TimeCandidates(header.names, samples, free, labels)
     if header.timed:

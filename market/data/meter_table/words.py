@@ -2,6 +2,7 @@
 
 Every word of a name is either known or kept as unknown, so that nothing in it is passed over.
 OBIS codes: IEC 62056-6-1; their suffixes such as G.01 are those of Austria's energy communities.
+BN01 to BN03 are the reading types of Finland's Datahub.
 """
 
 import re
@@ -22,10 +23,12 @@ class Name:
     grid : whether it is what passes the grid connection, and not what happens behind it
     register : the tariff or phase, as pairs of family and member; empty for the whole
     total, rest, net : whether it is called a total, what a community left over, or use less generation
+    netted : whether the other direction of the same interval has been subtracted from it
     device : whether it is of one appliance
     energy : whether it has a word such as `value`
     other : why it is no electric energy of the home; empty if it may be
     assumed : whether the direction is only the layout's default
+    answered : whether the user has given the direction
     """
 
     directions: frozenset[Channel] = frozenset()
@@ -34,10 +37,12 @@ class Name:
     total: bool = False
     rest: bool = False
     net: bool = False
+    netted: bool = False
     device: bool = False
     counter: bool = False
     energy: bool = False
     assumed: bool = False
+    answered: bool = False
     unit: Unit | None = None
     other: str = ""
     meter_id: str = ""
@@ -71,11 +76,12 @@ def _register(member: str, family: str = "tariff") -> Name:
 
 WORDS = (
     (Name(other=NOT_ELECTRICITY), r"\b(gas|gaz|erdgas|water|wasser|m3|therms?|ccf|fernwae?rme)\b"),
-    (REACTIVE, r"\b[km]?va(rh?|h)\b|rea[ck]tiv\w*|blind\w*|apparent|schein\w*|induc\w*|capaciti\w*"),
+    (REACTIVE, r"\b[km]?va(rh?|h)\b|rea[ck]tiv\w*|blind\w*|apparent|schein\w*|induc\w*|capaciti\w*|bierna"),
     (
         Name(other="money"),
         r"\b(cost\w*|prices?|prijs|prix|precio|importe|charges|(standing|daily) charge|tax|btw|vat|euro?|usd"
-        r"|gbp|aud|chf|cents?|ct|credit|revenue|bedrag|montant)\b|kosten|preis|betrag|erloe?s\b|vergue?tung",
+        r"|gbp|aud|chf|cents?|ct|credit|revenue|bedrag|montant)\b|kosten|preis|betrag|erloe?s\b|vergue?tung"
+        r"|\b(unit rates?(?! \d)|pence|rate p)\b",
     ),
     (
         Name(other=NO_ENERGY),
@@ -89,7 +95,8 @@ WORDS = (
         r"eigendeckung|eigenverbrauch|direktverbrauch|\bdeckung|anteil|gemeinschaftsnutzung|autoconsum\w*"
         r"|self (consum|use)\w*|zelfverbruik|\b(covered|offered|shared?)\b",
     ),
-    (Name(rest=True), r"\brest(?=\b|[nuvb]|ein)|gemeinschafts(?=u)|\b(residual|remaining)\b"),
+    (Name(rest=True), r"\brest(?=\b|[nuvb]|ein)|gemeinschafts(?=u)|\b(residual|remaining|bn03)\b"),
+    (Name(netted=True), r"\b(netted|saldiert|medid[oa] na ic|po zbilansowaniu|bn02)\b"),
     (
         Name(device=True),
         r"heat ?pump|wae?rmepumpe|warmtepomp|wallbox|batter\w*|speicher|boiler"
@@ -100,12 +107,12 @@ WORDS = (
         Name(directions=GENERATION, grid=True),
         r"teruglever\w*|teruggeleverd|invoeding|einspeis(ung)?|eingespeist|rue?cklieferung|netzlieferung"
         r"|export|inject(ion)?|injecao|feed ?in|fed in|return|surplus|ue?berschuss|excedent|vertid|immess"
-        r"|immission|to (the )?grid|\bsold\b|\ba minus\b",
+        r"|immission|to (the )?grid|\bsold\b|\ba minus\b|\boddan(ie|a)\b",
     ),
     (
         Name(directions=USE, grid=True),
         r"bezug|bezogen|import(?!e\b)|afname|offtake|soutir(age)?|prelev(ement)?|preliev|entnahme|\blevering"
-        r"|from (the )?grid|purchased|\ba plus\b",
+        r"|from (the )?grid|purchased|\ba plus\b|\bpob(or|rana)\b",
     ),
     (
         Name(directions=GENERATION),
@@ -140,12 +147,13 @@ WORDS = (
         Name(energy=True),
         r"energ(y|ie|ia)|wert\b|menge|leistung|lastgae?ng|lastprofil|vorschub|load profile|electric(ity|ite)?"
         r"|strom|elektriciteit|stroom"
-        r"|\b(values?|volume|valeur|valor|waarde|amount|quantity|power|usage|readings?)\b",
+        r"|\b(values?|volume|valeur|valor|wartosc|waarde|amount|quantity|power|usage|readings?)\b",
     ),
     (
         Name(),
         r"wirk|mess(ung)?|gemessen|netz|tarif|tarief|zae?hler|\b(in|at|of|the|per|de|du|der|des|van|lt|and"
-        r"|und|gross|activ[ea]?|ativa|attiva|actief|intervall?|grid|meter(ed)?|measured|read|registado|real"
+        r"|und|gross|activ[ea]?|ativa|attiva|actief|intervall?|grid|meter(ed)?|measured|read|real"
+        r"|registad[oa]|na rede|bn01"
         r"|actual|mean|average|avg|general|unit|einheit|hourly|home|house|household|haus|haushalt|anlage)\b",
     ),
 )
@@ -177,7 +185,7 @@ def fold(text: str) -> str:
     return " ".join(re.findall(r"[^\W_]+", letters.casefold()))
 
 
-@lru_cache(maxsize=4_096)
+@lru_cache(maxsize=65_536)  # the names of the widest table, each of which is asked for several times
 def read_name(text: str) -> Name:
     """Interpret a text such as `Bezug HT (kWh)` or `1-1:2.8.0`."""
     name = Name(meter_id=max(METER_ID.findall(text), key=len, default=""))

@@ -92,6 +92,8 @@ MAX_BYTES = 512 * 1024 * 1024
 """Longest file that is read, after unpacking; a month of 1,000 homes in quarter hours takes 120 MB."""
 MAX_LINE = 4 * 1024 * 1024
 """Longest line of a table, in characters."""
+MAX_COLUMNS = 50_000
+"""Most columns of a table; 10,000 meters with two directions and their quality codes need 40,000."""
 HEADER_WITHIN_LINES = 40
 """A header may be preceded by this many lines of title."""
 SEPARATORS = ";\t|,"
@@ -178,6 +180,15 @@ def too_long(file: Path, most_bytes: int) -> DataError:
     return DataError(file=file, problem=problem, remedy="split it into files of fewer homes or days")
 
 
+def require_few_columns(file: Path, line: int, columns: int) -> None:
+    """Raise `DataError` if a row has more than `MAX_COLUMNS` cells."""
+    if columns > MAX_COLUMNS:
+        problem = f"has more than {MAX_COLUMNS:,} columns"
+        raise DataError(
+            file=file, line=line, problem=problem, remedy="split it into files of fewer homes or days"
+        )
+
+
 def opener(file: Path) -> Opener:
     """Return a function that opens a file and unpacks gzip; raise `OSError`, or `DataError` if too long."""
     if file.stat().st_size > MAX_BYTES:
@@ -257,6 +268,7 @@ def read_blocks(file: Path, text: Iterable[str]) -> Iterator[Block]:
         joined = "".join(some).replace("\r\n", "\n")
         counts = set(map(str.count, some, repeat(sign)))
         if len(counts) == 1 and '"' not in joined and "\r" not in joined:
+            require_few_columns(file, before + 1, max(counts) + 1)
             cells = joined.removesuffix("\n").replace("\n", sign).split(sign)
             block = Block(range(before + 1, before + 1 + len(some)), FlatRows(cells, counts.pop() + 1))
         else:
@@ -272,6 +284,7 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
     rows = []
     try:
         for row in reader:
+            require_few_columns(file, before + reader.line_num, len(row))
             rows.append(row)
             numbers.append(before + reader.line_num)
             if reader.line_num >= least:

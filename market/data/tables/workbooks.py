@@ -66,7 +66,7 @@ def sheets_of(file: Path, part: str, data: bytes, *, most_cells: int, as_shown: 
     records = _records(io.BytesIO(ended.stdout))
     names = next(records)
     for name, blocks in groupby(records, itemgetter(0)):
-        yield Sheet(name, names, _blocks(map(itemgetter(1), blocks)))
+        yield Sheet(name, names, _blocks(file, map(itemgetter(1), blocks)))
 
 
 def _records(output: IO[bytes]) -> Iterator[Any]:
@@ -77,9 +77,10 @@ def _records(output: IO[bytes]) -> Iterator[Any]:
             return
 
 
-def _blocks(blocks: Iterable[list[list[object]]]) -> Iterator[Block]:
+def _blocks(file: Path, blocks: Iterable[list[list[object]]]) -> Iterator[Block]:
     first = 1
     for rows in filter(None, blocks):
+        table.require_few_columns(file, first, max(map(len, rows)))
         yield Block(range(first, first + len(rows)), [list(map(_text, cells)) for cells in rows])
         first += len(rows)
 

@@ -26,6 +26,9 @@ from market.office.customers.member_list import as_own_table
 
 MAX_ROWS: Final = 20_000
 
+MAX_NAMED_COLUMNS: Final = 200
+"""Number of ignored columns that get a warning each; the others share one."""
+
 HEADINGS: Final = {
     "home": "home id, pseudonym, haushalt",
     "meter": "meter id, meter number, metering point, zähler, zählernummer, zähler nr, zählpunkt, "
@@ -236,7 +239,10 @@ def _table(lines: Iterator[Line], by_point: bool) -> HomeTable | None:
         raise CellProblem("has more than %(most)s rows; split it", most=MAX_ROWS)
     _settle_day_order(rows)
     ignored = [printable(cell[:100]) for column, cell in zip(columns, header, strict=True) if not column]
-    return HomeTable(rows, headings, list(filter(None, ignored)), by_point)
+    ignored = list(filter(None, ignored))
+    if len(ignored) > MAX_NAMED_COLUMNS:
+        ignored[MAX_NAMED_COLUMNS:] = [f"{ignored[MAX_NAMED_COLUMNS]} … {ignored[-1]}"]
+    return HomeTable(rows, headings, ignored, by_point)
 
 
 def _row(line: int, cells: list[str], columns: Sequence[str], direction: int | None) -> Row:

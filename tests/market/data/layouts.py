@@ -38,6 +38,8 @@ class Form:
 DE, ISO = "%d.%m.%Y %H:%M", "%Y-%m-%dT%H:%M:%S%z"
 FROM_TO = "{s:%d.%m.%Y %H:%M};{e:%d.%m.%Y %H:%M}"
 FLUVIUS = '{s:%d-%m-%Y;%H:%M:%S};{e:%d-%m-%Y;%H:%M:%S};="{id}";1SAG1;'
+AGL = "{s:%d/%m/%Y %I:%M:%S %p},{last:%d/%m/%Y %I:%M:%S %p}"
+R63 = "{id};{s:%Y-%m-%d} 00:00:00;"
 FORMS = [
     Form("", "slot_start,home_id,load_kwh,pv_kwh", "{s:ISO},{id},{u},{g}"),
     Form("", "Zeit von;Zählpunkt;OBIS;Wert (kWh)", "{s:ISO};{id};1-1:1.8.0;{u}\n{s:ISO};{id};1-1:2.8.0;{g}"),
@@ -85,6 +87,13 @@ FORMS = [
     Form("Fontana", "ts_local_pdt,home_id,load_kwh,pv_w_per_kw,pv_ok,pv_kwh_at_nominal", "{s:%Y-%m-%d %H:%M},{id},{u},9,1,{g}", "-07:00", 60),
     Form("Elhub", "Fra;Til;Målenavn;Volum;Enhet;Kvalitet", "{s:ISO};{e:ISO};KWH 60 Forbruk;{u};kWh;Målt\n{s:ISO};{e:ISO};KWH 60 Produksjon;{g};kWh;Målt", "Europe/Oslo", 60),
     Form("Elhub, a column for each direction", "Fra;Til;KWH 60 Forbruk;KWH 60 Produksjon;Kvalitet", FROM_TO + ";{u};{g};Målt", "Europe/Oslo", 60),
+    Form("Southern California Edison", "Date,Energy Consumption time Period Start,Energy Consumption time Period End,Delivered,Received", "{s:%m/%d/%Y},{s:%m/%d/%Y %I:%M%p},{e:%m/%d/%Y %I:%M%p},{u},{g}", "America/Los_Angeles"),
+    Form("E-REDES", "CPE;{id}\nData;Hora;Consumo medido na IC, Ativa (kW);Injeção na rede medida na IC, Ativa (kW);Consumo registado (kW);Injeção registada (kW)", "{e:%Y/%m/%d;%H:%M};{d};{t};{u};{g}", "Europe/Lisbon", factor=4),
+    Form("AGL", "NMI,RegisterCode,RateTypeDescription,StartDate,EndDate,ProfileReadValue,RegisterReadValue,QualityFlag", "{id},7#E1,Generalusage," + AGL + ",{d},0,A\n{id},7#E2,Controlledload," + AGL + ",{t},0,A\n{id},7#B1,Solar," + AGL + ",{g},0,A", "Australia/Brisbane", 30, needs_zone=True),
+    Form("Tauron", "Data;Strefa;Wartość kWh;Rodzaj", "{e:%Y-%m-%d %H:%M};T1;{u};pobór\n{e:%Y-%m-%d %H:%M};T1;{g};oddanie\n{e:%Y-%m-%d %H:%M};T1;{d};pobrana po zbilansowaniu", "Europe/Warsaw", 60),
+    Form("Fingrid Datahub", "Mittauspisteen tunnus;Tuotteen tyyppi;Yksikkötyyppi;Lukeman tyyppi;Alkuaika;Määrä;Laatu", "{id};8716867000030;kWh;BN01;{s:ISO};{u};OK\n{id};8716867000030;kWh;BN02;{s:ISO};{t};OK", "Europe/Helsinki"),
+    Form("Enedis R63", "Identifiant PRM;Date de début;Grandeur physique;Grandeur métier;Unité;Horodate;Valeur;Nature;Indice de vraisemblance", R63 + "PA;CONS;W;{e:%Y-%m-%d %H:%M};{u};B;0\n" + R63 + "PA;PROD;W;{e:%Y-%m-%d %H:%M};{g};B;0\n" + R63 + "PRI;CONS;VAr;{e:%Y-%m-%d %H:%M};{d};B;0", "Europe/Paris", 30, 2e3),
+    Form("Octopus, with a car", "Home Consumption (kWh), Home Unit Rate (p), EV Consumption (kWh), EV Unit Rate (p), Start, End", "{d}, 28.5, {t}, 7.0, {s:ISO}, {e:ISO}", "Europe/London", 30),
 ]  # fmt: skip
 
 

@@ -116,3 +116,17 @@ def test_rows_are_the_same_wherever_blocks_end(tmp_path, monkeypatch, quoted):
     found = read_meter_file(write(tmp_path / "homes.csv", lines), leave_out_faults=True)
     assert set(sums(found).values()) == {(12, 2.4)}
     assert (len(found.homes), found.faults["t"].line) == (28, "\n".join(lines).count("\n") + 1)
+
+
+@pytest.mark.parametrize("cell", [",a", ',"a"', ',"a\n"'])
+def test_a_table_with_too_many_columns_is_refused(tmp_path, cell):
+    file = write(tmp_path / "wide.csv", ["start" + cell * 49_999])
+    assert [len(next(part.content).rows[0]) for part in sources.parts_of(file)] == [50_000]
+    with pytest.raises(DataError, match="has more than 50,000 columns"):
+        read_meter_file(write(file, ["start" + cell * 50_000]))
+
+
+def test_too_many_columns_of_one_home_are_refused(tmp_path):
+    header = "start" + "".join(f",import x{number} kWh" for number in range(501))
+    with pytest.raises(DataError, match="more than 500 columns or kinds of rows for one home"):
+        read_meter_file(write(tmp_path / "wide.csv", [header, "2026-05-01T00:00Z" + ",1" * 501]))

@@ -11,6 +11,7 @@ from typer.testing import CliRunner
 from identity.credentials import SigningKey
 from market.billing.customers import Customer, Language, Mandate
 from market.commands.market.main import app
+from market.data.tables.table import DataError
 from market.households.household import FormerMeter, HomeBattery
 from market.households.readings import Reading, Source
 from market.office.cells import CellProblem, read_day
@@ -336,3 +337,9 @@ def test_commands_import_search_edit_and_export(town, records, tmp_path):
     assert (
         len(json.loads(run("import-homes", town.path, tmp_path / "all.csv", "--json")[1])["unchanged"]) == 4
     )
+
+
+def test_a_wide_list_gets_few_warnings_or_is_refused(take):
+    assert len(take("meter,name" + ",a" * 49_998 + "\nM1,Ann\n").warnings) < 210
+    with pytest.raises(DataError, match="has more than 50,000 columns"):
+        take("meter,name" + ",a" * 49_999 + "\nM1,Ann\n")

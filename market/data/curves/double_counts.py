@@ -1,0 +1,68 @@
+"""Detect series that state the same energy twice, so that no answer doubles it without a warning."""
+
+from collections.abc import Sequence
+from itertools import combinations
+
+import numpy as np
+
+from market.data.curves.recording import RawSeries, Recording
+from market.homes.checks import FloatArray
+
+MAX_COMPARED = 12
+"""Number of series that are compared in pairs, for each home and across homes."""
+
+TOLERANCE = 0.02
+"""Relative difference up to which two values are the same energy, rounded in different ways."""
+
+FEWEST_VALUES = 5
+"""Two series must agree on this many different values, because standby loads can agree by chance."""
+
+
+def is_repeat(one: RawSeries, other: RawSeries) -> bool:
+    """Tell whether two series have the same energy in most of the intervals in which both have some."""
+    first_kwh, second_kwh = _at_same_times(one, other)
+    has_energy = (first_kwh > 0) & (second_kwh > 0)
+    same_kwh = first_kwh[has_energy & np.isclose(first_kwh, second_kwh, rtol=TOLERANCE)]
+    return np.unique(same_kwh).size >= FEWEST_VALUES and bool(2 * same_kwh.size > has_energy.sum())
+
+
+def warn_of_double_counts(recording: Recording, series: Sequence[RawSeries]) -> None:
+    """Warn of series that count because of the user's answers, although another may hold their energy."""
+    if not any(raw.is_answered for raw in series):
+        return
+    for one, other in combinations(series[:MAX_COMPARED], 2):
+        if one.home != other.home and (one.kind or other.kind or one.column == other.column):
+            continue  # the file itself says that these are different homes
+        # An answer can also turn a part of a home into a home of its own.
+        is_one_home = one.home == other.home or one.is_answered != other.is_answered
+        are_added = is_one_home and one.channel is other.channel
+        if is_repeat(one, other) or (are_added and _may_include(one, other)):
+            problem = f"{one.subject} and {other.subject} both count, but may hold the same energy"
+            remedy = "if one includes the other, ignore one of them"
+            recording.findings.warn(f"{one.home}: {problem}; {remedy}", home=one.home)
+
+
+def _may_include(one: RawSeries, other: RawSeries) -> bool:
+    """Tell whether one of two series hardly ever exceeds the other, as a part of it would."""
+    first_kwh, second_kwh = _at_same_times(one, other)
+    smaller_kwh = min(first_kwh.sum(), second_kwh.sum())
+    if smaller_kwh <= 0:
+        return False
+    if one.counter != other.counter:  # their intervals may be shifted against each other
+        return True
+    return bool(np.minimum(first_kwh, second_kwh).sum() >= (1 - TOLERANCE) * smaller_kwh)
+
+
+def _at_same_times(one: RawSeries, other: RawSeries) -> tuple[FloatArray, FloatArray]:
+    """Return the energy of two series at the times that both have, kWh."""
+    times_s, first, second = np.intersect1d(one.clock_s, other.clock_s, return_indices=True)
+    step_h = float(np.median(np.diff(times_s))) / 3600 if times_s.size > 1 else 1.0
+    found = []
+    for raw, places in ((one, first), (other, second)):
+        values = np.asarray(raw.values)[places]
+        if raw.counter:
+            values = np.diff(values, prepend=values[:1])
+        if raw.unit is not None:
+            values = values * raw.unit.per_kilo * (step_h if raw.unit.is_power else 1.0)
+        found.append(np.abs(np.nan_to_num(values)))
+    return found[0], found[1]
