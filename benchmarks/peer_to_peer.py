@@ -36,12 +36,18 @@ from market.agents.orders.demand import OrderSlot
 from market.agents.orders.placing import find_orders, order_time_s
 from market.agents.saving import day_alone, day_of
 from market.billing.bills.key import NO_SHARING, make_period
+from market.data.curves.quality import Quality
 from market.homes.checks import FloatArray
-from market.households.readings import Source
+from market.households.consent import Purpose
+from market.households.household import Household
+from market.households.readings import Reading, Source
 from market.local_time import Ints
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.replay.town import BATTERY, DAYS_BEFORE, EXAMPLE_TARIFF, Replayed, open_town
 from market.service.duties.registration import usual_mandate
 from market.units import NANO, WH_PER_KWH
+
+FILE_ARRIVES_S = 8 * 3_600
+"""The time of day at which the readings of homes without live data arrive."""
 
 
 @dataclass(slots=True)
@@ -68,6 +74,8 @@ class Totals:
     traded_kwh: float = 0.0
     sharable_kwh: float = 0.0
     missed_kwh: float = 0.0
+    peak_wh: float = 0.0
+    peak_alone_wh: float = 0.0
 
 
 class TradingTown(TownInMemory):
@@ -84,6 +92,30 @@ class TradingTown(TownInMemory):
             usual_mandate(home, self.ledger.tariff, now_s=replayed.start_s) for home in self.homes
         ]
         self._paid_nano: dict[date, Ints] = {}
+        self._meter_only = [home for home in self.homes if not home.allows(Purpose.DEVICES)]
+        for agent in self.agents:
+            if agent.household in self._meter_only:
+                agent.devices = None
+        for ago in range(2, DAYS_BEFORE + 1):
+            self._import_readings(replayed.first - timedelta(days=ago))
+
+    def before_slot(self, day: date, start_s: int) -> None:
+        """Import yesterday's meter file in the morning."""
+        if start_s == self.settings.slots_of(day).start + FILE_ARRIVES_S:
+            self._import_readings(day - timedelta(days=1))
+
+    def _import_readings(self, day: date) -> None:
+        slots = self.settings.slots_of(day)
+        for home in self._meter_only:
+            quality = [Quality.MEASURED.value] * len(slots)
+            reading = Reading(net_wh=self._metered_wh(home, slots).tolist(), quality=quality)
+            self.store.put_readings(slots.start, {home.home: reading}, source=Source.METER)
+
+    def _metered_wh(self, home: Household, slots: range) -> Ints:
+        if lived := day_of(home, self.store, slots, Source.LIVE):
+            return np.array(lived.net_wh)
+        load_wh, sun_wh = self.replayed.houses.measured_in(home, slots)
+        return load_wh - sun_wh
 
     def live(self) -> dict[str, Totals]:
         """Live through all days; return the totals of each calendar month."""
@@ -156,8 +188,8 @@ class TradingTown(TownInMemory):
         """Bill a day by the contract's arithmetic, and add it to the totals."""
         slots = self.settings.slots_of(day)
         period = self.ledger.planned[day][1]
-        lived = self.store.readings(slots.start, slots.start + 1, source=Source.LIVE)[slots.start]
-        meters_wh = np.array([lived[home.home].net_wh for home in self.homes])
+        meters_wh = np.array([self._metered_wh(home, slots) for home in self.homes])
+        alone_wh = np.zeros(len(slots))
         traded_wh = self.ledger.traded_wh[day]
         rows = zip(
             self.homes, meters_wh.tolist(), traded_wh.tolist(), self._paid_nano[day].tolist(), strict=True
@@ -173,15 +205,18 @@ class TradingTown(TownInMemory):
 
         for row, home in enumerate(self.homes):
             bills = billing.slots(energy[row])
-            alone = day_alone(
-                home, meters_wh[row], lived[home.home], day_of(home, self.store, slots, Source.ALONE)
-            )
+            lived = day_of(home, self.store, slots, Source.LIVE)
+            alone = day_alone(home, meters_wh[row], lived, day_of(home, self.store, slots, Source.ALONE))
+            alone_wh += alone.metered_wh
+            load_wh, _ = self.replayed.houses.measured_in(home, slots)
             totals.market[row] += (sum(bill.total_nano for bill in bills) + alone.real_wear_nano) / NANO
             totals.alone[row] += at_tariff(alone.metered_wh) + alone.wear_nano / NANO
-            totals.tariff_only[row] += at_tariff(np.array(lived[home.home].load_wh))
+            totals.tariff_only[row] += at_tariff(load_wh)
             flowed_wh = sum(max(bill.flowed_nano_kwh, 0) for bill in bills) / NANO_KWH_PER_WH
             totals.traded_kwh += flowed_wh / WH_PER_KWH
             totals.missed_kwh += (traded_wh[row].clip(0).sum() - flowed_wh) / WH_PER_KWH
+        totals.peak_wh = max(totals.peak_wh, float(meters_wh.sum(axis=0).max()))
+        totals.peak_alone_wh = max(totals.peak_alone_wh, float(alone_wh.max()))
         drawn_wh, spare_wh = meters_wh.clip(0).sum(axis=0), (-meters_wh).clip(0).sum(axis=0)
         totals.sharable_kwh += float(np.minimum(drawn_wh, spare_wh).sum()) / WH_PER_KWH
 
@@ -191,12 +226,16 @@ def figures(town: TradingTown, months: Sequence[Totals]) -> dict[str, object]:
     market, alone, tariff_only = (
         np.array([getattr(month, name) for month in months]) for name in ("market", "alone", "tariff_only")
     )
-    generates = np.array([home.battery is not None for home in town.homes])
+    solar_meters = {home.home_id for home in town.replayed.measured.homes if home.pv_kwh.any()}
+    generates = np.array([home.meter in solar_meters for home in town.homes])
+    peak_wh = max(month.peak_wh for month in months)
+    peak_alone_wh = max(month.peak_alone_wh for month in months)
     classes = {"consumers": ~generates, "generating": generates, "all": generates | ~generates}
     return {
         "traded_kwh": round(sum(month.traded_kwh for month in months), 1),
         "sharable_kwh": round(sum(month.sharable_kwh for month in months), 1),
         "missed_kwh": round(sum(month.missed_kwh for month in months), 1),
+        "peak_ratio": round(peak_wh / max(peak_alone_wh, 1.0), 2),
         "orders": town.orders,
         "saved": round(float((alone - market).sum()), 2),
         "saved_by_home": (alone - market).sum(axis=0).round(2).tolist(),
@@ -220,12 +259,27 @@ def main(
     tariff: Annotated[str, typer.Option(help="Tariff file or published tariff.")] = str(EXAMPLE_TARIFF),
     resale: Annotated[bool, typer.Option(help="Let batteries sell what they have bought.")] = False,
     restless: Annotated[bool, typer.Option(help="Add noise within each slot.")] = False,
+    battery_kwh: Annotated[
+        float, typer.Option(min=0, help="Battery of each solar home; 0 for none.")
+    ] = BATTERY.capacity_kwh,
+    meter_only: Annotated[bool, typer.Option(help="Homes without a battery send no live data.")] = False,
+    stand_ins: Annotated[bool, typer.Option(help="Let neighbours stand in for missed trades.")] = True,
 ) -> None:
     """Print the figures as JSON. `benchmarks.savings` gives those of the same homes with sharing."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         folder = Path(scratch) / "town"
-        replayed = open_town(folder, data, days=days, tariff=tariff, most_homes=homes, kind="peer-to-peer")
+        replayed = open_town(
+            folder,
+            data,
+            days=days,
+            tariff=tariff,
+            most_homes=homes,
+            kind="peer-to-peer",
+            battery_kwh=battery_kwh,
+            meter_only=meter_only,
+        )
         town = TradingTown(replayed, resale=resale, restless=restless)
+        town.stand_ins = stand_ins
         print(json.dumps(figures(town, list(town.live().values()))))
 
 

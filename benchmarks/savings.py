@@ -51,6 +51,7 @@ from market.households.readings import Source
 from market.local_time import Ints
 from market.replay.baselines import bill_in_memory
 from market.replay.result import TownResult, by_month, month_result
+from market.replay.town import BATTERY as HOME_BATTERY
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.town.agenda import moment_s
 from market.transactive.hosted_plan import HostedPlan, plan_hosted
@@ -414,10 +415,15 @@ def main(
             "is lower by this share than that of repeating yesterday; repeat it for more.",
         ),
     ] = None,
+    battery_kwh: Annotated[
+        float, typer.Option(min=0, help="Battery of each solar home; 0 for none.")
+    ] = HOME_BATTERY.capacity_kwh,
 ) -> None:
     """Print a line of JSON for each month, and one for all of them, and one for each further run."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
-        replayed = open_town(Path(scratch) / "town", data, days=days, tariff=tariff, most_homes=homes)
+        replayed = open_town(
+            Path(scratch) / "town", data, days=days, tariff=tariff, most_homes=homes, battery_kwh=battery_kwh
+        )
         make_town = partial(
             TownInMemory,
             replayed,

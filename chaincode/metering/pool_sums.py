@@ -163,10 +163,10 @@ def _total(positions: Sequence[Position]) -> _Total:
 
 
 def _surplus_wh(homes: Sequence[HomeSlot], sellers: _Side, price: Prices) -> int:
-    """Return the feed-in beyond trades, without any that the difference to the pool's sum would reveal."""
+    """Return the unsold feed-in, without any that the difference to the pool's sum would reveal."""
     if not price.is_worth_sharing:
         return 0
-    pooled_wh = 0
+    pooled_wh = -sellers.covered_wh
     others_wh = []
     for home in homes:
         spare_wh = kept_wh(home.metered_wh, home.firm.energy_wh + home.private.energy_wh) - home.metered_wh

@@ -489,6 +489,7 @@ kind = "sharing"              # or "peer-to-peer": no rebate, and what homes do 
 coordination = "second-order" # how they find plans; "admm": slowly, on the ledger; "none": they only share
 settlement = "metered"        # the tariff for metered energy, less a rebate; "firm": plans are binding trades
 cap_gains = true              # trades gain no more than the metered energy is worth: credit buys energy alone
+stand_ins = true              # peer-to-peer: neighbours cover missed trades, and you keep no charge for them
 battery_resale = false        # true: batteries may buy from the grid to sell to neighbours
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
 mask_in_circles = true        # a faulty agent takes only its circle of about four out; members see each sum

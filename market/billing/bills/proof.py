@@ -61,7 +61,7 @@ SERVICES: Final = "services"
 
 MAX_PERIODS: Final = 31
 
-NEWEST_FORMAT: Final = 4
+NEWEST_FORMAT: Final = 5
 
 ATTEMPTS, NEXT_BLOCK_S = 10, 0.5
 
@@ -107,12 +107,13 @@ class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
 class BillProof(Record, frozen=True, kw_only=True):
     """The content of a proof file; `total_nano` and `invoice` are the amounts shown to the home, if any.
 
-    Only a file with `archived` rows has format 2, only one with a capped gain format 3, and only one with
-    energy from or to other utilities' homes format 4, so that earlier releases check all others.
+    A file has the oldest format that can express it, so that earlier releases can check it. It needs format 2
+    for `archived` rows, 3 for a capped gain, 4 for energy that was shared with other utilities' homes, and 5
+    for a day on which neighbours stand in.
     """
 
     kind: Literal["bill-proof"] = "bill-proof"
-    format: Literal[1, 2, 3, 4] = 1
+    format: Literal[1, 2, 3, 4, 5] = 1
     total_nano: int | None = None
     invoice: Invoiced | None = None
     periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MAX_PERIODS)]
@@ -198,19 +199,21 @@ def make_proof(
 
 def _oldest_format(
     statements: Sequence[Statement], state: StateProof, archived: Sequence[ProvenRow]
-) -> Literal[1, 2, 3, 4]:
+) -> Literal[1, 2, 3, 4, 5]:
     """Return the oldest format that can express a proof, so that earlier releases can check it."""
-    if _has_joint(state, archived):
+    proven_sums = _proven_sums(state, archived)
+    if any(sums.stand_ins for sums in proven_sums):
+        return 5
+    if any(sums.joint for sums in proven_sums):
         return 4
     if any(statement.gain_cap for statement in statements):
         return 3
     return 2 if archived else 1
 
 
-def _has_joint(state: StateProof, archived: Sequence[ProvenRow]) -> bool:
-    """Tell whether any of the proven sums has energy that was shared with other utilities' homes."""
+def _proven_sums(state: StateProof, archived: Sequence[ProvenRow]) -> list[Sums]:
     rows = [(each.key, each.value) for each in state.values] + [(e.row.key, e.row.value) for e in archived]
-    return any(decode(value.encode(), Sums).joint for key, value in rows if key.startswith("sums/"))
+    return [decode(value.encode(), Sums) for key, value in rows if key.startswith("sums/")]
 
 
 @dataclass(slots=True)

@@ -16,7 +16,7 @@ from market.households.readings import Source
 from market.portal.context import Portal
 from market.portal.formats import clock, weekday
 from market.portal.language import gettext
-from market.portal.market_kind import coming_change, order_terms
+from market.portal.market_kind import coming_change, coming_rule, order_terms
 from market.portal.money.page import month_name
 from market.portal.notices.subscriptions import Subscription, Topic
 from market.portal.today.wording import SILENT_S
@@ -50,6 +50,7 @@ def due_notices(portal: Portal, wish: Subscription, now_s: int) -> list[MailNoti
     """Return the notices for a subscription's topics, sent or not, in the language of the request."""
     found = [notice for topic in wish.topics for notice in FINDERS[topic](portal, wish.home, now_s)]
     found += _change_of_kind(portal, wish.home, now_s)
+    found += _change_of_rule(portal, wish.home, now_s)
     return [each for each in found if each.at_s >= max(wish.since_s, now_s - FRESH_S)]
 
 
@@ -78,6 +79,21 @@ def _change_of_kind(portal: Portal, home: str, now_s: int) -> Iterator[MailNotic
         now_s,
         gettext("Your market changes on %(day)s", day=weekday(change.day)),
         "\n\n".join(sentences),
+        url_for("home.show", _anchor="orders"),
+    )
+
+
+def _change_of_rule(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
+    """Yield a notice before missed trades are settled differently. It needs no topic either."""
+    change = coming_rule(portal)
+    household = portal.records.household(home)
+    if change is None or household is None or not household.takes_part(change.day):
+        return
+    yield MailNotice(
+        f"rule/{change.day}",
+        now_s,
+        gettext("Your market changes on %(day)s", day=weekday(change.day)),
+        "\n\n".join([change.explanation, gettext("Choose whether your agent may place orders:")]),
         url_for("home.show", _anchor="orders"),
     )
 

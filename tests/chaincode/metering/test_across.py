@@ -3,8 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from chaincode.accounts.records import Party
-from chaincode.api import Int64Array, InvalidArgument
+from chaincode.accounts.records import Debt, Party
+from chaincode.api import Int64Array, InvalidArgument, Page
+from chaincode.governance.records import MarketRules
 from chaincode.metering.billing import HomeEnergy, counted_as_missed, sums_of
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import Missed, PeriodRef, StateSums
@@ -79,3 +80,21 @@ def test_impossible_misses_are_refused(valley, rows):
     request = StateSums(slot_start_s=DELIVERY_S, sums=replace(sums, across=across))
     with pytest.raises(InvalidArgument):
         valley.submit(UTILITY, "metering:state_sums", request)
+
+
+@pytest.mark.parametrize(("drawn_wh", "passed_on_price"), [(2_000, SHORTFALL), (0, PRICE)])
+def test_a_sellers_charge_reaches_the_other_utility_only_for_a_buyer_that_was_harmed(
+    world, drawn_wh, passed_on_price
+):
+    world.submit(SOUTH, "accounts:open", Party(party_id=SOUTH.party_id))
+    world.periods = {
+        utility.organisation: world.open_period(utility, stand_ins=True) for utility in (UTILITY, SOUTH)
+    }
+    world.deliver(world.periods["north"])
+    for _ in range(2):  # the second time, each knows what the other has missed
+        _, [seller] = state(world, UTILITY, [0], [-2_000])
+        _, [buyer] = state(world, SOUTH, [drawn_wh], [2_000])
+    assert seller.unkept_nano == buyer.trade_gain_nano == drawn_wh * (SHORTFALL - PRICE)
+    assert buyer.unkept_nano == 0
+    [debt] = world.evaluate(caller("north.audit", "auditor"), "accounts:list_debts", {}, Page[Debt]).items
+    assert debt.amount_nano == 2_000 * (passed_on_price - MarketRules().exchange_nano_per_wh)

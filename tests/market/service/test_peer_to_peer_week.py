@@ -1,7 +1,8 @@
 """A peer-to-peer market of two utilities runs a week, with missed deliveries and a corrected reading.
 
-Bills and invoices must equal `tests/peer_to_peer_by_hand.py`. The homes order by forecasts that err, and the
-test gives their prices, so that the calculation does not depend on how agents learn.
+Bills and invoices must equal independent calculations. In the first week, nobody stands in, and the test
+gives the orders, so that `tests/peer_to_peer_by_hand.py` also checks the matching. In the second, the agents
+order from meter files alone, and neighbours stand in.
 """
 
 import asyncio
@@ -11,18 +12,22 @@ from collections import defaultdict
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import date, datetime, timedelta
 from fractions import Fraction
+from functools import partial
 from math import floor
 
 import pytest
+from msgspec.structs import replace
 
 from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import OrderTerms, Side
 from chaincode.metering.records import HomePeriod, Trades
+from market.billing.bills.proof import check_proof
 from market.billing.bills.statement import audit
 from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
 from market.portal.people.accounts import Role
 from market.replay.network import JumpingClock, make_network, running_network
+from market.service.duties.gate_orders import order_before
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.run import run
@@ -32,9 +37,12 @@ from market.town.clock import ReplayClock
 from market.town.folder import SETTINGS, SIMULATED, Town
 from market.town.ledger import endpoint_of
 from market.town.membership import membership
+from market.town.proofs import latest_invoice, prove_bills
+from market.town.readings.file_import import take_file
 from market.town.settings import TEMPLATE, with_kind
 from network.consortium.governance import administrator
 from tests import peer_to_peer_by_hand as by_hand
+from tests.chaincode.metering.stand_ins_by_hand import missed_abroad, outcomes_by_hand
 from tests.market.portal.walks import mentions_of_sharing, walk
 from tests.market.service import joint_homes, two_markets
 from tests.market.service.joint_homes import CENT, NANO_PER_CENT, VAT, homes_of, tariff_at
@@ -52,15 +60,20 @@ def at_s(day, hour):
 
 
 OPENS_S = at_s(DAYS[0] - timedelta(days=1), 9)
+PLANNING_S = {at_s(day, hour - 1) for day in DAYS for hour in TRADED_HOURS}
 
 
 def households(name):
-    return [Household(home=home, meter=f"AT{at}") for at, home in enumerate(homes_of(name))]
+    dates = {"since": DAYS[0], "resident_since": date(2020, 1, 1)}
+    return [Household(home=home, meter=f"AT{at}", **dates) for at, home in enumerate(homes_of(name))]
 
 
-def as_peer_to_peer(town):
+def as_peer_to_peer(town, standing_in):
     joint_homes.write_files(town.path, town.settings.organisation)
     text = (town.path / SETTINGS).read_text().replace('# market = "north"', 'market = "north"')
+    text = text.replace("gate_closure_minutes = 60 ", "gate_closure_minutes = 5 ")
+    if town.settings.organisation not in standing_in:
+        text = text.replace("stand_ins = true", "")
     (town.path / SETTINGS).write_text(with_kind(text, "peer-to-peer"))
     return Town(town.path)
 
@@ -73,7 +86,7 @@ def market_of(stack, town, endpoint, clock):
 
 
 @asynccontextmanager
-async def on_a_solo_ledger(path):
+async def on_a_solo_ledger(path, standing_in=()):
     clock = ReplayClock(OPENS_S)
     async with AsyncExitStack() as stack:
         made = two_markets.towns(path, clock, ["", ""], {}, list(map(households, NAMES)))
@@ -81,12 +94,12 @@ async def on_a_solo_ledger(path):
         await clock.drive(engine)
         yield [
             market_of(stack, town, two_markets.endpoint_at(town, clock), clock)
-            for town in map(as_peer_to_peer, towns)
+            for town in (as_peer_to_peer(town, standing_in) for town in towns)
         ]
 
 
 @asynccontextmanager
-async def on_four_validators(path):
+async def on_four_validators(path, standing_in):
     opens = datetime.fromtimestamp(OPENS_S, ZONE)
     network = make_network(path / "network", start=opens, speed=1, members=[*NAMES, "south", "west"])
     settings = {"chain_id": SIMULATED, "time_zone": "+01:00", "tariff": "tariff.yaml", "slot_minutes": 60}
@@ -94,7 +107,7 @@ async def on_four_validators(path):
     for name in NAMES:
         text, now_s = TEMPLATE.substitute(organisation=name, address="", **settings), int(time.time())
         town = Town.create(path / name, text, now_s=now_s, membership=membership(network.path, name))
-        towns.append(as_peer_to_peer(town))
+        towns.append(as_peer_to_peer(town, standing_in))
         towns[-1].add_homes(households(name), now_s=now_s)
     async with AsyncExitStack() as stack:
         stack.enter_context(running_network(network.path, lambda _: None))
@@ -127,6 +140,30 @@ async def place(market, home, order, day, hour):
     await market.agent(home).submit("auction:place_order", request)
 
 
+async def run_markets(markets, until_s):
+    """Do the markets' duties. Agents that may order plan only in the slots before the traded hours."""
+
+    def is_done(event):
+        if event.duty is Duty.SLOT:
+            return any(home.agent_orders for home in markets[0].homes) and event.at_s in PLANNING_S
+        return event.duty is not Duty.SESSION or event.subject_s <= start_s(DAYS[-1])
+
+    for market in markets:
+        await run(market, from_s=OPENS_S, until_s=until_s, only=is_done)
+    await markets[0].clock.wait_until(until_s)
+
+
+async def correct_and_invoice(markets, meters):
+    """Bill the last day, correct a seller's reading, and go on until the invoices are written."""
+    await run_markets(markets, at_s(DAYS[-1], 24 + 8))
+    sunny = meters[CORRECTED]["north"][0]
+    sunny[:] = [max(wh, 0) for wh in sunny]
+    joint_homes.deliver(markets[0].town, CORRECTED, meters[CORRECTED]["north"])
+    for more in range(2, (INVOICED - DAYS[-1]).days + 1):
+        await run_markets(markets, at_s(DAYS[-1] + timedelta(days=more), 8))
+    await run_markets(markets, at_s(INVOICED, 9))
+
+
 async def live(markets):
     """Run the week until its invoices, and return the final readings by day and utility."""
     by_name = dict(zip(NAMES, markets, strict=True))
@@ -135,15 +172,7 @@ async def live(markets):
     for row in meters[DAYS[4]]["north"][:2]:  # two inverters fail for a day
         row[:] = [max(wh, 200) for wh in row]
 
-    def is_done(event):
-        is_needless = event.duty is Duty.SESSION and event.subject_s > start_s(DAYS[-1])
-        return event.duty is not Duty.SLOT and not is_needless
-
-    async def run_until(until_s):
-        for market in markets:
-            await run(market, from_s=OPENS_S, until_s=until_s, only=is_done)
-        await clock.wait_until(until_s)
-
+    run_until = partial(run_markets, markets)
     await run_until(OPENS_S + 3 * 3_600)
     gate_s = 60 * markets[0].settings.trading.gate_closure_minutes
     for day in DAYS:
@@ -161,13 +190,7 @@ async def live(markets):
             await stops[until_s](until_s)
         for name, market in by_name.items():
             joint_homes.deliver(market.town, day, meters[day][name])
-    await run_until(at_s(DAYS[-1], 24 + 8))
-    sunny = meters[CORRECTED]["north"][0]
-    sunny[:] = [max(wh, 0) for wh in sunny]
-    joint_homes.deliver(by_name["north"].town, CORRECTED, meters[CORRECTED]["north"])
-    for more in range(2, (INVOICED - DAYS[-1]).days + 1):
-        await run_until(at_s(DAYS[-1] + timedelta(days=more), 8))
-    await run_until(at_s(INVOICED, 9))
+    await correct_and_invoice(markets, meters)
     return meters
 
 
@@ -236,6 +259,110 @@ async def test_a_week_on_a_solo_ledger_equals_the_calculation_and_no_page_mentio
     assert (checked["problem"], checked["verdict"]["wrong"]) == ("", [])
 
 
-async def test_a_week_on_four_validators_equals_the_calculation(engine_program, tmp_path):
-    async with on_four_validators(tmp_path) as markets:
-        await check_money(markets, await live(markets))
+async def live_with_agents(markets):
+    """Run a week in which the agents know only meter files, and return the final readings."""
+    clock = markets[0].clock
+    meters = {day: {name: joint_homes.meters_of(name, day) for name in NAMES} for day in DAYS}
+    for day in DAYS[2:]:  # a family is on holiday
+        meters[day]["east"][0] = [80] * 24
+    for name, market in zip(NAMES, markets, strict=True):
+        for day in (DAYS[0] - timedelta(days=ago) for ago in range(2, 8)):
+            joint_homes.deliver(market.town, day, joint_homes.meters_of(name, day))
+            take_file(market.town, market.records, market.town.inbox / f"{day}.csv")
+        for home in homes_of(name):
+            market.records.choose_orders(home, allowed=True)
+    await run_markets(markets, OPENS_S + 3 * 3_600)
+    gate_s = 60 * markets[0].settings.trading.gate_closure_minutes
+    for day in DAYS:
+        for hour in TRADED_HOURS:
+            await run_markets(markets, at_s(day, hour - 1))
+            for market in markets:
+                await order_before(market, at_s(day, hour))
+            await clock.wait_until(at_s(day, hour) - gate_s + 1)
+        await clock.wait_until(at_s(day, 24))
+        for name, market in zip(NAMES, markets, strict=True):
+            assert any(wh for row in await trades_of(market, day) for wh, _ in row), market.gate_orders
+            joint_homes.deliver(market.town, day, meters[day][name])
+    await correct_and_invoice(markets, meters)
+    return meters
+
+
+async def trades_of(market, day):
+    """Return each home's traded energy and its payment without fees, by hour."""
+    rows = []
+    for home in homes_of(market.settings.organisation):
+        ref = HomePeriod(party_id=market.town.party(home), slot_start_s=start_s(day))
+        trades = await market.utility.evaluate("metering:read_trades", ref, Trades)
+        slots = zip(trades.energy_wh, trades.paid_nano, trades.prepaid_nano or [0] * 24, strict=True)
+        rows.append([(wh, nano - fee_nano) for wh, nano, fee_nano in slots])
+    return rows
+
+
+def hour_by_hand(hour, meters, trades, standing_in):
+    """Yield each home with its `Outcome` and its cost in an hour, from a day's readings and trades."""
+    traded = [row[hour] for name in NAMES for row in trades[name]]
+    [price] = {Fraction(nano, wh) for wh, nano in traded if wh} or {0}
+    pairs = {
+        name: [(metered[hour], own[hour][0]) for metered, own in zip(meters[name], trades[name], strict=True)]
+        for name in NAMES
+    }
+    for name, partner in NAMES, NAMES[::-1]:
+        tariff = tariff_at(name, hour)
+        capped_price = min(max(price, tariff.sell), tariff.top)
+        outcomes = outcomes_by_hand(
+            pairs[name],
+            buyers_margin=tariff.top - capped_price,
+            sellers_margin=capped_price - tariff.sell,
+            partner_missed=missed_abroad(pairs[partner], stand_ins=partner in standing_in),
+            stand_ins=name in standing_in,
+        )
+        for home, (metered_wh, _), outcome in zip(homes_of(name), pairs[name], outcomes, strict=True):
+            energy = metered_wh * (tariff.buy if metered_wh > 0 else tariff.sell) - outcome.gain
+            taxed = energy if metered_wh > 0 else 0
+            untaxed = energy - taxed + outcome.charge - outcome.compensation
+            yield (name, home), outcome, by_hand.Cost(taxed, untaxed, 0, 0, 0)
+
+
+async def check_week_with_agents(ledger, standing_in):
+    outcomes, costs, proofs = defaultdict(list), defaultdict(list), {}
+    async with ledger as markets:
+        meters = await live_with_agents(markets)
+        by_name = dict(zip(NAMES, markets, strict=True))
+        for day in DAYS:
+            trades = {name: await trades_of(market, day) for name, market in by_name.items()}
+            for hour in range(24):
+                for home, outcome, cost in hour_by_hand(hour, meters[day], trades, standing_in):
+                    outcomes[home[0]].append(outcome)
+                    costs[home].append(cost)
+            for name, home in HOMES:
+                expected_nano = sum(cost.taxed + cost.untaxed for cost in costs[name, home][-24:])
+                assert abs(await paid_nano(by_name[name], home, day) - expected_nano) < 100
+        for name, home in HOMES:
+            market = by_name[name]
+            statements = market.records.statements(start_s(DAYS[0]), at_s(DAYS[-1], 24), home=home)
+            proof = await asyncio.to_thread(prove_bills, market.town, market.endpoint, statements)
+            proofs[name, home] = replace(proof, invoice=latest_invoice(market.town, home, DAYS[0]))
+        for market in markets:
+            statements = market.records.statements(start_s(CORRECTED), start_s(CORRECTED) + 1)
+            assert not any(check.wrong for check in await audit(market.utility, statements))
+            assert (await bill_of(market, "home0", CORRECTED)).version > 1
+        genesis_hash = (await markets[0].utility.describe()).genesis_hash
+
+    # The ledger has stopped, so the proofs are checked offline.
+    for home, proof in proofs.items():
+        verdict = check_proof(proof, genesis_hash)
+        assert verdict.wrong == []
+        assert (proof.format == 5) == (home[0] in standing_in)
+        assert proof.invoice.total_cents == verdict.invoice_cents == invoice_cents(costs[home]), home
+    for name in standing_in:  # the week has tested what it should
+        assert sum(outcome.covered_wh for outcome in outcomes[name]) > 500
+        assert sum(outcome.compensation for outcome in outcomes[name]) > NANO_PER_CENT
+
+
+@pytest.mark.long
+async def test_agents_trade_for_a_week_although_only_one_utility_lets_neighbours_stand_in(tmp_path):
+    await check_week_with_agents(on_a_solo_ledger(tmp_path, ["north"]), ["north"])
+
+
+async def test_agents_trade_for_a_week_on_four_validators_and_neighbours_stand_in(engine_program, tmp_path):
+    await check_week_with_agents(on_four_validators(tmp_path, NAMES), NAMES)

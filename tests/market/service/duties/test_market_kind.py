@@ -1,5 +1,6 @@
 """The setting that makes a market peer-to-peer: when it applies, who is told, and where it is refused."""
 
+import re
 from contextlib import closing
 from datetime import timedelta
 from functools import partial
@@ -40,11 +41,17 @@ from wattloom.cli import app
 CHANGES = OPENS + timedelta(days=AHEAD + 1)
 """The first day that is not open after a market's first start."""
 
+RELEASED = "released"
+
 
 def set_kind(town, kind):
+    """Set the kind; `RELEASED` is a peer-to-peer market whose file is from before the setting `stand_ins`."""
     file = town.path / SETTINGS
-    other = {"sharing": "peer-to-peer", "peer-to-peer": "sharing"}[kind]
-    file.write_text(file.read_text().replace(f'kind = "{other}"', f'kind = "{kind}"'))
+    text = re.sub(
+        r"(?m)^(# )?stand_ins", "# stand_ins" if kind == RELEASED else "stand_ins", file.read_text()
+    )
+    named = "peer-to-peer" if kind == RELEASED else kind
+    file.write_text(re.sub(r'(?m)^kind = "(sharing|peer-to-peer)"', f'kind = "{named}"', text))
     return Town(town.path)
 
 
@@ -79,11 +86,20 @@ async def test_a_change_applies_from_the_next_day_that_is_opened(tmp_path, kinds
     assert paid == {"sharing": [-130_000_000, 130_000_000], "peer-to-peer": [-60_000_000, 200_000_000]}
 
 
+async def test_neighbours_stand_in_from_the_next_day_that_is_opened_with_the_setting(tmp_path):
+    town = await changed(tmp_path / "town", RELEASED, "peer-to-peer")
+    async with opened(town, ReplayClock(start_s(FIRST) + 3_600)) as market:
+        assert not (await market.period(CHANGES - timedelta(days=1))).stand_ins
+        assert (await market.period(CHANGES)).stand_ins
+
+
 @pytest.mark.parametrize(
     ("kinds", "sentences"),
     [
         (("sharing", "peer-to-peer"), ["there is no rebate", "more than your tariff", "when you are away"]),
         (("peer-to-peer", "sharing"), ["You then get a rebate"]),
+        ((RELEASED, "peer-to-peer"), ["you get its whole gain"]),
+        (("peer-to-peer", RELEASED), ["you get no compensation"]),
     ],
 )
 async def test_families_are_told_before_the_kind_changes(tmp_path, kinds, sentences):
