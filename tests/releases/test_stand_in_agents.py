@@ -45,8 +45,9 @@ async def main():
     ]
     await step([process._agent], link.clock.now_s())
     await process._place_orders()
+    statement = decode(sys.argv[1].encode(), Statement)
     try:
-        checked = (await check_bill(process._agent.ledger.client, decode(sys.argv[1].encode(), Statement))).wrong
+        checked = (await check_bill(process._agent.ledger.client, statement)).wrong
     except ReleaseTooOld:
         checked = "needs an update"
     await link.close()
@@ -59,7 +60,7 @@ asyncio.run(main())
 def test_an_agent_of_the_earlier_release_reads_its_bill_and_orders(tmp_path, exported, monkeypatch):
     monkeypatch.setattr("tests.market.at_home.harness.PASSWORD", PASSWORD)
     old = Installation(exported("8be2667"), SharedClock(tmp_path))
-    with request_street(tmp_path / "town", kind="peer-to-peer") as street:
+    with request_street(tmp_path / "town", kind="peer-to-peer", stand_ins=True) as street:
         assert street.wait(street.market.period(DAY)).stand_ins
         [statement] = street.portal.records.statements(start_s(FIRST), start_s(FIRST) + 1, home="bob")
         server = make_server(LOOPBACK, 0, create_app(street.portal))
@@ -76,6 +77,6 @@ def test_an_agent_of_the_earlier_release_reads_its_bill_and_orders(tmp_path, exp
             server.shutdown()
         own = ExposureRef(market_id="town", slot_start_s=NOON_S, party_id="town.bob")
         ordered = street.wait(street.market.utility.evaluate("auction:read_exposure", own, Exposure))
-    assert json.loads(printed) == [str(FIRST), "needs an update"]
+    assert json.loads(printed.splitlines()[-1]) == [str(FIRST), "needs an update"]
     assert ordered.selling_wh == 4_000
     assert "market/agents/orders/ladder.py" in old.loaded()
