@@ -47,12 +47,16 @@ FAULTS: Final = (DeviceError, *HOME_FAULTS)
 
 
 class CachedForecast(NamedTuple):
-    """A day's forecast for a batch of homes, cached by an agent; `row` is its own home."""
+    """A day's forecast for a batch of homes, cached by an agent; `row` is its own home.
+
+    For a home without telemetry, `checksum` is that of the readings from which the forecast was made.
+    """
 
     day: date
     household: Household
     expected: DayForecast
     row: int
+    checksum: int | None = None
 
 
 class Agent:
@@ -270,6 +274,11 @@ class Agent:
             indoor_c=seen.indoor_c,
             is_cooling=seen.is_cooling,
         )
+
+    @property
+    def has_only_meter(self) -> bool:
+        """Whether there is nothing to read, steer or start, so that meter readings are all that counts."""
+        return self.devices is None and not (self.household.is_flexible or self.model_fault or self.runs)
 
     def circumstances(self, start_s: int) -> tuple[object, ...]:
         """Return the values whose change calls for a new plan.

@@ -131,6 +131,7 @@ async def begin_slot(
     """Store the finished slots, and plan from this slot on. Ledger and tariff errors are raised.
 
     A home with nothing to steer, order or promise gets an empty plan, which only shows that its agent runs.
+    So does a home with only a meter in a peer-to-peer market, because its orders follow from past readings.
     """
     if not agents:
         return
@@ -145,20 +146,20 @@ async def begin_slot(
 
 async def _plan_all(agents: Sequence[Agent], start_s: int, executor: Executor, save: SavePlans) -> None:
     promises = dict(zip(agents, await update_promises(agents, start_s, executor), strict=True))
-    is_idle = {each: not (promises[each] or _has_work(each)) for each in agents}
-    if idle := [each for each in agents if is_idle[each]]:
-        empty = Plan(from_s=start_s, net_wh=[], stored_wh=[])
+    empty = Plan(from_s=start_s, net_wh=[], stored_wh=[])
+    passive = [agent for agent in agents if agent.has_only_meter and not promises[agent]]
+    idle = [agent for agent in passive if not agent.household.agent_orders]
+    if idle:  # before the ledger is asked, which may fail
         await executor.between_ticks(save, dict.fromkeys(idle, empty))
-    if busy := [each for each in agents if not is_idle[each]]:
+    ordering = [agent for agent in passive if agent.household.agent_orders]
+    if ordering and await agents[0].ledger.book_levels(slots_ahead(agents, start_s)) is not None:
+        await executor.between_ticks(save, dict.fromkeys(ordering, empty))
+        idle = passive
+    finished = set(idle)
+    if busy := [agent for agent in agents if agent not in finished]:
         exchange = await _exchange(busy, start_s)
         slot = planning_inputs(busy, start_s, exchange, (), [promises[each] for each in busy])
         await _plan_batches(slot, executor, save)
-
-
-def _has_work(agent: Agent) -> bool:
-    home = agent.household
-    has_links = agent.devices is not None
-    return has_links or home.is_flexible or home.agent_orders or bool(agent.model_fault or agent.runs)
 
 
 def observe(agents: Sequence[Agent], at_s: int) -> None:

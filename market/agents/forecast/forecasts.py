@@ -39,6 +39,8 @@ INDEX_MEMORY: Final = 0.35
 
 SATURDAY: Final = 5
 
+ALL_HOMES: Final = slice(None)
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ForecastProfile:
@@ -89,14 +91,14 @@ class ForecastProfile:
         clear_kwh = self.sun_kwh if self.clear_kwh is None else self.clear_kwh
         return clear_kwh[:, _times_of_day(starts, self.zone)[1]]
 
-    def past_days(self, starts: range) -> tuple[FloatArray, FloatArray]:
+    def past_days(self, starts: range, rows: slice = ALL_HOMES) -> tuple[FloatArray, FloatArray]:
         """Return use and generation at these times of day on each of the last days, (N, D, H) kWh each."""
         if self.past_kwh is None:
-            return np.zeros((len(self.load_kwh), 0, len(starts))), np.zeros(
-                (len(self.load_kwh), 0, len(starts))
-            )
+            nothing = np.zeros((len(self.load_kwh[rows]), 0, len(starts)))
+            return nothing, nothing
         local, by_sun, _ = _times_of_day(starts, self.zone)
-        return self.past_kwh[:, 0][..., local].astype(float), self.past_kwh[:, 1][..., by_sun].astype(float)
+        past_kwh = self.past_kwh[rows]
+        return past_kwh[:, 0][..., local].astype(float), past_kwh[:, 1][..., by_sun].astype(float)
 
 
 LOAD_MEMORY: Final = 0.5

@@ -3,6 +3,7 @@
 Forecasts come from the telemetry of a home's devices, or else from its meter readings.
 """
 
+import zlib
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -10,6 +11,7 @@ from datetime import date, timedelta
 from itertools import chain
 from typing import Final, NamedTuple, TypeVar
 
+import msgspec
 import numpy as np
 
 from market.agents.forecast.area_sun import AreaSun, fit_panels
@@ -167,6 +169,20 @@ def expected_of(
         heard = {home: each for home, each in by_home.items() if home not in names}
         days[start_s] = heard | days.get(start_s, {})
     return DayForecast(profile_from(calendar, homes, days, area), names)
+
+
+def reading_checksums(
+    calendar: SlotCalendar, store: Store, homes: Sequence[Household], day: date
+) -> dict[str, int]:
+    """Return, by home, a checksum of all that `expected_of` reads for a home without telemetry."""
+    week = _midnight(calendar, day, LOAD_DAYS), _midnight(calendar, day, 0)
+    history = history_for(calendar, store, homes, calendar.day(week[0]), day)
+    inputs: dict[str, list[object]] = {home.home: [history.get(home.home)] for home in homes}
+    for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER):
+        for start_s, by_home in store.readings(*week, source=source, homes=_names(homes)).items():
+            for name, reading in by_home.items():
+                inputs[name].append((source, start_s, reading))
+    return {name: zlib.crc32(msgspec.msgpack.encode(readings)) for name, readings in inputs.items()}
 
 
 def profile_from(

@@ -47,7 +47,8 @@ def need_scenarios_kwh(agent: Agent, present_s: int, start_s: int) -> FloatArray
         return np.zeros(0)
     slot_s = agent.ledger.calendar.slot_s
     starts = range(present_s, start_s + slot_s, slot_s)
-    [loads_kwh], [suns_kwh] = profile.of([agent.learned.row]).past_days(starts)
+    row = agent.learned.row
+    [loads_kwh], [suns_kwh] = profile.past_days(starts, slice(row, row + 1))
     load_kwh, sun_kwh = loads_kwh[:, -1], suns_kwh[:, -1]
     appliances_kwh = expected_kwh(agent.runs, starts)
     is_silent = agent.household.home in agent.learned.expected.silent

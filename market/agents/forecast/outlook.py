@@ -9,7 +9,16 @@ from market.agents.agent import Agent, CachedForecast
 from market.agents.appliance_starts import read_runs
 from market.agents.forecast.area_sun import AreaSun
 from market.agents.forecast.forecasts import ForecastProfile, with_surprise
-from market.agents.forecast.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
+from market.agents.forecast.history import (
+    Days,
+    expected_of,
+    in_chunks,
+    outdoor_over,
+    reading_checksums,
+    recent_days,
+    seen_in,
+    state_before,
+)
 from market.agents.forecast.house import learn_houses
 from market.agents.forecast.house_fit import wall_before
 from market.agents.forecast.weather import outdoor_with, sun_with
@@ -61,7 +70,7 @@ def forecast_homes(
     """
     calendar, slot_s = agents[0].ledger.calendar, starts.step
     known = recent_days(calendar, agents[0].store, [each.household for each in agents], starts.start)
-    learned = _learn(agents, starts.start if measured_wh is None else starts.start - slot_s)
+    learned = refresh_forecasts(agents, starts.start if measured_wh is None else starts.start - slot_s)
     area = _area_at(agents, starts.start)
     load_kwh, sun_kwh = _usual(learned, range(starts.start - slot_s, starts.stop, slot_s), area)
     midnight, place = calendar.place(starts.start - slot_s)
@@ -112,7 +121,7 @@ def day_problems(
     Returns nothing while no day is known of any home. Raises `TariffError`. With `left_out`, a home whose
     problem cannot be stated raises nothing, and is entered there with the reason.
     """
-    learned = _learn(agents, at_s)
+    learned = refresh_forecasts(agents, at_s)
     if all(each.expected.profile is None for each in learned):
         return []
     return _problems(agents, learned, slots, at_s, left_out)
@@ -125,7 +134,7 @@ async def day_problems_between_ticks(
     batches = [slice(first, first + TOGETHER) for first in range(0, len(agents), TOGETHER)]
     learned: list[CachedForecast] = []
     for rows in batches:
-        learned += await executor.between_ticks(_learn, agents[rows], at_s)
+        learned += await executor.between_ticks(refresh_forecasts, agents[rows], at_s)
     if all(forecast.expected.profile is None for forecast in learned):
         return []
     problems: list[Home] = []
@@ -188,7 +197,7 @@ def _problems(
     return found
 
 
-def _learn(agents: Sequence[Agent], at_s: int) -> list[CachedForecast]:
+def refresh_forecasts(agents: Sequence[Agent], at_s: int) -> list[CachedForecast]:
     """Return each agent's forecast for the day of `at_s`. History is read once a day, then cached."""
     if not agents:
         return []
@@ -196,12 +205,21 @@ def _learn(agents: Sequence[Agent], at_s: int) -> list[CachedForecast]:
     calendar = agents[0].ledger.calendar
     day = calendar.day(at_s)
     area = _area_at(agents, at_s)
+    # Meter files may come at any time. Checking for new readings costs far less than a new forecast.
+    silent = [
+        agent.household
+        for agent in agents
+        if agent.learned is not None and agent.household.home in agent.learned.expected.silent
+    ]
+    checksums: dict[str, int] = {}
+    for homes in in_chunks(silent):
+        checksums |= reading_checksums(calendar, agents[0].store, homes, day)
     stale = [
         agent
         for agent in agents
         if agent.learned is None
         or (agent.learned.day, agent.learned.household) != (day, agent.household)
-        or agent.household.home in agent.learned.expected.silent  # meter files may come at any time
+        or agent.learned.checksum != checksums.get(agent.household.home)
         or (area is not None and (profile := agent.learned.expected.profile) and profile.panels is None)
     ]
     for first in range(0, len(stale), TOGETHER):
@@ -209,7 +227,8 @@ def _learn(agents: Sequence[Agent], at_s: int) -> list[CachedForecast]:
         some = stale[first : first + TOGETHER]
         expected = expected_of(calendar, agents[0].store, [each.household for each in some], day, area)
         for row, agent in enumerate(some):
-            agent.learned = CachedForecast(day, agent.household, expected, row)
+            checksum = checksums.get(agent.household.home)
+            agent.learned = CachedForecast(day, agent.household, expected, row, checksum)
     return [each.learned for each in agents if each.learned is not None]
 
 

@@ -12,7 +12,7 @@ from market.agents.control.levels import HorizonPrices
 from market.agents.control.steadying import steers_battery
 from market.agents.control.targets import SlotTargets
 from market.agents.forecast.next_slot import measured_wh, need_scenarios_kwh
-from market.agents.forecast.outlook import forecast_homes
+from market.agents.forecast.outlook import forecast_homes, refresh_forecasts
 from market.agents.ledger import Exchange
 from market.agents.orders.calls import called_battery_kwh, within_promise_kwh
 from market.agents.plan.appliances import expected_kwh
@@ -48,23 +48,36 @@ def wanted_meters_wh(agents: Sequence[Agent], slot: OrderSlot, exchange: Exchang
         log.warning("a home places no orders", home=agents[row].household.home, reason=cause)
         return np.zeros(0)
 
-    ready = [row for row, agent in enumerate(agents) if _is_predictable(agent, slot)]
-    found = each_apart(
-        ready, lambda rows: _together([agents[row] for row in rows], slot, exchange.of(list(rows))), failed
-    )
-    by_row = dict(zip(ready, found, strict=True))
+    def by_plans(rows: Sequence[int]) -> list[FloatArray]:
+        return _together([agents[row] for row in rows], slot, exchange.of(list(rows)))
+
+    def by_readings(rows: Sequence[int]) -> list[FloatArray]:
+        return _past_meters_wh([agents[row] for row in rows], slot)
+
+    ready = {row: agent.plan for row, agent in enumerate(agents) if _is_predictable(agent, slot)}
+    planned = [row for row, plan in ready.items() if plan and plan.net_wh]
+    unplanned = [row for row, plan in ready.items() if plan and not plan.net_wh]
+    found = [*each_apart(planned, by_plans, failed), *each_apart(unplanned, by_readings, failed)]
+    by_row = dict(zip(planned + unplanned, found, strict=True))
     return [by_row.get(row, np.zeros(0)) for row in range(len(agents))]
 
 
 def _is_predictable(agent: Agent, slot: OrderSlot) -> bool:
     """Tell whether an agent has a sound plan of this slot, and no button of the family overrides it."""
     plan = agent.plan
-    if plan is None or plan.from_s != slot.present_s or not plan.net_wh:
+    if plan is None or plan.from_s != slot.present_s or not (plan.net_wh or agent.has_only_meter):
         return False
     end_s = slot.start_s + agent.ledger.calendar.slot_s
     if agent.override is not None and agent.override.overlaps(slot.start_s, end_s):
         return False
     return all(fault.kind == "devices" for fault in plan.faults)
+
+
+def _past_meters_wh(agents: Sequence[Agent], slot: OrderSlot) -> list[FloatArray]:
+    """Return the scenarios of homes that have only a meter, and so need no plan."""
+    refresh_forecasts(agents, slot.start_s - agents[0].ledger.calendar.slot_s)
+    scenarios_kwh = (need_scenarios_kwh(agent, slot.present_s, slot.start_s) for agent in agents)
+    return [WH_PER_KWH * kwh if len(kwh) >= FEWEST_SCENARIOS else np.zeros(0) for kwh in scenarios_kwh]
 
 
 def _together(agents: Sequence[Agent], slot: OrderSlot, exchange: Exchange) -> list[FloatArray]:

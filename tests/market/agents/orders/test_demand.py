@@ -1,5 +1,6 @@
 """What a home wants to trade follows its live measurements and its battery."""
 
+import asyncio
 from dataclasses import replace as with_fields
 
 import numpy as np
@@ -8,7 +9,7 @@ from msgspec.structs import replace
 
 from chaincode.services.records import Call, Service
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, observe, plan_slot
+from market.agents.batch import begin_slot, close_slots, live_through, observe, plan_slot
 from market.agents.control.override import Button, Override
 from market.agents.grid.promises import AgentPromise
 from market.agents.ledger import Exchange
@@ -131,3 +132,27 @@ def test_during_a_call_a_home_buys_no_more_than_it_may_draw(ledger):  # noqa: F8
     assert wanted_wh(agent, 12).min() > 300
     agent.plan = replace(agent.plan, pledges=[promise_of(Service.DEMAND_RESPONSE, baseline_wh=1_245)])
     assert wanted_wh(agent, 12).max() == pytest.approx(200)
+
+
+def test_a_home_with_only_a_meter_needs_a_plan_only_where_neighbours_share(ledger, monkeypatch):  # noqa: F811
+    async def book_levels(*_):
+        return exchange().book_levels
+
+    agent = agent_in(18, ledger, source=Source.METER)
+    asyncio.run(begin_slot([agent], at(19)))
+    assert agent.plan.order_wh == 500
+    monkeypatch.setattr(type(ledger), "book_levels", book_levels)
+    asyncio.run(begin_slot([agent], at(20)))
+    assert agent.plan.net_wh == []
+    assert wanted_wh(agent, 20) == pytest.approx([500] * 5)
+
+
+def test_a_forecast_from_meter_readings_is_kept_until_a_reading_changes(ledger):  # noqa: F811
+    agent = agent_in(18, ledger, source=Source.METER)
+    wanted_wh(agent, 18)
+    forecast = agent.learned
+    wanted_wh(agent, 18)
+    assert agent.learned is forecast
+    corrected = Reading(net_wh=[900] * 24, quality=[Quality.MEASURED] * 24)
+    agent.store.put_readings(at(-24), {"ann": corrected}, source=Source.METER)
+    assert wanted_wh(agent, 18) == pytest.approx([500, 500, 500, 500, 900])
