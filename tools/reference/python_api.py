@@ -2,8 +2,9 @@
 
 import ast
 import inspect
+import re
 from collections.abc import Iterator
-from textwrap import dedent, fill
+from textwrap import dedent
 from types import ModuleType
 from typing import Any
 
@@ -22,6 +23,7 @@ LEDGERS_OWN = {
 }
 """The members that only the ledger uses."""
 
+LINE_CHARS = 64
 ALIASES = {"Clock": "A function that returns the time in Unix seconds."}
 
 CONTRACTS = """\
@@ -108,4 +110,8 @@ def _class_lines(name: str, body: list[ast.stmt], hidden: list[str]) -> Iterator
 
 def _call(name: str, arguments: ast.arguments) -> str:
     arguments.args = [argument for argument in arguments.args if argument.arg not in ("self", "cls")]
-    return fill(f"{name}({ast.unparse(arguments)})", width=80, subsequent_indent="    ")
+    listed = ast.unparse(arguments)
+    if len(name + listed) <= LINE_CHARS:
+        return f"{name}({listed})"
+    one_per_line = re.sub(r", (?=\*|\w+:)", ",\n    ", listed)
+    return f"{name}(\n    {one_per_line},\n)"

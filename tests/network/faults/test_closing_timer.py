@@ -9,7 +9,7 @@ import pytest
 
 from tests.network.consortium.shell import assert_mistake, run
 from tests.network.faults.examination import Examiner
-from tests.network.faults.load import Load, Sent, send
+from tests.network.faults.load import End, Load, Sent, send
 from tests.network.packages import install, with_plugin
 from tests.network.waiting import wait_for
 
@@ -70,7 +70,7 @@ def test_the_guide_recovers_the_network_and_no_payment_is_lost(network, site, tm
     in_halt = Sent(network.community.sign("home-5", "accounts:transfer", payment, valid_for_s=590))
     with Load(network, 1) as load, network.client(identity=member, patience_s=120) as client:
         load.wait_acknowledged(4)
-        client.submit("board:begin")
+        client.submit("board:begin", {})
         client.submit("board:bid", {"name": "hill farm"})
         network.wait_status(
             lambda found: sum("board:close" in alarm for alarm in found.alarms) == 4, "all name the timer"
@@ -90,10 +90,10 @@ def test_the_guide_recovers_the_network_and_no_payment_is_lost(network, site, tm
     for node in network.nodes:
         (node.folder.path / "plugin_builds.json").unlink()
 
-    Examiner(network).examine([*load.sent, in_halt])
     with network.client(identity=member, patience_s=120) as client:
-        assert client.status(in_halt.tx.tx_id.hex()).height
+        assert send(client, in_halt).end is End.COMMITTED
         assert client.evaluate("board:winner", None, dict) == {"name": "won by Hill Farm"}
+    Examiner(network).examine([*load.sent, in_halt])
     wait_for((network.nodes[0].folder.path / "plugin_builds.json").exists, "the accepted build")
     assert network.status().warnings == []
 
