@@ -10,7 +10,7 @@ from typing import Annotated, Any
 import numpy as np
 import typer
 
-from market.billing.bills.inputs import alone
+from market.billing.bills.inputs import alone, two_way_wh, warn_of_netting
 from market.commands.meter_file_options import Connections
 from market.communities.measurements import read_homes
 from market.data.curves.plausibility import parse_connections
@@ -250,13 +250,14 @@ def bill(
     if home in measured.faults:
         fail(f"--home {home}: has no bill, because it is left out")
     invoices = {
-        each.home_id: make_invoice(terms, alone(measured, each))
+        each.home_id: make_invoice(terms, alone(measured, each).with_two_way(terms, two_way_wh(each)))
         for each in measured.homes
         if home in (None, each.home_id)
     }
     if not invoices:
         known = ", ".join(each.home_id for each in measured.homes)
         fail(f"--home {home}: is not in {readings}; it has {known}")
+    warn_of_netting(terms, [meter for meter in measured.homes if meter.home_id in invoices])
     if as_json:
         typer.echo(json.dumps({name: as_facts(invoice) for name, invoice in invoices.items()}, indent=2))
         return

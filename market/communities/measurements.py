@@ -27,12 +27,17 @@ MAX_WARNINGS = 20
 
 @dataclass(frozen=True, slots=True, eq=False)
 class MeasuredHome:
-    """One home's days: kWh per slot, (T,); `pv_kwh` is zero without generation, `pv_kw` its known rating."""
+    """One home's days: kWh per slot, (T,); `pv_kwh` is zero without generation, `pv_kw` its known rating.
+
+    `has_registers` and `may_be_behind_meter` are as in `MeteredHome`.
+    """
 
     home_id: str
     load_kwh: FloatArray
     pv_kwh: FloatArray
     pv_kw: float | None = None
+    has_registers: bool = False
+    may_be_behind_meter: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -238,7 +243,9 @@ class _Span:
         if guessed := max(int((each.qualities == Quality.ESTIMATED).sum()) for each in parts):
             text = f"{home.home_id}: {guessed} of its intervals are estimates, which may be revised"
             self._found.findings.warn(text, home=home.home_id)
-        return MeasuredHome(home.home_id, load_kwh, pv_kwh, home.pv_kw)
+        return MeasuredHome(
+            home.home_id, load_kwh, pv_kwh, home.pv_kw, home.has_registers, home.may_be_behind_meter
+        )
 
     def _between(self, series: TimeSeries) -> TimeSeries:
         require_whole_minute(self._found.file, series.start_s, series.raw.column)

@@ -28,11 +28,13 @@ class MeterDay(NamedTuple):
     ----------
     net_wh : (T,), import less export; 0 where it is missing
     quality : (T,), `Quality` of each; a short gap that was filled is estimated
+    two_way_wh : (T,), the smaller of import and export; None unless the file has both registers
     """
 
     day_start_s: int
     net_wh: Ints
     quality: Ints
+    two_way_wh: Ints | None = None
 
 
 def read_days(
@@ -86,17 +88,22 @@ def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iter
     ]
     slots = (midnights[-1] - midnights[0]) // slot_s
     net_kwh = np.zeros(slots)
+    smaller_kwh = np.full(slots, np.inf)
     quality = np.full(slots, Quality.MEASURED, dtype=np.int64)
     for sign, series in ((1, home.load), (-1, home.pv)):
         if series is not None:
             energy_kwh, marks = _in_slots(file, series, midnights[0], midnights[-1], slot_s)
             net_kwh = net_kwh + sign * energy_kwh
+            smaller_kwh = np.minimum(smaller_kwh, energy_kwh.clip(min=0))
             quality = np.minimum(quality, marks)
-    net_wh = np.rint(np.where(quality == Quality.MISSING, 0.0, net_kwh) * WH_PER_KWH).astype(np.int64)
+    known_kwh = np.where(quality == Quality.MISSING, 0.0, [net_kwh, smaller_kwh])
+    net_wh, smaller_wh = np.rint(known_kwh * WH_PER_KWH).astype(np.int64)
+    has_registers = home.has_registers
     for start_s, end_s in pairwise(midnights):
         places = slice((start_s - midnights[0]) // slot_s, (end_s - midnights[0]) // slot_s)
         if quality[places].any():
-            yield MeterDay(start_s, net_wh[places], quality[places])
+            two_way_wh = smaller_wh[places] if has_registers else None
+            yield MeterDay(start_s, net_wh[places], quality[places], two_way_wh)
 
 
 def _in_slots(

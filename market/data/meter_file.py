@@ -17,10 +17,15 @@ from market.data.curves.registers import add_registers
 from market.data.curves.series import TimeSeries, place_in_time
 from market.data.file_formats import record_file
 from market.data.findings import FileFindings, Treatment
+from market.data.meter_table.words import read_name
 from market.data.splits.deliveries import SeriesDelivery
 from market.data.tables.table import DataError, NoReadings, NotMeasured, reading
 
 NO_ANSWERS = Answers()
+NO_REGISTERS = (
+    "use and generation are netted, because they may be measured behind the meter; if they are its "
+    "registers, name them import and export, or give the export the meaning `generation, register`"
+)
 LENGTHS = {3600: "hourly", 1800: "half-hourly", 900: "quarter-hourly", 60: "every minute"}
 
 
@@ -38,6 +43,30 @@ class MeteredHome:
     def series(self) -> tuple[TimeSeries, ...]:
         """The series that are present."""
         return tuple(each for each in (self.load, self.pv) if each is not None)
+
+    @property
+    def has_registers(self) -> bool:
+        """Whether its series are the import and export of a meter, and not use and generation behind it.
+
+        One series that says so is enough, because their difference is the net energy at the connection.
+        """
+        return self._has_two_measurements and any(_is_register(series.raw) for series in self.series)
+
+    @property
+    def may_be_behind_meter(self) -> bool:
+        """Whether it has use and generation, but nothing says that they are a meter's registers."""
+        return self._has_two_measurements and not self.has_registers
+
+    @property
+    def _has_two_measurements(self) -> bool:
+        is_net = any(series.raw.name and series.raw.name.net for series in self.series)
+        return len(self.series) == 2 and not is_net
+
+
+def _is_register(raw: RawSeries) -> bool:
+    if raw.name is None:  # the grid operators' standard formats hold only registers
+        return True
+    return raw.name.grid or raw.name.at_meter or read_name(raw.column).grid or read_name(raw.kind).grid
 
 
 @dataclass(frozen=True, eq=False)

@@ -53,6 +53,9 @@ class Delivered:
     private_nano : reverses private trades that did not flow, which purses have paid for
     private : the slots with private trades; their energy is in `neighbours_wh`, at no price
     compensation_nano : what it receives from the homes that missed their trades
+    two_way_wh : what the meter counted both as import and as export, which `metered_wh` cancels. It is billed
+        as energy from the utility and as feed-in; None: nothing of it is billed
+    netted_wh : the total of such energy that is not billed
     """
 
     slot_start_s: int
@@ -67,12 +70,35 @@ class Delivered:
     private_nano: int = 0
     private: tuple[PrivateSlot, ...] = ()
     compensation_nano: int = 0
+    two_way_wh: Ints | None = None
+    netted_wh: int = 0
 
     @classmethod
     def alone(cls, slot_start_s: int, slot_s: int, metered_wh: Ints) -> "Delivered":
         """Return the energy of a home that neither trades nor shares."""
         nothing = np.zeros_like(metered_wh)
         return cls(slot_start_s, slot_s, metered_wh, nothing, nothing)
+
+    def with_two_way(self, tariff: Tariff, two_way_wh: Ints) -> "Delivered":
+        """Add the energy that both registers counted, (T,); the tariff says whether to bill or net it."""
+        if tariff.bill_both_registers:
+            return replace(self, two_way_wh=two_way_wh)
+        return replace(self, netted_wh=int(two_way_wh.sum()))
+
+    @property
+    def billed_two_way_wh(self) -> Ints:
+        """`two_way_wh`, with zeros in place of None."""
+        return np.zeros_like(self.metered_wh) if self.two_way_wh is None else self.two_way_wh
+
+    @property
+    def import_wh(self) -> Ints:
+        """The billed energy that the home drew through its meter."""
+        return np.asarray(np.maximum(self.metered_wh, 0) + self.billed_two_way_wh)
+
+    @property
+    def export_wh(self) -> Ints:
+        """The billed energy that the home fed in through its meter."""
+        return np.asarray(np.maximum(-self.metered_wh, 0) + self.billed_two_way_wh)
 
     @property
     def starts_s(self) -> Ints:
@@ -82,13 +108,13 @@ class Delivered:
 
     @property
     def from_utility_wh(self) -> Ints:
-        """Energy supplied by the utility: metered net import above the net purchase from neighbours."""
-        return np.asarray(np.maximum(self.metered_wh - self.neighbours_wh, 0))
+        """Energy supplied by the utility: the import that neighbours did not supply."""
+        return np.asarray(np.maximum(self.metered_wh - self.neighbours_wh, 0) + self.billed_two_way_wh)
 
     @property
     def fed_in_wh(self) -> Ints:
-        """Energy taken by the utility: net purchase from neighbours above the metered net import."""
-        return np.asarray(np.maximum(self.neighbours_wh - self.metered_wh, 0))
+        """Energy taken by the utility: the export that neighbours did not take."""
+        return np.asarray(np.maximum(self.neighbours_wh - self.metered_wh, 0) + self.billed_two_way_wh)
 
 
 @dataclass(frozen=True, slots=True)
@@ -314,7 +340,7 @@ def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Ite
     """Yield the peak charges of each calendar month; a partial month pays in full."""
     drawn_wh = {
         EnergyFrom.UTILITY: delivered.from_utility_wh,
-        EnergyFrom.ANY: np.maximum(delivered.metered_wh, 0),
+        EnergyFrom.ANY: delivered.import_wh,
     }
     for first, slots, _ in _months(calendar):
         for peak in tariff.peak:

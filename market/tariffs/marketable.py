@@ -67,9 +67,8 @@ def require_shared_only(tariff: Tariff) -> None:
         for e in (*tariff.charges, *(one for each in tariff.tariffs or () for one in each.charges or ()))
         if e.part != ChargePart.ENERGY or e.energy_from == EnergyFrom.NEIGHBOURS
     ]
-    if named := ", ".join(
-        dict.fromkeys([*others, *["peak"] * bool(tariff.peak), *["spot"] * bool(tariff.spot)])
-    ):
+    others += [name for name in ("peak", "spot", "bill_both_registers") if getattr(tariff, name)]
+    if named := ", ".join(dict.fromkeys(others)):
         raise TariffError(
             f"{tariff.name}: the official split bills only shared energy and fixed fees; remove {named}, and "
             "give each charge part: energy and energy_from: any"

@@ -86,6 +86,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     peak : the prices of each kW of a month's highest draw
     fixed : standing charges
     spot : the source of the prices that lines with a `spot_factor` follow
+    bill_both_registers : whether import and export are billed in full. By default, each slot is netted
     meter_fees : under the official split, fees for each metering point
     joining_fees : under the official split, fees that each member pays once
     discounts : under the official split, percentages that are taken off the received energy
@@ -107,6 +108,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     peak: Annotated[tuple[Peak, ...], Meta(max_length=50)] = ()
     fixed: Annotated[tuple[Fixed, ...], Meta(max_length=50)] = ()
     spot: Spot | None = None
+    bill_both_registers: bool | UnsetType = UNSET
     meter_fees: MeterFees | UnsetType = UNSET
     joining_fees: JoiningFees | UnsetType = UNSET
     discounts: Discounts | UnsetType = UNSET
@@ -250,7 +252,8 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         lines = ((part, line) for part in ALL_LINES for line in getattr(self, part) or ())
         current = {(part, line.undated()) for part, line in lines if line.covers(day)}
         is_hourly = self.spot is not None and self.spot.hourly and self.follows_spot(date.fromordinal(day))
-        return self.time_zone, self.currency, self.vat_on(date.fromordinal(day)), current, is_hourly
+        vat_percent = self.vat_on(date.fromordinal(day))
+        return self.time_zone, self.currency, vat_percent, current, is_hourly, bool(self.bill_both_registers)
 
     def changes(self, spans: Iterable[Validity] | None = None) -> list[int]:
         """Return the tariff's first day, and each day on which a line (or one of `spans`) starts or stops."""

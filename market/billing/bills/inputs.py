@@ -12,9 +12,12 @@ from identity import files
 from market.billing.bills.key import BillingError
 from market.communities.measurements import MeasuredDays, MeasuredHome, read_homes
 from market.data.curves.recording import Answers
+from market.data.meter_file import NO_REGISTERS
 from market.holds.declarations import PrivateTrade
 from market.local_time import Ints
 from market.tariffs.invoice_lines import Delivered
+from market.tariffs.tariff import Tariff
+from market.units import WH_PER_KWH
 from wattloom.terminal import warn
 
 
@@ -139,3 +142,23 @@ def alone(measured: MeasuredDays, home: MeasuredHome) -> Delivered:
     """Return a home's energy as if nothing were shared, rounded to Wh so that the total is preserved."""
     counted_wh = np.rint(1000 * np.cumsum(home.load_kwh - home.pv_kwh)).astype(np.int64)
     return Delivered.alone(measured.slot_start_s, measured.slot_s, np.diff(counted_wh, prepend=0))
+
+
+def two_way_wh(home: MeasuredHome) -> Ints:
+    """Return the smaller of a meter's import and export in each slot, (T,); zeros without both registers."""
+    smaller_kwh = np.minimum(home.load_kwh, home.pv_kwh).clip(min=0) * home.has_registers
+    counted_wh = np.rint(WH_PER_KWH * np.cumsum(smaller_kwh)).astype(np.int64)
+    return np.diff(counted_wh, prepend=0)
+
+
+def warn_of_netting(tariff: Tariff, homes: Sequence[MeasuredHome]) -> None:
+    """Warn if the bills of these homes cancel import against export."""
+    if tariff.bill_both_registers:
+        for home in homes:
+            if home.may_be_behind_meter and home.pv_kwh.any():
+                warn(f"{home.home_id}: {NO_REGISTERS}")
+    elif netted_wh := sum(int(two_way_wh(home).sum()) for home in homes):
+        warn(
+            f"{netted_wh / WH_PER_KWH:.3f} kWh of import are netted against export of the same slot; "
+            "to bill both, write bill_both_registers: true in the tariff"
+        )

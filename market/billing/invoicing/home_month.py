@@ -161,7 +161,7 @@ class HomeMonth:
 def invoice_alone(tariff: Tariff, delivered: Delivered) -> Invoice:
     """Return the invoice for the same metered energy without trades and sharing."""
     alone = Delivered.alone(delivered.slot_start_s, delivered.slot_s, delivered.metered_wh)
-    return make_invoice(tariff, replace(alone, places=delivered.places))
+    return make_invoice(tariff, replace(alone, places=delivered.places, two_way_wh=delivered.two_way_wh))
 
 
 def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:

@@ -10,8 +10,9 @@ import numpy as np
 import typer
 
 from market.billing.bills.community import share
-from market.billing.bills.inputs import alone, read_billable
+from market.billing.bills.inputs import alone, read_billable, two_way_wh, warn_of_netting
 from market.billing.bills.key import BillingError, SharingKey, make_period, read_key
+from market.billing.invoicing.home_month import invoice_alone
 from market.commands import meter_file_options as options
 from market.commands.bill.draw import draw
 from market.commands.bill.invoices import invoices
@@ -20,6 +21,7 @@ from market.commands.tariff import LINE_COLUMNS, as_facts, days_of, lines_of, wa
 from market.data.curves.plausibility import parse_connections
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import Delivered, Invoice, make_invoice
+from market.tariffs.tariff import Tariff
 from market.units import WH_PER_KWH, money
 from network.ledger_options import with_ledger
 from wattloom.terminal import AsJson, Commands, fail, show_table
@@ -48,6 +50,11 @@ class ComparedInvoice:
     invoice: Invoice
     alone_cents: int
 
+    @classmethod
+    def of(cls, tariff: Tariff, delivered: Delivered) -> "ComparedInvoice":
+        """Bill a home's energy with and without sharing."""
+        return cls(delivered, make_invoice(tariff, delivered), invoice_alone(tariff, delivered).total_cents)
+
     def row(self) -> tuple[str, ...]:
         """Return energy and money as they stand in the table."""
         neighbours_wh = self.delivered.neighbours_wh
@@ -62,7 +69,8 @@ class ComparedInvoice:
 
     def facts(self) -> dict[str, Any]:
         """Return the invoice as JSON fields."""
-        return as_facts(self.invoice) | {"without_sharing_cents": self.alone_cents}
+        netted = {"netted_wh": self.delivered.netted_wh} if self.delivered.netted_wh else {}
+        return as_facts(self.invoice) | {"without_sharing_cents": self.alone_cents} | netted
 
 
 @app.command()
@@ -127,12 +135,11 @@ def make(
     metered_wh = np.array([each.metered_wh for each in by_itself.values()])
     parties = [f"{ORGANISATION}.{name}" for name in by_itself]
     bills = {
-        name: ComparedInvoice(
-            together, make_invoice(terms, together), make_invoice(terms, by_itself[name]).total_cents
-        )
-        for name, together in zip(by_itself, share(agreed, parties, metered_wh), strict=True)
-        if home in (None, name)
+        meter.home_id: ComparedInvoice.of(terms, shared.with_two_way(terms, two_way_wh(meter)))
+        for meter, shared in zip(measured.homes, share(agreed, parties, metered_wh), strict=True)
+        if home in (None, meter.home_id)
     }
+    warn_of_netting(terms, [meter for meter in measured.homes if meter.home_id in bills])
     if as_json:
         typer.echo(json.dumps({name: bill.facts() for name, bill in bills.items()}, indent=2))
         return

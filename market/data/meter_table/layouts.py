@@ -60,6 +60,7 @@ class Meaning(NamedTuple):
     remark: str = ""
     mark: Mark | None = None
     is_answer: bool = False
+    at_meter: bool = False
 
 
 def read_meaning(text: str) -> Meaning:
@@ -77,14 +78,15 @@ def read_meaning(text: str) -> Meaning:
             meaning = meaning._replace(unit=unit)
         elif detail == "counter":
             meaning = meaning._replace(counter=True)
+        elif detail == "register":
+            meaning = meaning._replace(at_meter=True)
         elif detail in ("decimal point", "decimal comma"):
             meaning = meaning._replace(mark="." if detail == "decimal point" else ",")
         elif detail.startswith("home "):
             meaning = meaning._replace(home=detail.removeprefix("home ").strip())
         else:
-            raise ValueError(
-                f"{detail!r} is unknown; write a unit such as kWh, counter, decimal comma, or home NAME"
-            )
+            remedy = "write a unit such as kWh, counter, decimal comma, register, or home NAME"
+            raise ValueError(f"{detail!r} is unknown; {remedy}")
     return meaning
 
 

@@ -54,7 +54,7 @@
     Etat complémentaire: ignore, a code
   rows:
     CONS: use
-    PROD: generation
+    PROD: generation, register
     "PRI, *": ignore, reactive power
     "PRC, *": ignore, reactive power
     "U, *": ignore, voltage
@@ -66,7 +66,7 @@
   dates: day-first
   columns:
     AE_kWh: use
-    AS_kWh: generation
+    AS_kWh: generation, register
     AE_AUTOCONS_kWh: ignore, used behind the meter
     REAL/ESTIMADO: quality
   quality: {R: measured, E: estimated}
@@ -257,7 +257,7 @@
     RegisterCode: kind
     RateTypeDescription: kind
     RegisterReadValue: ignore, a counter beside the energy of each interval
-  rows: {"*E1": use, "*E2": use, "*E3": use, "*B1": generation, "*B2": generation}
+  rows: {"*E1": use, "*E2": use, "*E3": use, "*B1": "generation, register", "*B2": "generation, register"}
   quality: {N: missing}
 
 # United States
@@ -266,7 +266,7 @@
   time_zone: America/Los_Angeles
   unit: kWh
   dates: month-first
-  columns: {Delivered: use, Received: generation}
+  columns: {Delivered: use, Received: "generation, register"}
 - name: Ameren
   header: [Start Interval Date/Time, Meter Id, Usage, Units, Interval]
   dates: month-first

@@ -107,6 +107,7 @@ def described_name(meaning: Meaning, label: str) -> Name:
         counter=meaning.counter,
         energy=True,
         answered=meaning.is_answer and bool(directions),
+        at_meter=meaning.at_meter,
         other=(meaning.remark or "as described") if meaning.role is ColumnRole.IGNORE else "",
     )
 

@@ -21,6 +21,7 @@ class Name:
     ----------
     directions : use, generation, both or none
     grid : whether it is what passes the grid connection, and not what happens behind it
+    at_meter : whether a layout or an answer says so; unlike `grid`, it never makes other series redundant
     register : the tariff or phase, as pairs of family and member; empty for the whole
     total, rest, net : whether it is called a total, what a community left over, or use less generation
     netted : whether the other direction of the same interval has been subtracted from it
@@ -33,6 +34,7 @@ class Name:
 
     directions: frozenset[Channel] = frozenset()
     grid: bool = False
+    at_meter: bool = False
     register: frozenset[tuple[str, str]] = frozenset()
     total: bool = False
     rest: bool = False
