@@ -44,9 +44,11 @@ def measure(file: Path, homes: int) -> dict[str, float]:
         relive_alone(*arguments)
         alone_s.append(time.process_time() - began_s)
 
+    # An older checkout has the loop over the slots in another module.
+    loop_module = savings.TownInMemory.live_slot.__module__
     with (
         tempfile.TemporaryDirectory(prefix="wattloom-") as scratch,
-        patch.multiple(savings, begin_slot=timed_slot, relive_alone=timed_alone),
+        patch.multiple(loop_module, begin_slot=timed_slot, relive_alone=timed_alone),
     ):
         replayed = open_town(
             Path(scratch, "town"), file, days=1, tariff=str(EXAMPLE_TARIFF), most_homes=homes

@@ -1,62 +1,40 @@
 """What measured homes save, month by month: `python -m benchmarks.savings HOMES.csv --days 357`.
 
-It is `wattloom market replay` without ledger, databases and gRPC, and so cheaper: the same agents, joint
-plans, contract arithmetic and baselines, in memory. A test holds the two together.
+The market is that of `market.replay.in_memory`, and the baselines are those of `wattloom market replay`.
 """
 
-import asyncio
 import json
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
-from datetime import date, timedelta
+from datetime import date
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Annotated, Final
 
 import numpy as np
 import typer
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 from numpy.lib.stride_tricks import sliding_window_view
 
 from benchmarks.simulated_forecast import simulated_forecast
-from chaincode.api import Int64Array
-from chaincode.metering.records import Period, Sums
-from chaincode.transactive.congestion import plan_of
-from chaincode.transactive.grid_limits import per_slot_wh
-from chaincode.transactive.grid_records import ALL, Congestion, DayLimits, GroupDay, Limited, Window
-from market.agents.agent import Agent
-from market.agents.alone import relive_alone
-from market.agents.batch import TICKS, begin_slot, close_slots, live_through, observe, signal_in
-from market.agents.control.balance import BalanceAggregator, Signal
-from market.agents.control.balance_history import BalanceHistory, DayFlow
-from market.agents.forecast.community import UsualFlow, past_days, usual_flow_of
-from market.agents.forecast.outlook import day_problems
-from market.agents.grid.envelopes import Envelopes, envelopes_of
-from market.agents.ledger import StandaloneLedger, shared_prices_of
+from chaincode.transactive.grid_records import Window
+from market.agents.ledger import StandaloneLedger
 from market.agents.ports import SetPoints, Telemetry
-from market.agents.saving import day_alone, days_of
 from market.agents.simulated import SimulatedDevices, Surroundings
-from market.agents.store import MemoryStore
-from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.key import SharingKey, make_period
 from market.devices.budgets import Budgets
 from market.devices.links import BATTERY, DeviceTraits
 from market.homes.checks import FloatArray
-from market.homes.home import Home
-from market.households.consent import WITH_BALANCE, Purpose
+from market.households.consent import WITH_BALANCE
 from market.households.household import Household
 from market.households.readings import Source
 from market.local_time import Ints
-from market.replay.baselines import bill_in_memory
+from market.replay.in_memory import SharingInMemory
 from market.replay.result import TownResult, by_month, month_result
 from market.replay.town import BATTERY as HOME_BATTERY
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
-from market.town.agenda import moment_s
-from market.transactive.hosted_plan import HostedPlan, plan_hosted
-from market.transactive.terms import masked_terms
-from market.units import NANO, WH_PER_KWH, to_pico, to_wh
+from market.units import WH_PER_KWH, to_wh
 from wattloom import DAY_S
 
 SPAN_DAYS: Final = 21
@@ -65,58 +43,6 @@ SPAN_DAYS: Final = 21
 RESTLESS_S: Final = 300
 RESTLESS_SHAPES: Final = (2.0, 16.0)
 """Of gamma distributions: within a slot, use varies by 70 % and sun by 25 %, anew every five minutes."""
-
-
-@dataclass(slots=True)
-class Sessions(StandaloneLedger):
-    """A `Ledger` in memory: each day's joint plan, (N, T) Wh, and the period that has its price.
-
-    Attributes
-    ----------
-    windows : the limits of all homes together
-    limited : each day's limits with its plan, and each home's planned flow
-    sums : those behind each day's bills
-    traded_wh : each day's firm trades, (N, T), if a study makes any
-    """
-
-    planned: dict[date, tuple[Ints, Period]] = field(default_factory=dict)
-    windows: Sequence[Window] = ()
-    limited: dict[date, tuple[DayLimits, dict[str, list[int]]]] = field(default_factory=dict)
-    sums: dict[date, Sums] = field(default_factory=dict)
-    usual: dict[date, UsualFlow | None] = field(default_factory=dict)
-    traded_wh: dict[date, Ints] = field(default_factory=dict)
-
-    async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
-        """Return the day's firm trades."""
-        if day in self.traded_wh:
-            return self.traded_wh[day]
-        return await StandaloneLedger.trades(self, homes, day)
-
-    async def usual_flow(self, day: date, /, *, ask: bool = True) -> UsualFlow | None:  # noqa: ARG002 - the port's
-        """Return what the community's meters have shown before a day."""
-        if day not in self.usual and day in self.planned:
-            known = {each: self.sums[each] for each in past_days(day) if each in self.sums}
-            self.usual[day] = usual_flow_of(known, self.calendar, homes=len(self.planned[day][0]))
-        return self.usual.get(day)
-
-    def stated(self, day: date, *, homes: int) -> Limited:
-        """Return the limits of a day."""
-        imports, exports = per_slot_wh(self.windows, self.calendar.slots_of(day))
-        return Limited(group=ALL, homes=[], size=homes, import_wh=imports, export_wh=exports)
-
-    async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:  # noqa: ARG002 - the port's
-        """Return each home's share of the limits."""
-        unplanned = DayLimits(groups=[GroupDay(limits=self.stated(day, homes=len(homes)))])
-        limits, flows_wh = self.limited.get(day, (unplanned, {}))
-        return envelopes_of(limits, [each.home for each in homes], flows_wh, len(self.calendar.slots_of(day)))
-
-    async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
-        """Return the day's joint plan; zero without one."""
-        return self.planned[day][0] if day in self.planned else await self.trades(homes, day)
-
-    async def shared_prices(self, day: date, /) -> FloatArray | None:
-        """Return the price between neighbours where they balance."""
-        return shared_prices_of(self.planned[day][1] if day in self.planned else None)
 
 
 class BudgetedDevices(SimulatedDevices):
@@ -155,19 +81,29 @@ def _with_consent(homes: Sequence[Household], percent: int) -> list[Household]:
     return [replace(home, consents=WITH_BALANCE) if home.home in consenting else home for home in homes]
 
 
-def _as_read(stated: Limited, joint: HostedPlan, *, slot_s: int) -> DayLimits:
-    """Return what the contract shows of a session that has confirmed a plan."""
-    congestion = Congestion(
-        price_pico_per_kwh=Int64Array(map(to_pico, joint.congestion_per_kwh[ALL].tolist())),
-        flow_wh=Int64Array(to_wh(joint.flow_kwh.sum(axis=0)).tolist()),
-        peak_wh=joint.peak_wh,
-    )
-    plan = plan_of(stated, joint.groups, congestion, slot_s=slot_s)
-    return DayLimits(groups=[GroupDay(limits=stated, plan=plan)], is_over=True)
+def replace_devices(town: SharingInMemory, *, restless: bool, writes_per_day: int | None = None) -> None:
+    """Give a town's homes noise within each slot, or a budget of writes for their batteries."""
+    measured, start_s = town.replayed.measured, town.replayed.start_s
+    starts = measured.starts()
+    energy = {home.home_id: (to_wh(home.load_kwh), to_wh(home.pv_kwh)) for home in measured.homes}
+    if restless:
+        town.ticks = measured.slot_s // RESTLESS_S
+        starts = range(starts.start, starts.stop, RESTLESS_S)
+        chance = np.random.default_rng(0)
+        for meter, both in energy.items():
+            load, sun = map(partial(_restless, chance=chance), both, [town.ticks] * 2, RESTLESS_SHAPES)
+            energy[meter] = load, sun
+    for agent in town.agents:
+        home = agent.household
+        around = Surroundings(starts, measured.zone, *(wh.tolist() for wh in energy[home.meter]))
+        if writes_per_day is not None and home.battery is not None:
+            agent.devices = BudgetedDevices(home, around, at_s=start_s, per_day=writes_per_day)
+        elif restless and agent.devices is not None:
+            agent.devices = SimulatedDevices(home, around, at_s=start_s)
 
 
-class TownInMemory:
-    """The homes of a replay that has not begun, with agents, simulated devices and no service; see `main`."""
+class TownInMemory(SharingInMemory):
+    """A sharing market in memory, with the variations and figures of this benchmark; see `main`."""
 
     def __init__(
         self,
@@ -182,44 +118,19 @@ class TownInMemory:
         writes_per_day: int | None = None,
         limits: Sequence[Window] = (),
     ) -> None:
-        self.replayed = replayed
-        self.settings = replayed.town.settings
-        self.ledger = Sessions(self.settings.calendar, replayed.town.tariff(), resale, windows=limits)
-        self.keeps_peak = not may_raise_peak
-        records = replayed.town.records()
-        measured = replayed.measured
-        self.homes = _with_consent(records.households(), consent_percent if live_balance else 0)
-        if modes_only:
-            self.homes = [
-                replace(each, battery=each.battery and replace(each.battery, modes_only=True))
-                for each in self.homes
+        def change_homes(homes: list[Household]) -> list[Household]:
+            homes = _with_consent(homes, consent_percent if live_balance else 0)
+            if not modes_only:
+                return homes
+            return [
+                replace(home, battery=home.battery and replace(home.battery, modes_only=True))
+                for home in homes
             ]
-        self.ticks = measured.slot_s // RESTLESS_S if restless else TICKS
-        self._balance = BalanceAggregator()
-        self.flows: dict[date, DayFlow] = {}
-        self._history = BalanceHistory(
-            self.settings.calendar, lambda days: [self.flows[day] for day in days if day in self.flows]
-        )
-        self.store = MemoryStore(self.homes)
-        for start_s, told in records.readings(0, replayed.start_s, source=Source.LIVE).items():
-            self.store.put_readings(start_s, told, source=Source.LIVE)
-        records.close()
-        first_s, slot_s = measured.slot_start_s, measured.slot_s
-        starts = range(first_s, first_s + measured.slots * slot_s, slot_s)
-        self.agents = []
-        energy = {each.home_id: (to_wh(each.load_kwh), to_wh(each.pv_kwh)) for each in measured.homes}
-        if restless:
-            starts = range(starts.start, starts.stop, RESTLESS_S)
-            chance = np.random.default_rng(0)
-            for meter, both in energy.items():
-                load, sun = map(partial(_restless, chance=chance), both, [self.ticks] * 2, RESTLESS_SHAPES)
-                energy[meter] = load, sun
-        for home in self.homes:
-            around = Surroundings(starts, measured.zone, *(each.tolist() for each in energy[home.meter]))
-            devices = SimulatedDevices(home, around, at_s=replayed.start_s)
-            if writes_per_day is not None and home.battery is not None:
-                devices = BudgetedDevices(home, around, at_s=replayed.start_s, per_day=writes_per_day)
-            self.agents.append(Agent(home, self.ledger, self.store, devices))
+
+        super().__init__(replayed, resale=resale, change_homes=change_homes)
+        self.ledger.windows = limits
+        self.keeps_peak = not may_raise_peak
+        replace_devices(self, restless=restless, writes_per_day=writes_per_day)
 
     def months(self, alone_as: "TownInMemory | None" = None) -> Iterator[tuple[date, TownResult]]:
         """Live through all days; yield the first day and the result of each calendar month.
@@ -229,79 +140,11 @@ class TownInMemory:
         known = {} if alone_as is None else alone_as.store.readings(0, 2**62, source=Source.ALONE)
         for start_s, told in known.items():
             self.store.put_readings(start_s, told, source=Source.ALONE)
-        first = self.replayed.first
         alone = StandaloneLedger(self.ledger.calendar, self.ledger.tariff)
-        observe(self.agents, self.replayed.start_s)
-        asyncio.run(self._live(first - timedelta(days=1)))
-        for days in by_month(first, self.replayed.days):
-            billed = []
-            for day in days:
-                asyncio.run(self._live(day))
-                if not known:
-                    relive_alone(self.homes, alone, self.store, day)
-                billed += self._bill(day)
+        billed_days = self.billed_days(also_alone=not known)
+        for days in by_month(self.replayed.first, self.replayed.days):
+            billed = [bill for _, bills in islice(billed_days, len(days)) for bill in bills]
             yield days[0], month_result(self.homes, alone, self.store, days, billed)
-
-    async def _live(self, day: date) -> None:
-        slots = self.settings.slots_of(day)
-        session_s = moment_s(day, self.settings.day.session, self.settings)
-        for start_s in range(max(slots.start, self.replayed.start_s), slots.stop, slots.step):
-            close_slots(self.agents, start_s)
-            self.before_slot(day, start_s)
-            await begin_slot(self.agents, start_s)
-            if start_s <= session_s < start_s + slots.step:
-                self._plan_together(day + timedelta(days=1), session_s)
-            await self.live_slot(start_s)
-        close_slots(self.agents, slots.stop)
-
-    def signal_of(self, agents: Sequence[Agent], at_s: int) -> Signal | None:
-        """Return the live balance's signal, as the service computes it."""
-        self._balance.usual = self._history.at(at_s)
-        return signal_in(self._balance, agents, at_s)
-
-    async def live_slot(self, start_s: int) -> None:
-        """Simulate the devices in a slot that has been planned."""
-        live_through(self.agents, start_s, ticks=self.ticks, signal_of=self.signal_of)
-
-    def before_slot(self, day: date, start_s: int) -> None:
-        """Do nothing; a study can step in here."""
-
-    def problems(self, day: date, at_s: int) -> list[Home]:
-        """Return what homes tell the session of a day."""
-        return day_problems(self.agents, self.settings.slots_of(day), at_s=at_s)
-
-    def _plan_together(self, day: date, at_s: int) -> None:
-        homes = self.problems(day, at_s)
-        slots = self.settings.slots_of(day)
-        names = [each.home_id for each in homes]
-        stated = self.ledger.stated(day, homes=len(homes))
-        terms = masked_terms(homes[0].tariff, slots, homes=len(homes), start_price_per_kwh=np.zeros(1))
-        joint = plan_hosted(homes, names, [stated], terms, keeps_peak=self.keeps_peak)
-        if joint is None:  # the service would iterate on the ledger, so this understates its saving
-            typer.echo(f"{day}: no joint plan was found, so homes only share", err=True)
-            nothing_wh = np.zeros((len(self.homes), len(self.settings.slots_of(day))), dtype=np.int64)
-            self.ledger.planned[day] = nothing_wh, self._period(day, np.zeros(0, dtype=np.int64))
-            return
-        plan_nano_per_wh = np.rint(joint.price_per_kwh * NANO / WH_PER_KWH).astype(int)
-        self.ledger.planned[day] = to_wh(joint.trade_kwh), self._period(day, plan_nano_per_wh)
-        if joint.groups:
-            flows_wh = dict(zip(names, to_wh(joint.flow_kwh).tolist(), strict=True))
-            self.ledger.limited[day] = _as_read(stated, joint, slot_s=slots.step), flows_wh
-
-    def _period(self, day: date, plan_nano_per_wh: Ints) -> Period:
-        town = self.replayed.town
-        slots = self.settings.slots_of(day)
-        organisation = self.settings.organisation
-        opened = make_period(
-            self.ledger.tariff, SharingKey(), first=day, days=1, slot_s=slots.step, organisation=organisation
-        )
-        terms = {name: value for name, value in asdict(opened).items() if name != "gain_cap"}
-        return replace(
-            Period(organisation=organisation, utility=town.party("utility"), **terms),
-            by_meter=True,
-            sharing=opened.sharing and replace(opened.sharing, community_price=True),
-            plan_nano_per_wh=Int64Array(plan_nano_per_wh.tolist()),
-        )
 
     def flows_kw(self) -> dict[str, FloatArray]:
         """Return the community's import less export in each slot so far, in the market and alone."""
@@ -326,24 +169,6 @@ class TownInMemory:
         """Return the mean number of commands a day to a battery with a budget."""
         writes = [each.devices.writes for each in self.agents if isinstance(each.devices, BudgetedDevices)]
         return round(sum(writes) / max(len(writes), 1) / self.replayed.days, 1)
-
-    def _bill(self, day: date) -> list[BilledPeriod]:
-        town = self.replayed.town
-        slots = self.settings.slots_of(day)
-        period = self.ledger.planned[day][1]
-        lived = self.store.readings(slots.start, slots.start + 1, source=Source.LIVE)[slots.start]
-        meters_wh = {town.party(home): np.array(each.net_wh) for home, each in lived.items()}
-        billed = bill_in_memory(period, meters_wh)
-        self.ledger.sums[day] = billed[0].sums
-        alone = days_of(lived, self.store, slots, Source.ALONE)
-        metered_wh = np.array([lived[home.home].net_wh for home in self.homes])
-        alone_wh = [
-            day_alone(home, own_wh, lived[home.home], alone.get(home.home)).metered_wh
-            for home, own_wh in zip(self.homes, metered_wh, strict=True)
-        ]
-        has_reported = [home.allows(Purpose.BALANCE) for home in self.homes]
-        self.flows[day] = DayFlow.of(metered_wh, np.array(alone_wh), has_reported=has_reported)
-        return billed
 
 
 def figures(name: str, result: TownResult) -> dict[str, object]:

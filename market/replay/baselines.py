@@ -208,10 +208,12 @@ def _has_true_wear(home: Home) -> bool:
     )
 
 
-def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[BilledPeriod]:
-    """Compute the ledger's bills for readings by party id, in memory and without trades."""
+def bill_in_memory(
+    period: Period, metered_wh: Mapping[str, Ints], trades: Sequence[Trades] = ()
+) -> list[BilledPeriod]:
+    """Compute the ledger's bills in memory, from readings by party ID and any trades in the same order."""
     nothing = Int64Array([0] * period.slots)
-    trades = Trades(energy_wh=nothing, paid_nano=nothing)
+    trades = trades or [Trades(energy_wh=nothing, paid_nano=nothing)] * len(metered_wh)
     statements = [
         Statement(
             party_id=party_id,
@@ -221,7 +223,7 @@ def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[Bille
         )
         for party_id, wh in metered_wh.items()
     ]
-    energy = [each.energy(trades) for each in statements]
+    energy = [statement.energy(own) for statement, own in zip(statements, trades, strict=True)]
     sums = sums_of(period, energy)
     billing = Billing(period, sums)
     bills = [
@@ -240,6 +242,6 @@ def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[Bille
         for each, own in zip(statements, energy, strict=True)
     ]
     return [
-        BilledPeriod(statement, period, sums, trades, bill)
-        for statement, bill in zip(statements, bills, strict=True)
+        BilledPeriod(statement, period, sums, own, bill)
+        for statement, own, bill in zip(statements, trades, bills, strict=True)
     ]

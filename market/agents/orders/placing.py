@@ -50,9 +50,12 @@ async def find_orders(
     promised: Sequence[Exposure],
     mandates: Sequence[Mandate],
     executor: Executor = INLINE,
+    places: int = MAX_ORDERS,
 ) -> list[list[OrderTerms]]:
     """Return each agent's orders for a slot of a peer-to-peer period. Ledger and tariff errors are raised."""
-    found = stream_orders(agents, slot, period, promised=promised, mandates=mandates, executor=executor)
+    found = stream_orders(
+        agents, slot, period, promised=promised, mandates=mandates, executor=executor, places=places
+    )
     by_home = {home: orders async for home, orders in found}
     return [by_home.get(agent.household.home, []) for agent in agents]
 

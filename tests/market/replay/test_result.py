@@ -10,11 +10,12 @@ from datetime import datetime
 import pytest
 
 from benchmarks import lost_saving
-from benchmarks.savings import Sessions, TownInMemory
+from benchmarks.savings import TownInMemory
 from market.agents.forecast.community import FEWEST_DAYS
 from market.billing.invoicing.documents import read_issued
 from market.households.readings import Source
 from market.replay.grid import standing_limit
+from market.replay.in_memory import Sessions
 from market.replay.result import TownResult
 from market.replay.run import replay
 from market.replay.town import open_town
