@@ -93,6 +93,10 @@ def read_draft(portal: Portal, household: Household, start_s: int, side: Side, p
     worst = max(highest, 0) - nano_per_wh
     if side == Side.BUY:
         worst = with_vat(nano_per_wh, buys=True) - min(lowest, 0)
+    period = portal.views.period(portal.town.settings.calendar.place(start_s)[0])
+    if period.stand_ins if period else portal.town.settings.trading.stand_ins:
+        # All homes that miss pay one charge, which trades at other prices can raise up to the spread.
+        worst = max(worst, highest - int(prices.neighbours[0]) - lowest)
     return Draft(
         slot_start_s=start_s,
         side=side,

@@ -86,3 +86,11 @@ def test_one_large_amount_puts_the_whole_list_into_euros(billed):
         listed = text_of(street.browser("ann"), "/market/trades")
     assert "Purchase €0.23" in listed
     assert "Private purchase €0.07" in listed
+
+
+@pytest.mark.parametrize(("stand_ins", "worst"), [(False, "€0.05"), (True, "€0.10")])
+def test_with_stand_ins_a_missed_sale_can_cost_the_whole_spread(tmp_path, stand_ins, worst):
+    with request_street(tmp_path / "town", kind="peer-to-peer", stand_ins=stand_ins) as street:
+        order = {"side": "sell", "slot": NOON_S, "energy_kwh": "1", "price_ct": "15"}
+        asked = street.browser("bob").post("/market/orders", data=order)
+    assert f"At worst it costs you <b>{worst}</b>" in asked.text
