@@ -42,6 +42,8 @@ def served(tmp_path, community, monkeypatch):
     """Return a context that serves a ledger, and gives its engine and the options of a client."""
     rules = RuleBook(plugins=[plugin(tmp_path, "pass", top=FUNCTIONS)])
     monkeypatch.setattr("network.application.rules.installed_rules", lambda: rules)
+    # On a busy machine, clients would send again, and the gateway would read the huge block for each repeat.
+    monkeypatch.setattr("network.client._failover.ATTEMPT_S", 10 * TIMEOUT_S)
 
     @contextmanager
     def serve(rules_version=NEWEST_RULES, **limits):
