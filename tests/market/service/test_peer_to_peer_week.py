@@ -80,6 +80,7 @@ def as_peer_to_peer(town, standing_in):
 
 def market_of(stack, town, endpoint, clock):
     market = Market(town, town.records(), endpoint, clock, SilentHouses())
+    market.endpoint = endpoint  # for proofs
     stack.callback(market.records.close)
     stack.push_async_callback(market.close)
     return market
