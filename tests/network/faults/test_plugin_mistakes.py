@@ -248,7 +248,7 @@ def test_many_calls_and_timers_that_each_load_the_modules_again_hold_up_no_payme
 
 def test_an_upgrade_suspends_a_timer_that_it_cannot_read(network, client):
     folder = network.folder.path
-    run("readiness", folder, "--declare")
+    run("readiness", folder, "--declare", "--accept", "board")
     begin = network.height() + NOTICE_BLOCKS
     action = json.dumps({"type": "upgrade", "plugins": {"board": 2}, "from_height": begin})
     run("propose", folder, "-", "--as", "east", stdin=action)
