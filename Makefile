@@ -15,7 +15,7 @@ ALL_PACKAGES := $(VENV)/.locked
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help install engine services demo serve reproduce test test-long soak check docs bench loadtest generate lock sbom release clean
+.PHONY: help install engine services demo serve assess reproduce test test-long soak check docs bench loadtest generate lock sbom release clean
 
 help:  ## show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 12
@@ -40,6 +40,9 @@ demo: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## one market d
 
 serve: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## start here: ten simulated homes trade, and you see one in the portal (MARKET=sharing a sharing community, DATA=FILE measured days, KEEP=FOLDER keeps them, PAST_DAYS=7 a longer past, ADDRESS=HOST:PORT another port, ENGINE=cometbft two utilities on four validators)
 	$(BIN)/wattloom market demo --kind $(MARKET) --batch-orders --past-days $(PAST_DAYS) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
+
+assess: $(RUN_PACKAGES)  ## a report on what a market would bring, in build/assessment (DATA=FILE your meter file, TARIFF=FILE your tariff)
+	$(BIN)/wattloom market assess $(if $(DATA),"$(DATA)") $(if $(TARIFF),--tariff "$(TARIFF)") --to build/assessment
 
 reproduce: $(TEST_PACKAGES)  ## the experiments of all five papers, our figures beside theirs (DATA=FOLDER measured homes, QUICK=1 small sizes, OUT=FOLDER; run `make engine` first to include validators)
 	$(BIN)/python -m benchmarks.papers $(if $(DATA),--data "$(DATA)") $(if $(OUT),--out "$(OUT)") $(if $(QUICK),--quick)

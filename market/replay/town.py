@@ -36,7 +36,8 @@ from market.replay.network import fitting_speed, make_network, network_of
 from market.replay.simulated_meters import certify_homes
 from market.tariffs.files import read_tariff, tariff_file
 from market.tariffs.sources import PriceSource
-from market.tariffs.tariff import NoPrice, Tariff, TariffError
+from market.tariffs.tariff import LINES, NoPrice, Tariff, TariffError
+from market.tariffs.times import Validity
 from market.town.agenda import Duty, events_of
 from market.town.folder import SETTINGS, SIMULATED, Town
 from market.town.membership import Membership, membership
@@ -92,7 +93,7 @@ class Replayed:
 
 def open_town(
     path: Path,
-    data: Path,
+    data: Path | MeasuredDays,
     *,
     days: int,
     tariff: str,
@@ -122,14 +123,11 @@ def open_town(
     ------
     DataError, SettingsError, TariffError : the data or the folder cannot be used
     """
-    file = next((each for each in (data, data / "homes.csv", data / "homes.csv.gz") if each.is_file()), None)
-    if file is None:
-        raise SettingsError(f"{data}: holds no homes.csv; make one with `wattloom readings convert`")
-    whole = _read_days(file, days)
+    whole = data if isinstance(data, MeasuredDays) else _read_days(data, days)
     homes = pick(whole.homes[:most_homes])
     if len(homes) < 2:
         problem = f"fewer than two homes are complete from {whole.day} on"
-        raise NotMeasured(file=file, problem=problem, remedy="ask for fewer days")
+        raise NotMeasured(file=whole.file, problem=problem, remedy="ask for fewer days")
     first = whole.day + timedelta(days=DAYS_BEFORE)
     houses = MeasuredHouses(whole, _outdoor_c(whole))
     traded = [first + timedelta(days=more) for more in range(days)]
@@ -175,8 +173,11 @@ def open_town(
     return Replayed(Town(path), houses, whole, first, days)
 
 
-def _read_days(file: Path, days: int) -> MeasuredDays:
+def _read_days(data: Path, days: int) -> MeasuredDays:
     """Read the history and the days to trade; if the file is too short, say how many days fit."""
+    file = next((each for each in (data, data / "homes.csv", data / "homes.csv.gz") if each.is_file()), None)
+    if file is None:
+        raise SettingsError(f"{data}: holds no homes.csv; make one with `wattloom readings convert`")
     with suppress(NotMeasured):
         measured = read_homes(file, days=DAYS_BEFORE + days, leave_out_gaps=True)
         if len(measured.homes) >= 2:
@@ -207,7 +208,7 @@ def _require_spot_prices(tariff: Tariff, folder: Path, days: Sequence[date], zon
         for day in (needed[0], needed[-1]) if tariff.spot.is_url else needed:  # each is a download
             source.of_day(day)
     except NoPrice as error:
-        remedy = "add them, or replay the days that you have prices for with --data"
+        remedy = "add them, or use a meter file of the days that you have prices for"
         raise NoPrice(
             f"{error}; this replay needs the prices of {needed[0]} to {needed[-1]}; {remedy}"
         ) from error
@@ -294,7 +295,7 @@ def _make(
     settings = TEMPLATE.substitute(
         organisation="town" if place is None else place.authority.organisation,
         chain_id=SIMULATED,
-        time_zone=str(measured.zone).removeprefix("UTC"),
+        time_zone=str(measured.zone).removeprefix("UTC") or "UTC",
         tariff="tariff.yaml",
         slot_minutes=measured.slot_s // 60,
         address="127.0.0.1:7460",
@@ -311,14 +312,26 @@ def _make(
 def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
     """Copy a tariff, and make it valid for the time and place of the measurements."""
     lines = yaml.safe_load(tariff_file(name).read_text(encoding="utf-8"))
-    if lines["valid_from"] > first - timedelta(days=2):
-        lines["valid_from"] = first - timedelta(days=2)
+    tariff = read_tariff(name)
+    for part in LINES.keys() & lines.keys():
+        lines[part] = list(_extended(lines[part] or (), getattr(tariff, part), tariff))
+    lines["valid_from"] = min(tariff.valid_from, first - timedelta(days=2))
     lines.pop("valid_until", None)
     lines["time_zone"] = time_zone
     for field in ("prices", "token_file"):  # they stay where they are
         if (path := str((lines.get("spot") or {}).get(field, ""))) and "://" not in path:
             lines["spot"][field] = str(tariff_file(name).parent.resolve() / path)
     to.write_text(yaml.safe_dump(lines, sort_keys=False, allow_unicode=True), encoding="utf-8")
+
+
+def _extended(
+    written: Sequence[dict[str, object]], spans: Sequence[Validity], tariff: Tariff
+) -> Iterator[dict[str, object]]:
+    """Yield a tariff's lines so that its first prices also hold before it, and its last prices after it."""
+    for line, span in zip(written, spans, strict=True):
+        is_open = {"valid_from": span.first <= tariff.first, "valid_until": span.end >= tariff.end}
+        if span.first < tariff.end and span.end > tariff.first:
+            yield {field: value for field, value in line.items() if not is_open.get(field)}
 
 
 def _remember(made: Replayed, households: list[Household]) -> None:

@@ -15,6 +15,7 @@ HELP: Final = "Run a community's energy market and its web portal, or simulate o
 _COMMANDS_IN: Final = {
     "accounts": "account join-accounts deposit",
     "approvals": "approvals",
+    "assess": "assess",
     "authority": "remove-root-key recertify",
     "backup": "backup backup-key verify-backup restore resume-invoices",
     "bank": "statement assign set-aside arrears mark-paid write-off collect-again refund",
@@ -49,7 +50,7 @@ MODULE_OF: Final = {
 """The module of each command. Its function has the command's name, with underscores."""
 
 PANELS: Final[Panels] = {
-    "Try it (simulations only)": ("demo", "replay", "practice", "advance", "samples"),
+    "Try it (simulations only)": ("demo", "assess", "replay", "practice", "advance", "samples"),
     "Run a real market": (
         "start",
         "init",

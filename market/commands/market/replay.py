@@ -127,7 +127,7 @@ def replay(
     The comparison is with each home alone with the same forecasts and devices, with an inverter's
     self-consumption rule, with sharing alone, and with one planner who knows the days.
     """
-    _spare_collector()
+    spare_collector()
     from market.homes.community_solver import compile_solvers
     from market.replay.generated import generated_homes
     from market.replay.grid import standing_limit
@@ -139,8 +139,7 @@ def replay(
 
     if any(kw is not None and math.isnan(kw) for kw in (import_limit_kw, export_limit_kw)):
         fail("a limit must be a number of kW, such as 12")
-    if not (battery_kwh == 0 or battery_kwh >= SMALLEST_BATTERY_KWH):
-        fail(f"--battery-kwh must be 0, or at least {SMALLEST_BATTERY_KWH}")
+    require_battery_size(battery_kwh)
     network_speed = int(speed) if engine == "cometbft" else None
     file = generated_homes(to, homes=homes, days=days) if data is None else data
     with show_progress() as shown:
@@ -207,7 +206,13 @@ def replay(
         tell(f"to see it in a browser: wattloom market portal {shlex.quote(str(to))} --replayed")
 
 
-def _spare_collector() -> None:
+def require_battery_size(battery_kwh: float) -> None:
+    """End the command if `--battery-kwh` is too small for a battery."""
+    if not (battery_kwh == 0 or battery_kwh >= SMALLEST_BATTERY_KWH):
+        fail(f"--battery-kwh must be 0, or at least {SMALLEST_BATTERY_KWH}")
+
+
+def spare_collector() -> None:
     """Collect garbage as rarely as the service does, and not at exit; this saves 1.5 s of CPU."""
     from network.gateway.server import YOUNG_OBJECTS
 

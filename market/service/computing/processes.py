@@ -33,7 +33,7 @@ class Processes:
         async with self._free:
             pool = self._pool
             try:
-                pool = self._pool = pool or _new_pool(self.width)
+                pool = self._pool = pool or new_pool(self.width)
                 result = asyncio.wrap_future(pool.submit(run_packed, release(), packed))
                 result.add_done_callback(asyncio.Future.exception)  # after a stop, nobody else reads it
                 # The shield keeps loky's future alive, because loky fails on a cancelled one when it stops.
@@ -52,7 +52,8 @@ class Processes:
             await asyncio.to_thread(pool.shutdown, kill_workers=True)
 
 
-def _new_pool(processes: int) -> loky.ProcessPoolExecutor:
+def new_pool(processes: int) -> loky.ProcessPoolExecutor:
+    """Return a pool of single-threaded workers that end with this process."""
     environment = dict.fromkeys(("NUMBA_NUM_THREADS", "OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS"), "1")
     environment[STARTERS] = msgspec.json.encode([ProcessIdentity.of(os.getpid())]).decode()
     return loky.ProcessPoolExecutor(processes, initializer=_start_worker, env=environment)

@@ -1,0 +1,132 @@
+"""`wattloom market assess`: report what a market would bring to the homes of a meter file."""
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+import typer
+
+from market.commands import meter_file_options as formats
+from market.commands.market.replay import require_battery_size, spare_collector
+from market.data.curves.plausibility import parse_connections
+from market.data.meter_file import MeterFile, read_meter_file
+from wattloom.terminal import AsJson, fail, require_folder, show_json, show_progress, show_table, tell, warn
+
+if TYPE_CHECKING:
+    from market.replay.assessment.report import Assessment
+
+PROGRESS_EVERY_S = 10
+
+
+def assess(
+    file: Annotated[
+        Path | None,
+        typer.Argument(
+            help="Meter file of nine or more days, such as meters.csv. Default: generated homes."
+        ),
+    ] = None,
+    tariff: Annotated[
+        str | None,
+        typer.Option(
+            help="Tariff file or published tariff, such as de-leipzig-2026. Default: an example tariff."
+        ),
+    ] = None,
+    to: Annotated[
+        Path, typer.Option(help="Folder for assessment.html, .json and .csv. An earlier report is replaced.")
+    ] = Path("assessment"),
+    battery_kwh: Annotated[
+        float,
+        typer.Option(
+            min=0, max=200, help="Add cases in which each solar home has a battery of this capacity, in kWh."
+        ),
+    ] = 0,
+    jobs: Annotated[
+        int | None,
+        typer.Option(min=1, help="Maximum number of worker processes. Default: one for each core."),
+    ] = None,
+    as_json: AsJson = False,
+    time_zone: formats.TimeZone = None,
+    label: formats.LabelOption = None,
+    unit: formats.UnitOption = None,
+    dates: formats.Dates = None,
+    counter: formats.Counter = None,
+    direction: formats.Direction = None,
+    meanings: formats.Meanings = None,
+    home_columns: formats.HomeColumns = False,
+    part: formats.Part = None,
+    layouts: formats.Layouts = None,
+    connections: formats.Connections = None,
+) -> None:
+    """Report what a market would bring to the homes of a meter file.
+
+    The report compares today's bills with sharing and with a peer-to-peer market, over the same days. It
+    needs no market folder, ledger or server.
+    """
+    require_battery_size(battery_kwh)
+    require_folder("--to", to)
+    page = to / "assessment.html"
+    if file is not None and file.resolve().with_suffix(".html") == page.resolve():
+        fail(f"{file}: has the name of the report's own files; name another folder with --to")
+    answers = formats.answers_of(
+        time_zone,
+        label,
+        unit,
+        dates,
+        counter,
+        direction=direction,
+        meanings=meanings,
+        home_columns=home_columns,
+        part=part,
+        layouts=layouts,
+    )
+    connections_kw = parse_connections(connections or ())
+    spare_collector()
+    with show_progress() as shown, shown.repeating(PROGRESS_EVERY_S):
+        shown.begin(f"reading {file or 'generated homes'}")
+        from market.replay.assessment.report import assess_file, write_report
+
+        if file is None:
+            found = _generated_homes()
+        else:
+            found = read_meter_file(file, answers, leave_out_faults=True, connections_kw=connections_kw)
+        assessment = assess_file(found, tariff, battery_kwh=battery_kwh, jobs=jobs, show=shown.show)
+        if file is None:
+            assessment.cautions.insert(
+                0, "The homes are generated. Name your own meter file to assess real ones."
+            )
+        shown.begin("writing the report")
+        write_report(assessment, page)
+    for caution in assessment.cautions:
+        warn(caution)
+    if assessment.homes_left_out or assessment.file_warnings:
+        warn("The meter file has gaps or doubtful values. The end of the report lists them.")
+    if as_json:
+        show_json(msgspec.to_builtins(assessment))
+    else:
+        _show(assessment)
+    tell(f"the report is {page}, with JSON and CSV files beside it")
+
+
+def _generated_homes() -> MeterFile:
+    from market.replay.generated import generated_homes
+
+    with TemporaryDirectory(prefix="wattloom-") as scratch:
+        return read_meter_file(
+            generated_homes(Path(scratch, "generated"), homes=10, days=14, is_lopsided=True)
+        )
+
+
+def _show(assessment: "Assessment") -> None:
+    typer.echo(
+        f"{assessment.homes} homes, {assessment.first_day} to {assessment.last_day}, "
+        f"days assessed: {assessment.days}; amounts in {assessment.currency} before VAT"
+    )
+    rows = []
+    for name, case in assessment.cases.items():
+        amounts = case.total.bill, case.total.saving, case.utility_loss, case.grid_loss, case.tax_loss
+        rows.append((name, *(f"{amount:z.2f}" for amount in amounts), case.homes_worse_off))
+    show_table(
+        ("case", "bills", "customers save", "utility loses", "grid loses", "levies lost", "homes worse off"),
+        rows,
+    )

@@ -1,0 +1,136 @@
+"""Add up an assessment's invoices and energy. Money is in the tariff's currency, rounded to the cent."""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from datetime import tzinfo
+from typing import Final
+
+import msgspec
+import numpy as np
+
+from market.agents.forecast.forecasts import by_clock
+from market.local_time import Ints, local_time
+from market.replay.assessment.cases import Outcome
+from market.tariffs.invoice_lines import Invoice, cents_adding_up, to_cents
+from market.units import WH_PER_KWH
+
+PAYEES: Final = {"grid": "grid", "peak": "grid", "levy": "state", "duty": "state"}
+"""Who receives each part of an invoice. The utility keeps the rest, after it has paid the producers."""
+
+
+class Bill(msgspec.Struct, frozen=True, kw_only=True):
+    """The sum of some invoices with their fixed charges, and how much lower it is than today."""
+
+    bill: float
+    saving: float
+    bill_with_vat: float
+    saving_with_vat: float
+
+
+class CaseFigures(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of one case.
+
+    Fields
+    ------
+    utility_loss, grid_loss, tax_loss : these add up to the customers' saving before VAT
+    missed_trades : the charges for missed trades less the compensation, which the bills include
+    local_kwh : the energy that homes got from their neighbours
+    mean_flow_kw, mean_local_kw : all homes' import less export, and local energy, in the slots of a mean day
+    daily_peak_kw : the highest import less export of each day
+    """
+
+    total: Bill
+    utility_loss: float
+    grid_loss: float
+    tax_loss: float
+    homes_worse_off: int
+    missed_trades: float
+    battery_wear: float
+    local_kwh: float
+    peak_kw: float
+    months: dict[str, Bill]
+    homes: dict[str, Bill]
+    mean_flow_kw: list[float]
+    mean_local_kw: list[float]
+    daily_peak_kw: dict[str, float]
+
+
+def figures_of(months: Sequence[Outcome], today: Sequence[Outcome], zone: tzinfo) -> CaseFigures:
+    """Compare the months of a case with the same months as they are billed today."""
+    meters = sorted({meter for month in months for meter in month.invoices})
+    homes = {meter: _compare(_invoices_of(months, [meter]), _invoices_of(today, [meter])) for meter in meters}
+    invoices = _invoices_of(months, meters)
+    todays_invoices = _invoices_of(today, meters)
+    paid_nano = _by_part(invoices)
+    lost_nano = _by_part(todays_invoices)
+    lost_nano.subtract(paid_nano)
+    by_payee = {"utility": 0, "grid": 0, "state": 0}
+    for part, nano in lost_nano.items():
+        by_payee[PAYEES.get(part, "utility")] += nano
+    utility_cents, grid_cents, tax_cents = cents_adding_up(
+        list(by_payee.values()), to_cents(lost_nano.total())
+    )
+    daily_peak_kw = _daily_peaks_kw(months, zone)
+    return CaseFigures(
+        total=_compare(invoices, todays_invoices),
+        utility_loss=utility_cents / 100,
+        grid_loss=grid_cents / 100,
+        tax_loss=tax_cents / 100,
+        homes_worse_off=sum(home.saving < 0 for home in homes.values()),
+        missed_trades=to_cents(paid_nano["trades"]) / 100,
+        battery_wear=to_cents(sum(month.wear_nano for month in months)) / 100,
+        local_kwh=sum(int(month.local_wh.sum()) for month in months) / WH_PER_KWH,
+        peak_kw=max(daily_peak_kw.values()),
+        months={
+            f"{local_time(month.slots.start, zone):%Y-%m}": _compare(
+                _invoices_of([month], meters), _invoices_of([before], meters)
+            )
+            for month, before in zip(months, today, strict=True)
+        },
+        homes=homes,
+        mean_flow_kw=_mean_day_kw(months, [month.flow_wh for month in months], zone),
+        mean_local_kw=_mean_day_kw(months, [month.local_wh for month in months], zone),
+        daily_peak_kw=daily_peak_kw,
+    )
+
+
+def _invoices_of(months: Sequence[Outcome], meters: Sequence[str]) -> list[Invoice]:
+    return [month.invoices[meter] for month in months for meter in meters if meter in month.invoices]
+
+
+def _by_part(invoices: Iterable[Invoice]) -> Counter[str]:
+    amounts_nano = Counter[str]()
+    for invoice in invoices:
+        for line in (*invoice.charges, *invoice.income):
+            amounts_nano[line.part] += line.amount_nano
+    return amounts_nano
+
+
+def _compare(invoices: Sequence[Invoice], today: Sequence[Invoice]) -> Bill:
+    net_nano = _by_part(invoices).total()
+    total_cents = sum(invoice.total_cents for invoice in invoices)
+    return Bill(
+        bill=to_cents(net_nano) / 100,
+        saving=to_cents(_by_part(today).total() - net_nano) / 100,
+        bill_with_vat=total_cents / 100,
+        saving_with_vat=(sum(invoice.total_cents for invoice in today) - total_cents) / 100,
+    )
+
+
+def _to_kw(energy_wh: float, slot_s: int) -> float:
+    return round(energy_wh * 3_600 / slot_s / WH_PER_KWH, 3)
+
+
+def _mean_day_kw(months: Sequence[Outcome], energy_wh: Sequence[Ints], zone: tzinfo) -> list[float]:
+    places = np.concatenate([by_clock(month.slots, zone) for month in months])
+    mean_wh = np.bincount(places, np.concatenate(energy_wh)) / np.bincount(places).clip(1)
+    return [_to_kw(wh, months[0].slots.step) for wh in mean_wh.tolist()]
+
+
+def _daily_peaks_kw(months: Sequence[Outcome], zone: tzinfo) -> dict[str, float]:
+    peaks_kw: dict[str, float] = {}
+    for month in months:
+        for start_s, flow_wh in zip(month.slots, month.flow_wh.tolist(), strict=True):
+            day = local_time(start_s, zone).date().isoformat()
+            peaks_kw[day] = max(peaks_kw.get(day, 0.0), _to_kw(flow_wh, month.slots.step))
+    return peaks_kw
