@@ -152,6 +152,11 @@ class SharingInMemory:
             self.settings.calendar, lambda days: [self.flows[day] for day in days if day in self.flows]
         )
 
+    @property
+    def linked_agents(self) -> list[Agent]:
+        """The agents that have devices to read or steer."""
+        return [agent for agent in self.agents if agent.devices is not None]
+
     def _devices_of(self, home: Household) -> SimulatedDevices | None:
         if not home.allows(Purpose.DEVICES):
             return None
@@ -200,7 +205,7 @@ class SharingInMemory:
 
     async def live_slot(self, start_s: int) -> None:
         """Simulate the devices in a slot that has been planned."""
-        live_through(self.agents, start_s, ticks=self.ticks, signal_of=self.signal_of)
+        live_through(self.linked_agents, start_s, ticks=self.ticks, signal_of=self.signal_of)
 
     def before_slot(self, day: date, start_s: int) -> None:
         """Import yesterday's meter file in the morning."""

@@ -62,10 +62,10 @@ class TradingInMemory(SharingInMemory):
         """Simulate a slot, and clear the next slot's book on the way."""
         slot = OrderSlot(start_s, start_s + self.settings.slot_s)
         orders_s = order_time_s(slot.start_s, 60 * self.settings.trading.gate_closure_minutes)
-        live_through(self.agents, start_s, ticks=self.ticks, part_s=range(start_s, orders_s + 1))
+        live_through(self.linked_agents, start_s, ticks=self.ticks, part_s=range(start_s, orders_s + 1))
         if self.ledger.calendar.day(slot.start_s) in self.ledger.planned:
             await self._order(slot)
-        live_through(self.agents, start_s, ticks=self.ticks, part_s=range(orders_s + 1, slot.start_s))
+        live_through(self.linked_agents, start_s, ticks=self.ticks, part_s=range(orders_s + 1, slot.start_s))
 
     async def _order(self, slot: OrderSlot) -> None:
         calendar = self.ledger.calendar

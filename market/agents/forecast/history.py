@@ -244,11 +244,13 @@ def _as_use_and_sun(home: Household, counted: Reading, slot_s: int) -> Reading:
     Estimates are left out: a home could hand in sun that it never had, and take its neighbours' sales.
     """
     limit_wh = int(home.connection_kw * WH_PER_KWH) * slot_s // 3_600
+    net_wh = np.array(counted.net_wh)
+    quality = np.array(counted.quality)
     return Reading(
         net_wh=counted.net_wh,
-        load_wh=[min(max(wh, 0), limit_wh) for wh in counted.net_wh],
-        sun_wh=[min(max(-wh, 0), limit_wh) for wh in counted.net_wh],
-        quality=[mark if mark > Quality.ESTIMATED else Quality.MISSING for mark in counted.quality],
+        load_wh=net_wh.clip(0, limit_wh).tolist(),
+        sun_wh=(-net_wh).clip(0, limit_wh).tolist(),
+        quality=np.where(quality > Quality.ESTIMATED.value, quality, Quality.MISSING.value).tolist(),
     )
 
 

@@ -1,0 +1,168 @@
+"""An assessment states what the meters and the tariff give, and says what it has left out."""
+
+import asyncio
+import csv
+import json
+import random
+from datetime import UTC, date, datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import numpy as np
+import pytest
+
+from market.commands.market.assess import assess
+from market.data.meter_file import read_meter_file
+from market.data.tables.table import DataError
+from market.replay.assessment.months import select_months
+from market.replay.run import replay
+from market.replay.town import open_town
+from wattloom.errors import WattloomError
+
+VIENNA = ZoneInfo("Europe/Vienna")
+METERS = ("=1+1", "<b>$x$", "AT3")
+TARIFF = """
+name: Smalltown
+source: Made up.
+currency: EUR
+time_zone: Europe/Vienna
+valid_from: 2027-01-01
+vat_percent: 20
+feed_in: [{cents_per_kwh: 6}]
+charges:
+  - {name: Energy, part: energy, energy_from: utility, cents_per_kwh: 18}
+  - {name: Grid, part: grid, energy_from: utility, cents_per_kwh: 7}
+  - {name: Local grid, part: grid, energy_from: neighbours, cents_per_kwh: 3}
+  - {name: Duty, part: duty, energy_from: utility, cents_per_kwh: 2, valid_from: 2027-01-01}
+"""
+SPOT = """  - {name: Spot, part: energy, energy_from: utility, spot_factor: 1, cents_per_kwh: 0}
+spot: {prices: prices.csv, fallback_cents_per_kwh: 1}
+"""
+START = datetime(2026, 3, 21, tzinfo=VIENNA).astimezone(UTC)
+"""The first assessed day is 29 March, which has 23 hours."""
+
+
+def write_meters(folder, *, days=9, meters=METERS, sun_kwh=3, is_missing=lambda meter, day: False):
+    """Write hourly readings, and return the import and export after the history, (N, T) kWh each."""
+    chance = random.Random(1)
+    starts = [(START + timedelta(hours=hour)).astimezone(VIENNA) for hour in range(24 * days - 1)]
+    lines = ["meter,start,import_kwh,export_kwh"]
+    energy = []
+    for meter in meters:
+        for start in starts:
+            is_sunny = meter == meters[0] and 10 <= start.hour < 16
+            import_kwh = round(chance.uniform(0.3, 0.9), 3)
+            export_kwh = round(is_sunny * sun_kwh * chance.uniform(0.4, 1), 3)
+            energy.append((import_kwh, export_kwh))
+            if not is_missing(meter, start.date()):
+                lines.append(f"{meter},{start.isoformat()},{import_kwh},{export_kwh}")
+    (folder / "meters.csv").write_text("\n".join(lines) + "\n")
+    return np.array(energy).T.reshape(2, len(meters), -1)[:, :, 8 * 24 :]
+
+
+def assessed(folder, tariff=TARIFF, **options):
+    (folder / "tariff.yaml").write_text(tariff)
+    assess(folder / "meters.csv", str(folder / "tariff.yaml"), to=folder, **options)
+    return json.loads((folder / "assessment.json").read_text("utf-8"))
+
+
+def selected(folder, **options):
+    write_meters(folder, **options)
+    return select_months(read_meter_file(folder / "meters.csv"), VIENNA)
+
+
+@pytest.mark.parametrize("both_registers", [False, True])
+def test_todays_bills_and_the_saving_by_sharing_follow_from_the_meters(tmp_path, both_registers):
+    import_kwh, export_kwh = write_meters(tmp_path, days=12)
+    drawn_kwh = (import_kwh - export_kwh).clip(0)
+    spare_kwh = (export_kwh - import_kwh).clip(0)
+    shared_kwh = np.minimum(drawn_kwh.sum(axis=0), spare_kwh.sum(axis=0)).sum()
+    costs = 0.27 * import_kwh - 0.06 * export_kwh if both_registers else 0.27 * drawn_kwh - 0.06 * spare_kwh
+
+    report = assessed(tmp_path, f"{TARIFF}bill_both_registers: {str(both_registers).lower()}\n")
+
+    today, sharing = report["cases"]["today"], report["cases"]["sharing"]
+    assert report["days_by_month"] == {"2026-03": 3, "2026-04": 1}
+    assert [today["homes"][meter]["bill"] for meter in METERS] == pytest.approx(costs.sum(axis=1), abs=0.005)
+    assert today["peak_kw"] == pytest.approx((import_kwh - export_kwh).sum(axis=0).max())
+    assert sharing["total"]["saving"] == pytest.approx(0.18 * shared_kwh, abs=0.005)
+    losses = [sharing[name] for name in ("utility_loss", "grid_loss", "tax_loss")]
+    assert losses == pytest.approx(shared_kwh * np.array([0.12, 0.04, 0.02]), abs=0.01)
+    assert sum(losses) == pytest.approx(sharing["total"]["saving"])
+
+
+def test_the_report_names_what_it_left_out_and_keeps_meter_ids_as_text(tmp_path):
+    write_meters(tmp_path, is_missing=lambda meter, day: meter == "AT3" and day.day == 25)
+    assessed(tmp_path)
+    page = (tmp_path / "assessment.html").read_text("utf-8")
+    assert "2026-03-21 to 2026-03-28: history" in page
+    assert "Meter AT3: left out of 2026-03 (readings are missing on 2026-03-25)" in page
+    assert "<b>$x$" not in page
+    rows = csv.DictReader((tmp_path / "assessment.csv").read_text("utf-8-sig").splitlines())
+    assert {row["meter"]: row["days"] for row in rows} == {"'=1+1": "1", "<b>$x$": "1", "AT3": "0"}
+
+
+def test_a_gap_of_one_home_costs_that_home_only_its_month(tmp_path):
+    found = selected(
+        tmp_path, days=50, is_missing=lambda meter, day: (meter, day) == ("AT3", date(2026, 4, 12))
+    )
+    assert [(len(month.days), len(month.meters)) for month in found.months] == [(3, 3), (30, 2), (9, 3)]
+
+
+def test_a_gap_of_all_homes_shortens_the_month(tmp_path):
+    found = selected(tmp_path, days=30, is_missing=lambda _, day: day == date(2026, 4, 2))
+    assert found.months[1].days[0] == date(2026, 4, 11)
+    assert "gaps" in found.days_left_out[date(2026, 4, 2)]
+
+
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        ({"meters": ["AT1"]}, "only one home"),
+        ({"sun_kwh": 0}, "nothing to share"),
+        ({"days": 8}, "longer period"),
+    ],
+)
+def test_a_file_that_allows_no_market_is_explained(tmp_path, options, reason):
+    with pytest.raises(DataError, match=reason):
+        selected(tmp_path, **options)
+
+
+def test_a_spot_tariff_needs_the_prices_of_exactly_the_assessed_days(tmp_path):
+    import_kwh, _ = write_meters(tmp_path)
+    rows = [f"{(START + timedelta(days=8, hours=hour)).isoformat()},{80 + hour}\n" for hour in range(23)]
+    (tmp_path / "prices.csv").write_text("start,eur_per_mwh\n" + "".join(rows))
+    bill = assessed(tmp_path, TARIFF + SPOT)["cases"]["today"]["homes"]["AT3"]["bill"]
+    assert bill == pytest.approx(import_kwh[2] @ (0.35 + np.arange(23) / 1_000), abs=0.005)
+    write_meters(tmp_path, days=10)
+    with pytest.raises(WattloomError, match="2026-03-30"):
+        assessed(tmp_path, TARIFF + SPOT)
+
+
+@pytest.mark.long
+def test_batteries_and_worker_processes_leave_the_other_cases_unchanged(tmp_path):
+    write_meters(tmp_path)
+    plain = assessed(tmp_path)["cases"]
+    cases = assessed(tmp_path, battery_kwh=5, jobs=2)["cases"]
+    assert {name: cases[name] for name in plain} == plain
+    alone = cases["batteries without a market"]
+    assert [alone["homes"][meter]["saving"] > 0 for meter in METERS] == [True, False, False]
+    assert cases["sharing with batteries"]["total"]["saving"] > alone["total"]["saving"]
+
+
+@pytest.mark.long
+def test_the_peer_to_peer_saving_is_that_of_a_replay_on_a_ledger(tmp_path):
+    write_meters(tmp_path, days=11, meters=("AT1", "AT2", "AT3", "AT4"))
+    saving = assessed(tmp_path)["cases"]["peer-to-peer"]["total"]["saving"]
+    town = open_town(
+        tmp_path / "town",
+        tmp_path / "meters.csv",
+        days=3,
+        tariff=str(tmp_path / "tariff.yaml"),
+        most_homes=4,
+        kind="peer-to-peer",
+        battery_kwh=0,
+        meter_only=True,
+    )
+    result = asyncio.run(replay(town, speed=0, on_duty=lambda *_: None))
+    assert saving > 1
+    assert saving == pytest.approx(result.saved.sum(), rel=0.03)
