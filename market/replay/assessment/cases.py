@@ -33,7 +33,7 @@ TODAY: Final = "today"
 BATTERIES_ALONE: Final = "batteries without a market"
 KINDS: Final[tuple[MarketKind, ...]] = ("sharing", "peer-to-peer")
 
-FEW_READINGS: Final = 20_000
+FEW_READINGS: Final = 40_000
 """With fewer readings and no batteries, starting worker processes takes longer than the work itself."""
 
 
@@ -169,7 +169,7 @@ def simulate_cases(
 def _run_in_workers(
     simulations: Sequence[Simulation], jobs: int, show_progress: Callable[[], None]
 ) -> list[list[Outcome]]:
-    pool = new_pool(min(jobs, len(simulations)))
+    pool = new_pool(min(jobs, len(simulations)), niceness=0)
     try:
         # The last simulations take longest, so they start first.
         futures = [pool.submit(_run_in_worker, simulation) for simulation in reversed(simulations)]

@@ -129,7 +129,7 @@ def _two_way_wh(day: MeterDay) -> Ints:
 def _require_market(found: MeterFile, months: Sequence[Month]) -> None:
     if len(found.homes) < FEWEST_HOMES:
         problem = "has only one home, but a market needs at least two"
-        remedy = "export all meters into one file, or put their files into one zip file"
+        remedy = "export all meters into one file"
     elif len(found.homes) > MAX_HOMES:
         problem = f"has {len(found.homes):,} homes, but a market can have at most {MAX_HOMES:,}"
         remedy = "assess one district at a time"

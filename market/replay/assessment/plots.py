@@ -90,4 +90,4 @@ def _bars(axes: Axes, labels: Sequence[str], amounts: Mapping[str, Sequence[floa
 
 def _finish(axes: Axes) -> None:
     axes.axhline(0, color=INK, linewidth=0.8)
-    axes.legend(frameon=False, fontsize=9, ncols=2, loc="lower left", bbox_to_anchor=(0, 1))
+    axes.figure.legend(frameon=False, fontsize=8, ncols=2, loc="outside upper left", columnspacing=1)

@@ -52,16 +52,18 @@ class Processes:
             await asyncio.to_thread(pool.shutdown, kill_workers=True)
 
 
-def new_pool(processes: int) -> loky.ProcessPoolExecutor:
-    """Return a pool of single-threaded workers that end with this process."""
+def new_pool(processes: int, *, niceness: int = 5) -> loky.ProcessPoolExecutor:
+    """Return a pool of single-threaded workers that end with this process. By default, ticks come first."""
     environment = dict.fromkeys(("NUMBA_NUM_THREADS", "OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS"), "1")
     environment[STARTERS] = msgspec.json.encode([ProcessIdentity.of(os.getpid())]).decode()
-    return loky.ProcessPoolExecutor(processes, initializer=_start_worker, env=environment)
+    return loky.ProcessPoolExecutor(
+        processes, initializer=_start_worker, initargs=(niceness,), env=environment
+    )
 
 
-def _start_worker() -> None:
+def _start_worker(niceness: int) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches all processes, and the service ends these
     end_with_starters()
     logs.configure()
     with suppress(OSError):  # a sandbox may forbid it
-        os.nice(5)  # ticks come first
+        os.nice(niceness)
