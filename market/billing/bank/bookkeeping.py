@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import date
 from decimal import Decimal
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -304,7 +304,7 @@ def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Itera
     own = len(changes) - len(issued.differences) - len(issued.extras.instalments)
     numbers = issued.numbers or PrintedNumbers()
     for at, each in enumerate(changes):
-        more = {
+        more: dict[str, Any] = {
             "invoice_number": numbers.invoice,
             "credit_note_number": numbers.credit_note,
             "vat_treatment": each.vat_treatment or "",
