@@ -26,11 +26,24 @@ print(json.dumps({subject: sorted(facts) for subject, facts in found.items()}))
 """
 """Prints results under the newest rules as in `surface/contracts.txt`, and events, which that list lacks."""
 
-ONLY_AFTER_CONSENT = ("metering:read_sums result.joint",)
+ONLY_AFTER_CONSENT = (
+    "metering:read_sums result.joint",
+    "metering:read_sums result.stand_ins",
+    "metering:list_periods result.items[].stand_ins",
+    "metering:open_late_period result.stand_ins",
+    "metering:open_period result.stand_ins",
+    "metering:read_period result.stand_ins",
+    "metering:set_prices result.stand_ins",
+    "metering:period_changed event.stand_ins",
+    "metering:period_opened event.stand_ins",
+)
 """New fields that a utility's records get only after it has opted in with a later release.
 
 `joint` changes a bill, so an earlier release must stop at it and ask for an upgrade. Without the field, it
 would call a right bill wrong. Agents read only the first version of a day's sums, which never has it.
+
+`stand_ins` changes bills too. An agent of 0.7.0 skips it and keeps ordering; see `test_stand_in_agents.py`.
+A guest utility's service of 0.7.0 stops at its host's period, so the manual says to upgrade guests first.
 """
 
 
