@@ -6,6 +6,9 @@ bills after the waiting time, and after corrections.
 
 from itertools import islice
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from chaincode.api import Context, Contract, InvalidArgument, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
@@ -55,11 +58,17 @@ OVERSEERS = ["utility", "meter-agent"]
 def read_period(ctx: Context, request: PeriodRef) -> Period:
     """Show a period: its slots, prices and deadlines.
 
+    Other organisations get it without `stand_ins`, which does not affect their bills, and at which a market
+    of release 0.7.0 would stop ordering in this utility's books. `list_periods` and the sums show it to all.
+
     Raises
     ------
     NotFound, Archived : no such period, or it has been dropped
     """
-    return load_period(ctx, request.organisation, request.slot_start_s)
+    period = load_period(ctx, request.organisation, request.slot_start_s)
+    if period.stand_ins and ctx.caller.organisation != period.organisation:
+        return replace(period, stand_ins=UNSET)
+    return period
 
 
 def list_periods(ctx: Context, request: PageOfPeriods) -> Page[Period]:

@@ -43,7 +43,7 @@ ONLY_AFTER_CONSENT = (
 would call a right bill wrong. Agents read only the first version of a day's sums, which never has it.
 
 `stand_ins` changes bills too. An agent of 0.7.0 skips it and keeps ordering; see `test_stand_in_agents.py`.
-A guest utility's service of 0.7.0 stops at its host's period, so the manual says to upgrade guests first.
+A guest utility's market of 0.7.0 would stop at it, so `read_period` leaves it out for other organisations.
 """
 
 

@@ -1,7 +1,9 @@
-"""An agent of release 0.7.0 keeps trading where neighbours stand in, and disputes no bill."""
+"""Agents and guests of release 0.7.0 keep trading where neighbours stand in, and dispute no bill."""
 
+import asyncio
 import json
 import threading
+from unittest.mock import Mock
 
 import pytest
 from werkzeug.serving import make_server
@@ -9,11 +11,14 @@ from werkzeug.serving import make_server
 from chaincode.api.records import encode
 from chaincode.auction.messages import ExposureRef
 from chaincode.auction.records import Exposure
+from market.billing.bills.statement import audit
 from market.portal.app import create_app
+from market.town.settings import TEMPLATE, with_kind
 from tests.market.at_home.harness import pairing_code
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.request_street import DAY, NOON_S, request_street
-from tests.market.service.town import FIRST, start_s
+from tests.market.service.town import FIRST, morning_after, start_s, write_readings
+from tests.market.service.two_markets import endpoint_at, two_markets
 from tests.releases.installations import Installation, SharedClock
 from wattloom.ports import LOOPBACK
 
@@ -56,6 +61,30 @@ async def main():
 asyncio.run(main())
 """
 
+GUEST = """
+import asyncio, sys
+from pathlib import Path
+from identity.credentials import ClientIdentity, load_roots
+from market.endpoint import Endpoint
+from market.town.order_books import ask_misfit
+from market.town.settings import TEMPLATE, parse_settings
+
+identity, gateway, ca, now_s, at_s = sys.argv[1:]
+text = TEMPLATE.substitute(
+    organisation="east", chain_id="valley", time_zone="+01:00", tariff="t.yaml", slot_minutes=60, address=""
+)
+text = text.replace("# market =", "market =").replace("closure_minutes = 5", "closure_minutes = 60")
+settings = parse_settings(text.encode(), Path("market.toml"))
+assert settings.market_id == "north"
+
+async def main():
+    endpoint = Endpoint([gateway], load_roots(Path(ca)), clock=lambda: float(now_s))
+    async with endpoint.client(ClientIdentity.load(Path(identity))) as client:
+        print(await ask_misfit(client, settings, int(at_s)) or "may order")
+
+asyncio.run(main())
+"""
+
 
 def test_an_agent_of_the_earlier_release_reads_its_bill_and_orders(tmp_path, exported, monkeypatch):
     monkeypatch.setattr("tests.market.at_home.harness.PASSWORD", PASSWORD)
@@ -80,3 +109,29 @@ def test_an_agent_of_the_earlier_release_reads_its_bill_and_orders(tmp_path, exp
     assert json.loads(printed.splitlines()[-1]) == [str(FIRST), "needs an update"]
     assert ordered.selling_wh == 4_000
     assert "market/agents/orders/ladder.py" in old.loaded()
+
+
+async def test_a_guest_of_the_earlier_release_may_order_and_its_upgraded_auditor_agrees(
+    tmp_path, exported, monkeypatch
+):
+    def make_peer_to_peer_host(**values):
+        text = TEMPLATE.substitute(**values)
+        return with_kind(text, "peer-to-peer") if values["organisation"] == "north" else text
+
+    monkeypatch.setattr("tests.market.service.two_markets.TEMPLATE", Mock(substitute=make_peer_to_peer_host))
+    old = Installation(exported("8be2667"), SharedClock(tmp_path))
+    async with two_markets(tmp_path) as (north, east):
+        assert (await north.period(FIRST)).stand_ins
+        east.town.member("utility").save(tmp_path / "guest")
+        ledger = east.settings.ledger
+        reach = tmp_path / "guest", ledger.gateways[0], east.town.path / ledger.gateway_ca
+        printed = await asyncio.to_thread(
+            old.python, "-c", GUEST, *reach, east.clock.seconds(), start_s(FIRST)
+        )
+        assert printed.splitlines()[-1] == "may order"
+
+        write_readings(north.town.inbox / "first.csv", meters=["AT1"])
+        await morning_after(north, FIRST)
+        statements = north.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+        async with endpoint_at(east.town, east.clock).client(east.town.member("auditor")) as auditor:
+            assert [check.wrong for check in await audit(auditor, statements)] == [[]]

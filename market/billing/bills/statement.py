@@ -240,10 +240,15 @@ async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[B
     if not all(each.fits(period) for each in statements):
         return checks  # no sums follow from these
     energy = [await read_energy(client, each) for each in statements]
-    recomputed = await compute_sums(client, period, energy)
+    stated_sums: dict[int, Sums] = {}
     for version in sorted({check.bill.sums for check in checks if check.bill is not None}):
         ref = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
-        stated = await client.evaluate("metering:read_sums", ref, whole(Sums))
+        stated_sums[version] = await client.evaluate("metering:read_sums", ref, whole(Sums))
+    # Another organisation's auditor learns the rule from the sums, which the ledger has checked against it.
+    if any(sums.stand_ins for sums in stated_sums.values()):
+        period = replace(period, stand_ins=True)
+    recomputed = await compute_sums(client, period, energy)
+    for version, stated in stated_sums.items():
         if stated != recomputed:
             reason = _why_sums_differ(period, energy, stated, recomputed)
             for check in checks:
