@@ -22,9 +22,7 @@ PROGRESS_EVERY_S = 10
 def assess(
     file: Annotated[
         Path | None,
-        typer.Argument(
-            help="Meter file of nine or more days, such as meters.csv. Default: generated homes."
-        ),
+        typer.Argument(help="Meter file of nine or more days, such as meters.csv. Default: generated homes."),
     ] = None,
     tariff: Annotated[
         str | None,
@@ -43,7 +41,7 @@ def assess(
     ] = 0,
     jobs: Annotated[
         int | None,
-        typer.Option(min=1, help="Maximum number of worker processes. Default: one for each core."),
+        typer.Option(min=1, help="Number of worker processes, such as 2. Default: one for each core."),
     ] = None,
     as_json: AsJson = False,
     time_zone: formats.TimeZone = None,
