@@ -105,6 +105,10 @@ def run(
                 from benchmarks.live_books import books_since  # `set_up` also runs in earlier releases
 
                 figures["books"] = asyncio.run(books_since(town, began_s))
+        if source == HERE.parent:
+            from benchmarks.outcome import require_no_failed_timers
+
+            require_no_failed_timers(town.ledger())
         with closing(town.records()) as records:
             billed = records.billed_homes(midnight_s - DAY_S)
     return {"homes": homes, "minutes": minutes, **figures, "billed_homes": len(billed)}
