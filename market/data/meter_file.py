@@ -55,7 +55,8 @@ class MeteredHome:
     @property
     def may_be_behind_meter(self) -> bool:
         """Whether it has use and generation, but nothing says that they are a meter's registers."""
-        return self._has_two_measurements and not self.has_registers
+        generates = self.pv is not None and bool(np.nansum(self.pv.values))
+        return generates and self._has_two_measurements and not self.has_registers
 
     @property
     def _has_two_measurements(self) -> bool:

@@ -1,10 +1,11 @@
 """A home's energy in the slots of one day, and the sources that such a reading can come from."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from operator import add, sub
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from market.data.curves.quality import Quality
 from market.households.household import Household
@@ -37,6 +38,7 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
     is_cooling : whether the heat pump was in cooling mode; the list ends with the last slot in which it was
     outdoor_c : the weather, where a heat pump needs it
     quality : `Quality` of each slot; devices report it only for a day with missing slots
+    two_way_wh : the smaller of a meter's import and export, which `net_wh` cancels; unset if always zero
     """
 
     net_wh: list[int]
@@ -50,6 +52,18 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
     outdoor_c: list[float] = []
     quality: list[int] = []
     is_cooling: list[bool] = []
+    two_way_wh: list[int] | UnsetType = UNSET
+
+    @classmethod
+    def of_meter(cls, net_wh: Iterable[int], quality: Iterable[int], two_way_wh: Iterable[int]) -> "Reading":
+        """Return a meter's reading. Without two-way energy, it equals one that has only net energy."""
+        both_wh = list(two_way_wh)
+        return cls(net_wh=list(net_wh), quality=list(quality), two_way_wh=both_wh if any(both_wh) else UNSET)
+
+    @property
+    def two_way_or_zero_wh(self) -> list[int]:
+        """`two_way_wh`, with a zero for each slot if it is unset."""
+        return self.two_way_wh or [0] * len(self.net_wh)
 
     @property
     def unsteered_wh(self) -> list[int]:
@@ -78,9 +92,16 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
         """
         if len(other.net_wh) != len(self.net_wh):
             return other
-        slots = zip(self.quality, self.net_wh, other.quality, other.net_wh, strict=True)
-        best = [(theirs, new) if theirs >= ours else (ours, old) for ours, old, theirs, new in slots]
-        return Reading(net_wh=[net for _, net in best], quality=[mark for mark, _ in best])
+        is_replaced = [theirs >= ours for ours, theirs in zip(self.quality, other.quality, strict=True)]
+
+        def merge(ours: list[int], theirs: list[int]) -> list[int]:
+            return [new if wins else old for wins, old, new in zip(is_replaced, ours, theirs, strict=True)]
+
+        has_two_way = self.two_way_wh or other.two_way_wh
+        two_way_wh = merge(self.two_way_or_zero_wh, other.two_way_or_zero_wh) if has_two_way else []
+        return Reading.of_meter(
+            merge(self.net_wh, other.net_wh), merge(self.quality, other.quality), two_way_wh
+        )
 
 
 def metered(
@@ -107,12 +128,16 @@ def whole_day(reading: Reading | None, slots: int) -> Reading:
     """
     if reading is None or len(reading.net_wh) != slots:
         return Reading(net_wh=[0] * slots, quality=[Quality.MISSING] * slots)
-    return Reading(net_wh=reading.net_wh, quality=reading.quality or [Quality.ESTIMATED] * slots)
+    quality = reading.quality or [Quality.ESTIMATED] * slots
+    return Reading(net_wh=reading.net_wh, quality=quality, two_way_wh=reading.two_way_wh)
 
 
 def _sum(drawn: Reading, fed_in: Reading) -> Reading:
     """Return the sum of a home's two meters, with the worse quality of the two."""
-    return Reading(
+    slots = zip(drawn.net_wh, fed_in.net_wh, strict=True)
+    cancelled_wh = [max(min(drawn_wh, -fed_in_wh), 0) for drawn_wh, fed_in_wh in slots]
+    return Reading.of_meter(
         net_wh=[sum(both) for both in zip(drawn.net_wh, fed_in.net_wh, strict=True)],
         quality=[min(both) for both in zip(drawn.quality, fed_in.quality, strict=True)],
+        two_way_wh=map(add, drawn.two_way_or_zero_wh, cancelled_wh),
     )

@@ -58,6 +58,11 @@ def digest_of(sealed: str) -> str:
     return hashlib.sha256(sealed.encode()).hexdigest()
 
 
+def bills_both_registers(sealed: str) -> bool:
+    """Tell whether a sealed tariff bills both registers. Quotes in texts are escaped, so no name matches."""
+    return '"bill_both_registers":true' in sealed
+
+
 def unseal(sealed: str, start_s: int, end_s: int) -> tuple[Tariff, dict[date, Ints]]:
     """Return a sealed tariff, and the spot prices by which it bills a period. May raise `TariffError`."""
     try:

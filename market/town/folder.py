@@ -284,6 +284,11 @@ class Town:
         tariff = (self.tariffs.joined(before=before) or self.stated_tariff()).with_spot(self.spot_prices)
         return tariff.taxed_as_on(before - timedelta(days=1))
 
+    def bills_both_registers(self, day: date) -> bool:
+        """Tell whether the tariff under which a day was opened forbids netting. May raise `TariffError`."""
+        tariff = self.tariffs.of_day(day) or self.stated_tariff()
+        return bool(tariff.bill_both_registers)
+
     def stated_tariff(self) -> Tariff:
         """Read the tariff for days to come: a local file or a published one. May raise `TariffError`."""
         beside = self.path / self.settings.tariff

@@ -273,7 +273,7 @@ def _only(reading: Reading, stays: Sequence[bool]) -> Reading:
     """Return a copy of a reading in which the slots where `stays` is false are marked as missing."""
     marks = reading.quality or [Quality.ESTIMATED] * len(reading.net_wh)
     net_wh, quality = (list(map(mul, row, stays)) for row in (reading.net_wh, marks))
-    return Reading(net_wh=net_wh, quality=quality)
+    return Reading.of_meter(net_wh, quality, map(mul, reading.two_way_wh or (), stays))
 
 
 def _claim(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: range) -> None:
@@ -393,12 +393,13 @@ def _give(
 def _split(reading: Reading, period: MeterPeriod, slots: range) -> tuple[Reading, Reading]:
     """Split a reading into the slots within a period and those outside; the gaps are marked missing."""
     first, end = ((at_s - slots.start) // slots.step for at_s in (period.start_s, period.end_s))
-    rows = reading.net_wh, reading.quality or [Quality.ESTIMATED] * len(reading.net_wh)
+    quality = reading.quality or [Quality.ESTIMATED] * len(reading.net_wh)
+    rows = reading.net_wh, quality, reading.two_way_wh or []
     inside, outside = [], []
     for row in rows:  # 0 is also `Quality.MISSING`
         inside.append([0] * len(row[:first]) + row[first:end] + [0] * len(row[end:]))
         outside.append(row[:first] + [0] * len(row[first:end]) + row[end:])
-    return Reading(net_wh=inside[0], quality=inside[1]), Reading(net_wh=outside[0], quality=outside[1])
+    return Reading.of_meter(*inside), Reading.of_meter(*outside)
 
 
 def _improve(rows: DayRows, owner: Owner, reading: Reading, *, replaces: bool = True) -> None:

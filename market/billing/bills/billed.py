@@ -44,6 +44,8 @@ class BilledPeriod:
         bill, statement = self.bill, self.statement
         if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
             return "the ledger's bill is for other readings than the statement's; settle the day again"
+        if statement.two_way_wh and bill.private_digest != statement.private_digest:
+            return "the ledger's bill is for other registers than the statement's; settle the day again"
         if not statement.fits(self.period):
             return f"the statement has not one number for each of the {self.period.slots} slots"
         if not self._is_within_surplus() and leave_out(self.sums, statement.energy(self.trades), self.period):
@@ -123,6 +125,13 @@ async def _list_trades(
     return await listed("metering:list_trades"), False
 
 
+def _is_better(statement: Statement, known: BilledPeriod) -> bool:
+    """Tell whether a further statement of a period should replace the one that was found first."""
+    return (
+        known.statement.digest != known.bill.digest or statement.private_digest == known.bill.private_digest
+    )
+
+
 async def _read_period(
     client: LedgerClient, ref: PeriodRef, statements: Sequence[Statement]
 ) -> list[BilledPeriod]:
@@ -151,7 +160,7 @@ async def _read_period(
     for statement in statements:
         bill = bills.get(statement.party_id)
         known = found.get(statement.party_id)
-        if bill is not None and (known is None or known.statement.digest != bill.digest):
+        if bill is not None and (known is None or _is_better(statement, known)):
             found[statement.party_id] = BilledPeriod(
                 statement,
                 period,

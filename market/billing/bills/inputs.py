@@ -155,7 +155,7 @@ def warn_of_netting(tariff: Tariff, homes: Sequence[MeasuredHome]) -> None:
     """Warn if the bills of these homes cancel import against export."""
     if tariff.bill_both_registers:
         for home in homes:
-            if home.may_be_behind_meter and home.pv_kwh.any():
+            if home.may_be_behind_meter:
                 warn(f"{home.home_id}: {NO_REGISTERS}")
     elif netted_wh := sum(int(two_way_wh(home).sum()) for home in homes):
         warn(

@@ -45,7 +45,7 @@ from market.local_time import Ints, local_time
 from market.tariffs.errors import TariffError
 from market.tariffs.history import followed_by
 from market.tariffs.invoice_lines import with_producer_vat
-from market.tariffs.sealed import FixedPrices, digest_of, unseal
+from market.tariffs.sealed import FixedPrices, bills_both_registers, digest_of, unseal
 from market.tariffs.tariff import Tariff
 from market.units import NANO
 from network.chain import merkle
@@ -109,7 +109,7 @@ class BillProof(Record, frozen=True, kw_only=True):
 
     A file has the oldest format that can express it, so that earlier releases can check it. It needs format 2
     for `archived` rows, 3 for a capped gain, 4 for energy that was shared with other utilities' homes, and 5
-    for a day on which neighbours stand in.
+    for a day on which neighbours stand in or both registers are billed.
     """
 
     kind: Literal["bill-proof"] = "bill-proof"
@@ -180,7 +180,7 @@ def make_proof(
     for _ in range(ATTEMPTS):
         wanted = _Wanted(_dropped_periods(client, statements))
         periods = [
-            ProvenPeriod(statement=each, tariff=tariff_of(wanted.add(client, each, copies)))
+            ProvenPeriod(statement=each.portable(), tariff=tariff_of(wanted.add(client, each, copies)))
             for each in statements
         ]
         served = [(SERVICES, key) for key in _served(client, wanted.kept)]
@@ -188,7 +188,7 @@ def make_proof(
         if wanted.is_in(state):
             archived = wanted.archived
             return BillProof(
-                format=_oldest_format(statements, state, archived),
+                format=_oldest_format(periods, state, archived),
                 periods=periods,
                 state=state,
                 archived=archived or UNSET,
@@ -198,15 +198,16 @@ def make_proof(
 
 
 def _oldest_format(
-    statements: Sequence[Statement], state: StateProof, archived: Sequence[ProvenRow]
+    periods: Sequence[ProvenPeriod], state: StateProof, archived: Sequence[ProvenRow]
 ) -> Literal[1, 2, 3, 4, 5]:
     """Return the oldest format that can express a proof, so that earlier releases can check it."""
     proven_sums = _proven_sums(state, archived)
-    if any(sums.stand_ins for sums in proven_sums):
+    has_registers = any(bills_both_registers(period.tariff) for period in periods)
+    if has_registers or any(sums.stand_ins for sums in proven_sums):
         return 5
     if any(sums.joint for sums in proven_sums):
         return 4
-    if any(statement.gain_cap for statement in statements):
+    if any(period.statement.gain_cap for period in periods):
         return 3
     return 2 if archived else 1
 
@@ -418,6 +419,8 @@ class _Findings:
             cap=cap,
         )
         self.wrong += [f"{day}: {sentence}" for sentence in check.wrong]
+        if statement.two_way_wh and not tariff.bill_both_registers:
+            self.wrong.append(f"{day}: both registers are billed, although the tariff nets them")
         for sentence, holds in ((UNSEALED, not period.tariff_digest), (RULES_1, not bill.tx_id)):
             if holds:
                 self.unproven.setdefault(sentence, []).append(day)

@@ -52,6 +52,9 @@ class Statement(Record, frozen=True, kw_only=True):
     official_nano_kwh : what the grid operator says that the home got from neighbours, if that settles
     estimated : set if some of `metered_wh` is an estimate
     gain_cap : the period's, if it changes this bill; so earlier releases read and check all other statements
+    two_way_wh : the smaller of import and export, if the tariff bills both registers and there is any. The
+        invoice bills it; the ledger has only its hash
+    netted_wh : the total of such energy if the tariff nets it. It changes no amount, and no hash covers it
     """
 
     party_id: PartyId
@@ -63,6 +66,25 @@ class Statement(Record, frozen=True, kw_only=True):
     official_nano_kwh: Int64Array | None = None
     estimated: bool | UnsetType = UNSET
     gain_cap: GainCap | UnsetType = UNSET
+    two_way_wh: Int64Array | UnsetType = UNSET
+    netted_wh: int | UnsetType = UNSET
+
+    def with_two_way(self, two_way_wh: Sequence[int], *, is_billed: bool) -> "Statement":
+        """Add the energy that both registers counted in each slot, as billed or as netted."""
+        if not any(two_way_wh):
+            return self
+        if is_billed:
+            return replace(self, two_way_wh=Int64Array(two_way_wh))
+        return replace(self, netted_wh=sum(two_way_wh))
+
+    def portable(self) -> "Statement":
+        """Return the statement for its home: without `netted_wh`, which earlier releases would refuse."""
+        return replace(self, netted_wh=UNSET)
+
+    @property
+    def billed_two_way_wh(self) -> Sequence[int]:
+        """`two_way_wh`, with a zero for each slot if it is unset."""
+        return self.two_way_wh.values if self.two_way_wh else [0] * len(self.metered_wh)
 
     @property
     def period(self) -> PeriodRef:
@@ -92,18 +114,20 @@ class Statement(Record, frozen=True, kw_only=True):
 
     @property
     def private_digest(self) -> str:
-        """The hash of readings, private trades and gain cap; it does not reveal whether trades exist."""
+        """The hash of readings, private trades, gain cap and two-way energy; it hides which of them exist."""
         private_wh = self.private_wh.values or [0] * len(self.metered_wh)
         numbers = [*self.metered_wh, *private_wh, *(self.private_nano or ())]
         if self.gain_cap:  # after a whole row of prices, so that it cannot pass for one
             zeros = [] if self.private_nano else [0] * len(self.metered_wh)
             numbers += [*zeros, self.gain_cap.margin_nano_per_wh]
-        return reading_digest(numbers, self.salt)
+        digest = reading_digest(numbers, self.salt)
+        # Hashed in a second step, so that the row cannot pass for one of prices.
+        return reading_digest(self.two_way_wh, digest) if self.two_way_wh else digest
 
     def fits(self, period: Period) -> bool:
         """Tell whether it has one number for each slot of its period."""
         rows = [self.metered_wh]
-        rows += [row for row in (self.private_wh, self.private_nano) if row]
+        rows += [row for row in (self.private_wh, self.private_nano, self.two_way_wh) if row]
         if self.official_nano_kwh is not None:
             rows.append(self.official_nano_kwh)
         return {len(row) for row in rows} == {period.slots}
@@ -209,7 +233,10 @@ def compare(
     if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
         wrong.append("the bill is for other readings than the statement's")
     elif bill.private_digest != statement.private_digest:
-        wrong.append("the bill is for other private trades than the statement's")
+        subject = "registers or private trades" if statement.two_way_wh else "private trades"
+        wrong.append(f"the bill is for other {subject} than the statement's")
+    if min(statement.billed_two_way_wh) < 0:
+        wrong.append("the statement has a register with negative energy")
     if signed is not None and signed != bill.digest:
         wrong.append("the home's meter has signed another reading than the one that is billed")
     if bill.amount_nano != sum(costs):

@@ -80,7 +80,7 @@ class InvoicedMonth:
 
     def is_changed_by(self, difference: Difference) -> bool:
         """Tell whether a difference amounts to at least a cent, or changes the home's meter readings."""
-        before, after = ([(day.day, day.metered_wh) for day in days] for days in (self.days, difference.days))
+        before, after = ([(day.day, day.reading) for day in days] for days in (self.days, difference.days))
         return bool(difference.total_cents) or abs(difference.ledger_nano) >= NANO_PER_CENT or before != after
 
 

@@ -1,7 +1,7 @@
 """One home's month, from the periods that the ledger has billed: its energy, costs and invoice.
 
-The ledger's amounts lack VAT and fixed charges, and under rules 1 the charges on traded energy.
-`Reconciliation` leads from them to the invoice's total.
+The ledger's amounts lack VAT, fixed charges and two-way energy, and under rules 1 the charges on traded
+energy. `Reconciliation` leads from them to the invoice's total.
 """
 
 from collections.abc import Container, Iterator, Mapping, Sequence
@@ -20,6 +20,7 @@ from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.billing.bills.split_statement import SplitStatement
+from market.billing.bills.statement import Statement
 from market.billing.invoicing.meter_section import MeterShare
 from market.billing.invoicing.trade_figures import (
     TradedSlots,
@@ -49,6 +50,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     trades_nano, bills_nano : what the ledger has billed: firm trades, and energy beyond them
     services_nano : what it has moved for services to the grid; negative: the home has earned
     on_trades_nano : charges on traded energy from neighbours, such as for the grid, that the bills lack
+    two_way_nano : the charges less the feed-in pay for energy that both registers counted in the same slot
     by_tariff_nano : the energy of days that the ledger cannot bill, at the tariff
     returned_nano : takes back what the ledger has moved for such days, and for days that are not the home's
     late_prices_nano : what spot prices add that came after the ledger had billed by a substitute
@@ -65,6 +67,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     bills_nano: int
     services_nano: int = 0
     on_trades_nano: int
+    two_way_nano: int = 0
     by_tariff_nano: int = 0
     returned_nano: int = 0
     late_prices_nano: int = 0
@@ -95,6 +98,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
     from_other_utilities_wh, to_other_utilities_wh : the part of the energy from and to neighbours that was
         shared with other utilities' homes; unset if there was none
     trades, peer_to_peer : from format 8 on, set on a day with trades, and on a day of a peer-to-peer market
+    two_way_wh : the part of both `from_utility_wh` and `to_utility_wh` that netting would cancel, if any
     """
 
     day: date
@@ -113,6 +117,12 @@ class DayFigures(Record, frozen=True, kw_only=True):
     to_other_utilities_wh: int | UnsetType = UNSET
     trades: TradeTotals | UnsetType = UNSET
     peer_to_peer: bool | UnsetType = UNSET
+    two_way_wh: int | UnsetType = UNSET
+
+    @property
+    def reading(self) -> tuple[int, int]:
+        """The net and the two-way energy; a correction of either register changes one of them."""
+        return self.metered_wh, self.two_way_wh or 0
 
 
 def trades_of(days: Sequence[DayFigures]) -> TradeTotals:
@@ -182,6 +192,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     by_meter = np.concatenate([np.full(each.period.slots, bool(each.period.by_meter)) for each in billed])
     prices = tariff.prices(starts)
     delivered, on_trades = delivered_of(slots, prices, starts, slot_s=first.slot_s, by_meter=by_meter)
+    delivered = with_registers(delivered, [period.statement for period in billed])
     served = [each for period in billed for each in period.served]
     invoice = make_invoice(tariff, delivered, lines_of(served))
     reconciliation = reconcile(
@@ -189,6 +200,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         trades_nano=int(slots.paid_nano.sum()),
         bills_nano=sum(each.bill.amount_nano for each in billed),
         on_trades_nano=int(on_trades.sum()),
+        two_way_nano=int(delivered.billed_two_way_wh @ (prices.utility - prices.feed_in)),
     )
     ends = np.cumsum([each.period.slots for each in billed])
     expected = np.split(np.array([prices.utility, prices.feed_in, prices.neighbours]), ends[:-1], axis=1)
@@ -217,6 +229,15 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         served=served,
         traded=TradedSlots.of(slots, starts, traded_wh),
     )
+
+
+def with_registers(delivered: Delivered, statements: Sequence[Statement]) -> Delivered:
+    """Add the billed and the netted two-way energy of the statements whose slots `delivered` has."""
+    two_way_wh = None
+    if any(statement.two_way_wh for statement in statements):
+        two_way_wh = np.concatenate([statement.billed_two_way_wh for statement in statements])
+    netted_wh = sum(statement.netted_wh or 0 for statement in statements)
+    return replace(delivered, two_way_wh=two_way_wh, netted_wh=netted_wh)
 
 
 def delivered_of(
@@ -308,6 +329,7 @@ def reconcile(
     trades_nano: int,
     bills_nano: int,
     on_trades_nano: int,
+    two_way_nano: int = 0,
     by_tariff_nano: int = 0,
     returned_nano: int = 0,
     late_prices_nano: int = 0,
@@ -318,12 +340,13 @@ def reconcile(
     vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
     services_nano = sum(line.amount_nano for line in invoice.income if line.part == SERVICES)
     known_nano = trades_nano + bills_nano + services_nano + on_trades_nano + fixed_nano + vat_nano
-    known_nano += by_tariff_nano + returned_nano + late_prices_nano
+    known_nano += two_way_nano + by_tariff_nano + returned_nano + late_prices_nano
     return Reconciliation(
         trades_nano=trades_nano,
         bills_nano=bills_nano,
         services_nano=services_nano,
         on_trades_nano=on_trades_nano,
+        two_way_nano=two_way_nano,
         by_tariff_nano=by_tariff_nano,
         returned_nano=returned_nano,
         late_prices_nano=late_prices_nano,
@@ -383,10 +406,12 @@ def _days_of(
         slots.rebate_nano,
         np.maximum(slots.joint_wh, 0),
         np.maximum(-slots.joint_wh, 0),
+        delivered.billed_two_way_wh,
     )
     sums = np.add.reduceat(np.array(rows), firsts, axis=1).T.tolist()
     traded_by_day = np.split(traded_wh, firsts[1:], axis=1)
-    for first, (*row, from_others_wh, to_others_wh), day_wh in zip(firsts, sums, traded_by_day, strict=True):
+    for first, totals, day_wh in zip(firsts, sums, traded_by_day, strict=True):
+        *row, from_others_wh, to_others_wh, two_way_wh = totals
         day = date.fromordinal(int(days[first]))
         figures = dict(zip(DayFigures.__struct_fields__[1:], row, strict=False))
         start_s = int(starts_s[first])
@@ -398,5 +423,6 @@ def _days_of(
             to_other_utilities_wh=to_others_wh or UNSET,
             trades=TradeTotals.of(day_wh) or UNSET,
             peer_to_peer=start_s in peer_to_peer or UNSET,
+            two_way_wh=two_way_wh or UNSET,
             **figures,
         )

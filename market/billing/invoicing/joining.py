@@ -37,6 +37,7 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
     if private := [each.private for each in invoices if each.private]:
         invoice = dataclasses.replace(invoice, private=PrivateTotals.summed(private))
     energy_wh = _sums(metered, ("drawn_wh", "fed_in_wh"))
+    netted_wh = sum(month.netted_wh or 0 for month in metered)
     tariffs = [each.tariff for each in months]
     if last.by_official_split:  # its values are finer than 1 Wh, so rounded months need not add up
         energy_wh = {"drawn_wh": _shared_wh(invoice.charges), "fed_in_wh": _shared_wh(invoice.income)}
@@ -56,7 +57,7 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
             **_sums([each.reconciliation for each in months], Reconciliation.__struct_fields__)
         ),
         days=tuple(day for each in months for day in each.days),
-        metered=Metered(meters=join_meters(metered), **energy_wh),
+        metered=Metered(meters=join_meters(metered), netted_wh=netted_wh or UNSET, **energy_wh),
         other_meters=tuple(share for month in months for share in month.other_meters or ()) or UNSET,
         changed_meters=tuple(changed_meters) or UNSET,
         corrects_price=any(month.corrects_price for month in months) or UNSET,

@@ -47,6 +47,7 @@ def with_late_prices(
             trades_nano=month.reconciliation.trades_nano,
             bills_nano=month.reconciliation.bills_nano,
             on_trades_nano=month.reconciliation.on_trades_nano,
+            two_way_nano=month.reconciliation.two_way_nano,
             late_prices_nano=sum(by_day.values()),
         ),
         days=tuple(

@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterable
 from datetime import date, datetime, tzinfo
 
+from msgspec import UNSET, UnsetType
+
 from chaincode.api import Record
 from market.local_time import local_time
 from market.tariffs.invoice_lines import Delivered
@@ -21,11 +23,15 @@ class MeterUse(Record, frozen=True, kw_only=True):
 
 
 class Metered(Record, frozen=True, kw_only=True):
-    """A home's meters during an invoice's period, and its total energy drawn and fed in."""
+    """A home's meters during an invoice's period, and its total energy drawn and fed in.
+
+    `netted_wh` is set if the meters counted that much more in each direction, which netting has cancelled.
+    """
 
     meters: tuple[MeterUse, ...]
     drawn_wh: int
     fed_in_wh: int
+    netted_wh: int | UnsetType = UNSET
 
 
 class MeterShare(Record, frozen=True, kw_only=True):
@@ -41,7 +47,7 @@ class MeterShare(Record, frozen=True, kw_only=True):
 
 def metered_of(home: str, delivered: Delivered, zone: tzinfo, meters_of: MetersOf | None) -> Metered:
     """Return a home's meters and metered energy; without `meters_of`, the IDs are unknown."""
-    energy_wh, starts_s = delivered.metered_wh, delivered.starts_s
+    starts_s = delivered.starts_s
     found: Iterable[tuple[str, bool, int, int]] = ()
     if meters_of is not None and starts_s.size:
         found = meters_of(home, int(starts_s[0]), int(starts_s[-1]) + delivered.slot_s)
@@ -50,8 +56,9 @@ def metered_of(home: str, delivered: Delivered, zone: tzinfo, meters_of: MetersO
             MeterUse(meter=meter, feed_in=feed_in, start=_clock(start_s, zone), end=_clock(end_s, zone))
             for meter, feed_in, start_s, end_s in found
         ),
-        drawn_wh=int(energy_wh[energy_wh > 0].sum()),
-        fed_in_wh=-int(energy_wh[energy_wh < 0].sum()),
+        drawn_wh=int(delivered.import_wh.sum()),
+        fed_in_wh=int(delivered.export_wh.sum()),
+        netted_wh=delivered.netted_wh or UNSET,
     )
 
 

@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import Final
 
 import numpy as np
+from msgspec import UNSET
 
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import ServicePayment, lines_of
@@ -33,6 +34,7 @@ class TariffDay:
     metered_wh, paid_nano : (T,), import less export, and what firm trades have paid on the ledger; the
         invoice returns that, because the tariff prices all of the energy
     served : its events that have paid or charged
+    two_way_wh, netted_wh : as in `Delivered`
     """
 
     day: date
@@ -41,11 +43,20 @@ class TariffDay:
     paid_nano: Ints
     estimated: bool = False
     served: Sequence[ServicePayment] = ()
+    two_way_wh: Ints | None = None
+    netted_wh: int = 0
+
+    @property
+    def delivered(self) -> Delivered:
+        """The day's billed energy."""
+        alone = Delivered.alone(self.slots.start, self.slots.step, self.metered_wh)
+        return replace(alone, two_way_wh=self.two_way_wh)
 
 
 def is_withdrawn(billed: BilledPeriod) -> bool:
     """Tell whether the ledger billed a day with zero energy, as it does after a move reported late."""
-    return not any(billed.statement.metered_wh.values) and not billed.mismatch()
+    has_energy = any(billed.statement.metered_wh.values) or billed.statement.two_way_wh
+    return not has_energy and not billed.mismatch()
 
 
 def no_days(tariff: Tariff, party_id: str, slot_s: int) -> HomeMonth:
@@ -90,6 +101,8 @@ def with_other_days(
         metered_wh=joined(ledger.metered_wh, [each.metered_wh for each in by_tariff]),
         neighbours_wh=joined(ledger.neighbours_wh),
         neighbours_nano=joined(ledger.neighbours_nano),
+        two_way_wh=joined(ledger.billed_two_way_wh, [day.delivered.billed_two_way_wh for day in by_tariff]),
+        netted_wh=ledger.netted_wh + sum(day.netted_wh for day in by_tariff),
     )
     kept_nano = sum(_paid_nano(each) + each.bill.amount_nano for each in outside if is_withdrawn(each))
     trades_nano = sum(map(_paid_nano, outside)) + sum(int(each.paid_nano.sum()) for each in by_tariff)
@@ -116,6 +129,7 @@ def with_other_days(
             trades_nano=month.reconciliation.trades_nano + trades_nano,
             bills_nano=month.reconciliation.bills_nano + bills_nano,
             on_trades_nano=month.reconciliation.on_trades_nano,
+            two_way_nano=month.reconciliation.two_way_nano,
             by_tariff_nano=sum(int(each.sum()) for each in costs_nano),
             returned_nano=kept_nano - trades_nano - bills_nano,
             late_prices_nano=month.reconciliation.late_prices_nano,
@@ -132,18 +146,21 @@ def _paid_nano(billed: BilledPeriod) -> int:
 
 def _costs_nano(tariff: Tariff, day: TariffDay) -> Ints:
     prices = tariff.prices(day.slots)
-    return np.asarray(day.metered_wh * np.where(day.metered_wh > 0, prices.utility, prices.feed_in))
+    delivered = day.delivered
+    return np.asarray(delivered.import_wh * prices.utility - delivered.export_wh * prices.feed_in)
 
 
 def _figures(day: TariffDay, costs_nano: Ints) -> DayFigures:
+    delivered = day.delivered
     return DayFigures(
         day=day.day,
         metered_wh=int(day.metered_wh.sum()),
         from_neighbours_wh=0,
         to_neighbours_wh=0,
-        from_utility_wh=int(np.maximum(day.metered_wh, 0).sum()),
-        to_utility_wh=int(np.maximum(-day.metered_wh, 0).sum()),
+        from_utility_wh=int(delivered.import_wh.sum()),
+        to_utility_wh=int(delivered.export_wh.sum()),
         ledger_nano=int(day.paid_nano.sum()),
         by_tariff_nano=int(costs_nano.sum()),
         estimated=day.estimated,
+        two_way_wh=int(delivered.billed_two_way_wh.sum()) or UNSET,
     )

@@ -59,9 +59,12 @@ TRADE_COLUMNS = (
     "missed_trades",
     "compensation",
 )
-"""Last extra columns, for a month with trades. Sales are negative; both amounts are in `paid_on_ledger`."""
+"""Extra columns, for a month with trades. Sales are negative; both amounts are in `paid_on_ledger`."""
 
-LATER_COLUMNS = (SERVICES_COLUMN, TARIFF_COLUMN, *PRIVATE_COLUMNS, *TRADE_COLUMNS)
+REGISTER_COLUMNS = ("import_kwh", "export_kwh")
+"""Last extra columns, for a month in which a slot is billed in both directions."""
+
+LATER_COLUMNS = (SERVICES_COLUMN, TARIFF_COLUMN, *PRIVATE_COLUMNS, *TRADE_COLUMNS, *REGISTER_COLUMNS)
 
 EMPTY_TABLE = f"{','.join(COLUMNS)}\n".encode()
 
@@ -112,6 +115,9 @@ def _month_table(figures: HomeMonth, tariff: Tariff) -> str:
             columns[name] = _money_cells([by_start.get(start_s, 0) for start_s in starts_s], decimals=9)
     columns |= _private_columns(delivered.private, starts_s)
     columns |= _trade_columns(figures.traded, delivered.starts_s)
+    if delivered.billed_two_way_wh.any():
+        registers = _kwh_cells(delivered.import_wh), _kwh_cells(delivered.export_wh)
+        columns.update(zip(REGISTER_COLUMNS, registers, strict=True))
     return "\n".join(map(",".join, [tuple(columns), *zip(*columns.values(), strict=True)])) + "\n"
 
 

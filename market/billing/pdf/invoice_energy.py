@@ -81,6 +81,7 @@ def draw_meters(paper: PdfDocument, issued: IssuedInvoice, words: Wording, table
         rows = [(name, wh) for name, wh in rows if wh]
     for at, (name, wh) in enumerate(rows or [(names[0], 0)]):
         paper.row((name, "", f"{words.kwh(wh, 3)} kWh"), *METERS, ruled=bool(metered.meters) and not at)
+    _note_netting(paper, metered.netted_wh or 0, words)
     if days := words.days(each.day for each in issued.days if each.estimated):
         paper.note(words.say("This includes estimates for %(days)s.", days=days))
     shares = issued.other_meters or ()
@@ -118,6 +119,17 @@ def _draw_other_meter(paper: PdfDocument, months: Sequence[MeterShare], words: W
             paper.row((name, "", f"{words.kwh(whole_wh, 3)} kWh"), *METERS)
         if own_wh != whole_wh:
             paper.row((words.say("Your share of this"), "", f"{words.kwh(own_wh, 3)} kWh"), *METERS)
+    _note_netting(paper, sum(month.whole.netted_wh or 0 for month in months), words)
+
+
+def _note_netting(paper: PdfDocument, netted_wh: int, words: Wording) -> None:
+    if netted_wh:
+        sentence = words.say(
+            "Consumption and feed-in are netted in each time slot. "
+            "The meter counted %(kwh)s kWh more in each direction.",
+            kwh=words.kwh(netted_wh, 3),
+        )
+        paper.note(sentence)
 
 
 def _draw_chart(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> None:

@@ -262,7 +262,7 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     if days := words.days(now - earlier):
         yield words.say("Days added: %(days)s", days=days)
     changed = list(issued.changed_days())
-    read = [(before, after) for before, after in changed if before.metered_wh != after.metered_wh]
+    read = [(before, after) for before, after in changed if before.reading != after.reading]
     for before, after in read[:MAX_DAYS]:
         if issued.by_official_split:
             yield from _changed_shares(before, after, words)
@@ -270,7 +270,7 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
             yield _changed_reading(before, after, words, has_direction=issued.format >= NAMES_DIRECTIONS)
     if days := words.days(after.day for _, after in read[MAX_DAYS:]):
         yield words.say("More days with other readings: %(days)s", days=days)
-    if days := words.days(after.day for before, after in changed if before.metered_wh == after.metered_wh):
+    if days := words.days(after.day for before, after in changed if before.reading == after.reading):
         yield (
             words.say("Other prices, or other times of the shared energy: %(days)s", days=days)
             if issued.by_official_split
@@ -280,6 +280,9 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
 
 def _changed_reading(before: DayFigures, after: DayFigures, words: Wording, *, has_direction: bool) -> str:
     day = words.day(after.day)
+    if before.two_way_wh or after.two_way_wh:
+        energy = {"before": _registers(before, words), "after": _registers(after, words)}
+        return words.say("%(day)s: %(after)s in place of %(before)s", day=day, **energy)
     if not has_direction or min(before.metered_wh, after.metered_wh) >= 0:
         energy = {"before": words.kwh(before.metered_wh, 3), "after": words.kwh(after.metered_wh, 3)}
         return words.say("%(day)s: %(after)s kWh in place of %(before)s kWh", day=day, **energy)
@@ -291,6 +294,14 @@ def _changed_reading(before: DayFigures, after: DayFigures, words: Wording, *, h
 
     energy = {"before": net(before.metered_wh), "after": net(after.metered_wh)}
     return words.say("%(day)s: %(after)s in place of %(before)s", day=day, **energy)
+
+
+def _registers(day: DayFigures, words: Wording) -> str:
+    return words.say(
+        "%(drawn)s kWh consumption and %(fed_in)s kWh feed-in",
+        drawn=words.kwh(day.from_utility_wh + day.from_neighbours_wh, 3),
+        fed_in=words.kwh(day.to_utility_wh + day.to_neighbours_wh, 3),
+    )
 
 
 def _changed_shares(before: DayFigures, after: DayFigures, words: Wording) -> Iterator[str]:

@@ -21,6 +21,8 @@ from market.billing.bills.inputs import (
     read_billable,
     read_split,
     read_trades,
+    two_way_wh,
+    warn_of_netting,
     with_billed_sellers,
 )
 from market.billing.bills.key import SharingKey, make_period, read_key
@@ -156,11 +158,11 @@ def settle_period(
     """
     require_folder("--to", to, new=True)
     first, days = days_of(period)
-    zone = read_tariff(tariff).zone
+    terms = read_tariff(tariff)
     answers = Answers(layouts=tuple(layout or ()))
     connections_kw = parse_connections(connection_kw or ())
     measured = read_billable(
-        readings, answers, first, days, zone, connections_kw=connections_kw, leave_out_gaps=True
+        readings, answers, first, days, terms.zone, connections_kw=connections_kw, leave_out_gaps=True
     )
     if not measured.homes:
         fail(f"{readings}: no home has complete readings for {period}")
@@ -179,6 +181,12 @@ def settle_period(
         if official is None
         else read_split(official, measured, connections_kw=connections_kw),
     )
+    warn_of_netting(terms, measured.homes)
+    if terms.bill_both_registers:
+        statements = [
+            statement.with_two_way(two_way_wh(meter).tolist(), is_billed=True)
+            for statement, meter in zip(statements, measured.homes, strict=True)
+        ]
     for statement in statements:
         files.write_new(to / f"{statement.home}.json", encode(statement), mode=0o600)
 

@@ -46,7 +46,11 @@ def outdated_bills(
     """Yield those bills of a day that were computed from other readings than the stored ones."""
     start_s = town.settings.slots_of(day).start
     known = readings_of(town, records, day).known
+    bills_both = town.bills_both_registers(day)
     for period in billed:
         reading = known.get(period.statement.home) if period.period.slot_start_s == start_s else None
-        if reading is not None and reading.net_wh != list(period.statement.metered_wh.values):
+        if reading is None:
+            continue
+        has_other_two_way = reading.two_way_or_zero_wh != list(period.statement.billed_two_way_wh)
+        if reading.net_wh != list(period.statement.metered_wh.values) or (bills_both and has_other_two_way):
             yield period

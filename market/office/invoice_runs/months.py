@@ -364,6 +364,7 @@ async def _tariff_days(
     trades = await read_trades_of(ledger, period, [town.party(home) for home in read]) if period else {}
     found = {}
     awaits_meters = town.settings.trading.cap_gains and office.now_s <= slots.stop + CORRECT_S
+    bills_both = town.bills_both_registers(day)
     for home in read:
         party_id = town.party(home)
         paid_nano = np.zeros(len(slots), dtype=np.int64)
@@ -373,7 +374,15 @@ async def _tariff_days(
         # As on the ledger, ignore estimated feed-in, because the estimate may come from the home itself.
         if awaits_meters:
             metered_wh[(metered_wh < 0) & np.equal(known[home].quality, Quality.ESTIMATED)] = 0
+        two_way_wh = np.array(known[home].two_way_or_zero_wh, dtype=np.int64)
         found[home] = TariffDay(
-            day, slots, metered_wh, paid_nano, known[home].is_estimated, served.get(party_id, ())
+            day,
+            slots,
+            metered_wh,
+            paid_nano,
+            known[home].is_estimated,
+            served.get(party_id, ()),
+            two_way_wh=two_way_wh if bills_both else None,
+            netted_wh=0 if bills_both else int(two_way_wh.sum()),
         )
     return found

@@ -12,6 +12,10 @@ from msgspec.structs import replace
 
 from identity import files
 from market.billing.bills.key import make_period
+from market.billing.invoicing.home_month import with_registers
+from market.households.household import Household
+from market.households.readings import metered
+from market.local_time import Ints
 from market.office.changes.change_log import changing_tariff, command_user, line_label
 from market.office.invoice_runs.months import MorePrices
 from market.office.invoice_runs.tariff_entry import first_day, follow_tariff_file, read_next
@@ -25,6 +29,7 @@ from market.tariffs.stored_prices import Stage
 from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.town.agenda import AHEAD
 from market.town.folder import SETTINGS, Town
+from market.town.periods import METERS
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
 
@@ -211,7 +216,9 @@ def _changes(kept: Tariff | None, tariff: Tariff, first: date) -> Iterator[TermC
 
 def _terms(tariff: Tariff, lines: list[tuple[range, str, str]], day: int) -> dict[str, str]:
     """Return a tariff's fields and lines on a day, by name; URLs are hashed, as they may hold secrets."""
-    terms = {name: str(getattr(tariff, name) or "") for name in ("name", "valid_until")}
+    terms = {
+        name: str(getattr(tariff, name) or "") for name in ("name", "valid_until", "bill_both_registers")
+    }
     terms["vat_percent"] = str(tariff.vat_percent)
     for field, value in msgspec.to_builtins(tariff.spot or {}).items():
         is_url = "://" in str(value)
@@ -248,12 +255,25 @@ def _as_on(tariff: Tariff, day: date) -> Tariff:
     return replace(tariff, valid_from=date(2000, 1, 1), valid_until=None, **lines)
 
 
+def _two_way_wh(town: Town, records: Records, household: Household, days: list[date]) -> Ints:
+    """Return what a home's meters counted in both directions in each slot of some days."""
+    all_slots = [town.settings.slots_of(day) for day in days]
+    span_s = all_slots[0].start, all_slots[-1].stop
+    drawn, fed_in = (records.readings(*span_s, source=source, home=household.home) for source in METERS)
+    readings = [
+        metered(household, drawn.get(slots.start, {}), fed_in.get(slots.start, {}), slots)
+        for slots in all_slots
+    ]
+    return np.concatenate([reading.two_way_or_zero_wh for reading in readings])
+
+
 def _recent_bills(town: Town, records: Records, tariff: Tariff, today: date) -> RecentBills | None:
     settings, kept = town.settings, town.spot_prices
     start_s, end_s = (settings.slots_of(today - timedelta(days=back)).start for back in (RECENT_DAYS, 0))
     late = {day: came for day in kept.days(Stage.LATE) if (came := kept.read(day, Stage.LATE))}
     prices = MorePrices(kept, late=late)
-    homes = sorted(each.home for each in records.households())
+    households = {household.home: household for household in records.households()}
+    homes = sorted(households)
     old = town.tariff(before=today).with_spot(prices)
     new = tariff.with_spot(prices)
     totals = []
@@ -275,7 +295,11 @@ def _recent_bills(town: Town, records: Records, tariff: Tariff, today: date) -> 
             )
             places = (np.concatenate([settings.slots_of(day) for day in own]) - start_s) // settings.slot_s
             delivered = dataclasses.replace(delivered, places=places)
-            totals.append([make_invoice(each, delivered).total_cents for each in (old, new)])
+            billed = with_registers(delivered, [found[day] for day in own])
+            proposed = delivered
+            if new.bill_both_registers:
+                proposed = delivered.with_two_way(new, _two_way_wh(town, records, households[home], own))
+            totals.append([make_invoice(old, billed).total_cents, make_invoice(new, proposed).total_cents])
     if not totals:
         return None
     before, after = np.array(totals).T

@@ -31,6 +31,7 @@ class MeterFileResult(msgspec.Struct, frozen=True, kw_only=True):
     homes : how many homes have readings in the file
     changed_days : the days whose readings differ from those before; empty if the same file is sent again
     history_days : the days from before a home's first day, which serve its forecasts and are not billed
+    netted_wh : the import that is not billed, because the tariff nets it against export of the same slot
     left_out : a sentence for each part that was not imported
     warnings : a sentence for each part that was imported, but should be checked
     """
@@ -39,6 +40,7 @@ class MeterFileResult(msgspec.Struct, frozen=True, kw_only=True):
     homes: int
     changed_days: list[date]
     history_days: list[date]
+    netted_wh: int
     left_out: list[str]
     warnings: list[str]
 
@@ -63,6 +65,7 @@ def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
         homes=len(taken.homes),
         changed_days=[the_portal().local(start_s).date() for start_s in sorted(taken.days)],
         history_days=[the_portal().local(start_s).date() for start_s in sorted(taken.history_days)],
+        netted_wh=taken.netted_wh,
         left_out=taken.left_out,
         warnings=taken.warnings,
     )

@@ -163,7 +163,7 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         "private_offers": [trade_figures(each, now_s) for each in desk.trades()],
         "public_offers": own_offers(desk.public_offers(), desk.trades(), now_s),
         "sale_limits": desk.sale_limits(),
-        "statements": statements,
+        "statements": [statement.portable() for statement in statements],
         "bills": [
             version for bill in bills for version in portal.views.bill_versions(party, bill.slot_start_s)
         ],

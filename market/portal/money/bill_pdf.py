@@ -11,7 +11,7 @@ from market.portal.context import own_household, the_portal
 from market.portal.formats import amount, clock, money
 from market.portal.language import gettext, language, locale
 from market.portal.money.home_bills import BillLine, TradeKind, day_bill
-from market.portal.money.page import date_of_address, exact_energy, line_name, line_price
+from market.portal.money.page import date_of_address, exact_energy, line_name, line_price, two_way_notes
 from market.portal.money.private_notes import private_notes
 from market.portal.money.trade_notes import missed_money_notes, missed_sentences
 from market.units import NANO, WH_PER_KWH
@@ -39,6 +39,7 @@ def day_as_pdf(day: str) -> Response:
         notes.insert(0, gettext("This includes a rebate of %(amount)s.", amount=money(bill.rebate_nano)))
     notes += missed_sentences(bill.trades, exact_energy) if bill.trades else []
     notes += missed_money_notes(bill)
+    notes += two_way_notes(bill)
     notes += private_notes(bill.private, bill.unused, bill.undelivered) if bill.private else []
     heads = ("", gettext("Energy"), gettext("per kWh"), gettext("Amount"))
     lines = [("", *heads), *(_row("", line) for line in bill.lines)]

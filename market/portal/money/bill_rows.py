@@ -33,7 +33,8 @@ def bill_rows(bill: DayBill, rates: VatRates) -> list[BillRow]:
         rows.append(BillRow("receipt", gettext("Part of the fixed charges"), fixed_nano))
         # The invoice may charge for each kWh what the ledger's prices lack, as under rules 1.
         if abs(rest_nano := share.total_nano - total_nano - fixed_nano) >= NANO_PER_CENT // 10:
-            rows.append(BillRow("receipt", gettext("Other charges"), rest_nano))
+            title = gettext("Drawn and fed in") if bill.two_way_wh else gettext("Other charges")
+            rows.append(BillRow("receipt", title, rest_nano))
         total_nano = share.total_nano
     shown = adding_up([row.amount_nano for row in rows], total_nano)
     return [

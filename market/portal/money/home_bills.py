@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from chaincode.services.records import PROOF_S
 from market.billing.bills.key import BillingError
 from market.billing.bills.slot_bills import SlotBills, slot_bills
-from market.billing.invoicing.home_month import delivered_of
+from market.billing.invoicing.home_month import delivered_of, with_registers
 from market.billing.invoicing.self_billing import vat_status
 from market.billing.invoicing.trade_figures import (
     TradeTotals,
@@ -101,6 +101,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     trading_gain_nano : the estimated gain of its trades against not trading; negative: a loss. None if it has
         no trade with a known price
     trades : the energy that was agreed, missed, covered and delivered; None without trades
+    two_way_wh : energy that is billed both as import and as export; only `on_invoice` includes its cost
     """
 
     day: date
@@ -124,6 +125,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     undelivered: Shortfall | None = None
     trading_gain_nano: int | None = None
     trades: TradeTotals | None = None
+    two_way_wh: int = 0
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
@@ -206,6 +208,7 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         tariff_nano = int(figures.tariff_nano.sum())
         rebate_nano = int(figures.rebate_nano.sum())
     earned_nano = earned_by_day(portal, household, starts.start, starts.stop)[day]
+    statements = portal.records.statements(starts.start, starts.stop, home=household.home)
     return DayBill(
         day=day,
         total_nano=bill.amount_nano
@@ -219,7 +222,8 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         lines=sum_up(line for slot in slots for line in slot.lines),
         slots=slots,
         services_nano=-earned_nano,
-        is_estimated=bool(_estimated(portal, household, starts)),
+        is_estimated=any(statement.estimated for statement in statements),
+        two_way_wh=sum(sum(statement.two_way_wh or ()) for statement in statements),
         takes_part=household.takes_part(day),
         on_invoice=share_of(portal, household, bill, vat_rates(portal, household, day), earned_nano),
         private=PrivateTotals.of(private) if private else None,
@@ -428,6 +432,9 @@ def _share(
     starts = portal.slots_of(portal.local(bill.slot_start_s).date())
     delivered, _ = delivered_of(
         slots, prices(starts), np.array(starts), slot_s=starts.step, by_meter=np.full(len(starts), by_meter)
+    )
+    delivered = with_registers(
+        delivered, portal.records.statements(starts.start, starts.start + 1, home=home)
     )
     return invoice_share(
         portal.tariff, delivered, rates, rebate_nano=slots.rebate_nano, earned_nano=earned_nano

@@ -299,7 +299,11 @@ def statement(day: str) -> ResponseReturnValue:
     household = own_household()
     start_s = portal.slots_of(date_of_address(day)).start
     found = portal.records.statements(start_s, start_s + 1, home=household.home)
-    return download(encode(found[0]), f"statement-{day}.json", "application/json") if found else abort(404)
+    return (
+        download(encode(found[0].portable()), f"statement-{day}.json", "application/json")
+        if found
+        else abort(404)
+    )
 
 
 @bp.get("/money/invoice/<int:number>.pdf")
@@ -310,6 +314,17 @@ def invoice(number: int) -> ResponseReturnValue:
     home = own_household().home
     file = next(_folder().glob(f"????-??/{home}-{number}.pdf"), None)
     return abort(404) if file is None else Response(file.read_bytes(), mimetype="application/pdf")
+
+
+@bp.app_template_global()
+def two_way_notes(bill: DayBill) -> list[str]:
+    """Return the sentence that explains energy which is billed in both directions, if there is any."""
+    sentence = gettext(
+        "Your meter also counted %(energy)s both in and out within the same time slots. "
+        "The invoice charges your tariff for it, and pays the feed-in price.",
+        energy=exact_energy(bill.two_way_wh),
+    )
+    return [sentence] if bill.two_way_wh else []
 
 
 @bp.app_template_global()

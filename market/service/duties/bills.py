@@ -195,7 +195,12 @@ def _build_statements(
     )
     stored = market.records.statements(slots.start, slots.start + 1)
     pairs = zip(with_lost_trades(statements, stored, homes.declared), readings, strict=True)
-    return [replace(statement, estimated=reading.is_estimated or UNSET) for statement, reading in pairs]
+    is_billed = any(reading.two_way_wh for reading in readings) and market.town.bills_both_registers(day)
+    completed = []
+    for statement, reading in pairs:
+        marked = replace(statement, estimated=reading.is_estimated or UNSET)
+        completed.append(marked.with_two_way(reading.two_way_wh or (), is_billed=is_billed))
+    return completed
 
 
 async def _commit_readings(market: Market, homes: _Selection, statements: Sequence[Statement]) -> set[str]:

@@ -2,7 +2,9 @@
 
 import shlex
 import time
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import date
 from functools import partial
@@ -18,7 +20,7 @@ from market.data.curves.plausibility import BeyondConnection
 from market.data.curves.quality import Quality
 from market.data.curves.series import MAX_BRIDGED_S
 from market.data.meter_days import MeterDay, read_days
-from market.data.meter_file import MeteredHome, MeterFile
+from market.data.meter_file import NO_REGISTERS, MeteredHome, MeterFile
 from market.data.meter_ids import ByMeter
 from market.data.reader_process import ReaderAway, read_apart
 from market.data.splits.deliveries import require_past
@@ -26,6 +28,7 @@ from market.data.tables.table import DataError, Unclear
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import Ints
+from market.tariffs.errors import TariffError
 from market.town.folder import SETTINGS, Town
 from market.town.periods import (
     CORRECTION,
@@ -85,6 +88,8 @@ class ImportedFile:
     warnings : a sentence for each part that was imported, but should be checked
     layout : name of the layout by which it was read; empty if none
     is_split : whether it has an official split, which is kept even if no member has its metering points
+    two_way_wh : by the start of each day, the energy that meters counted as both import and export of a slot
+    netted_wh : the part of that energy which the tariff nets
     """
 
     understood: str
@@ -95,6 +100,8 @@ class ImportedFile:
     layout: str = ""
     is_split: bool = False
     history_days: set[int] = field(default_factory=set)
+    two_way_wh: Counter[int] = field(default_factory=Counter)
+    netted_wh: int = 0
 
     @property
     def is_taken(self) -> bool:
@@ -172,6 +179,8 @@ def take_file(
     if town.mode.has_agents and not uploaded_by:
         _report_history(town, read, wanted_s, imported)
     _report_not_stored(town, file, halves, imported)
+    with suppress(TariffError):  # readings may come before the tariff, whose faults the checks report
+        _report_netting(town, read, imported)
     return imported
 
 
@@ -250,7 +259,10 @@ def _match_meters(
             marks = np.minimum(day.quality, best)
             if corrected_s := read.found.corrected_s.get(home.home_id):
                 marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
-            reading = Reading(net_wh=day.net_wh.tolist(), quality=marks.tolist())
+            # Feed-in may earn more than energy costs, so a home must not state its own two-way energy.
+            two_way_wh = [] if day.two_way_wh is None or read.uploaded_by else day.two_way_wh.tolist()
+            imported.two_way_wh[day.day_start_s] += sum(two_way_wh)
+            reading = Reading.of_meter(day.net_wh.tolist(), marks.tolist(), two_way_wh)
             by_day.setdefault(day.day_start_s, {})[spelling(home.home_id)] = reading
     return by_day
 
@@ -305,6 +317,7 @@ def _store_messages(
             calendar = town.settings.calendar
             keep_messages(transaction, calendar, stored, by_meter[meter], messages[meter], kept, wanted_s)
     imported.homes |= kept.homes
+    imported.two_way_wh += kept.two_way_wh
     imported.days |= transaction.changed_days
     if named := _named(sorted(kept.passed_over)):
         imported.warnings.append(
@@ -334,6 +347,17 @@ def _report_history(town: Town, read: _ReadFile, wanted_s: range, imported: Impo
     if too_early:
         problem = f"readings of {_named(too_early)} from before the customer lived there are not stored"
         imported.warnings.append(f"{read.path}: {problem}")
+
+
+def _report_netting(town: Town, read: _ReadFile, imported: ImportedFile) -> None:
+    """Report the netted energy, and warn of meters that are netted against the tariff's wish."""
+    day_of = town.settings.calendar.day
+    for start_s, energy_wh in imported.two_way_wh.items():
+        if energy_wh and not town.bills_both_registers(day_of(start_s)):
+            imported.netted_wh += energy_wh
+    unclear = [meter.home_id for meter in read.ours if meter.may_be_behind_meter]
+    if unclear and imported.days and town.bills_both_registers(day_of(max(imported.days))):
+        imported.warnings.append(f"{read.path}: {_named(unclear)}: {NO_REGISTERS}")
 
 
 def _report_not_stored(town: Town, file: Path, halves: Collection[str], imported: ImportedFile) -> None:
@@ -405,9 +429,12 @@ def _with_corrections(marks: Ints, corrected_s: Collection[int], start_s: int, s
 
 def _erases(known: Reading | None, reading: Reading, sign: int) -> bool:
     """Tell whether a reading of one direction would replace stored energy of the other."""
-    return known is not None and any(
-        wh * sign < 0 and ours > Quality.ESTIMATED and theirs > Quality.ESTIMATED
-        for wh, ours, theirs in zip(known.net_wh, known.quality, reading.quality, strict=False)
+    if known is None:
+        return False
+    slots = zip(known.net_wh, known.two_way_or_zero_wh, known.quality, reading.quality, strict=False)
+    return any(
+        (net_wh * sign < 0 or two_way_wh) and min(ours, theirs) > Quality.ESTIMATED
+        for net_wh, two_way_wh, ours, theirs in slots
     )
 
 
@@ -422,7 +449,7 @@ def _keep(
 ) -> tuple[set[str], set[int], set[str]]:
     """Store readings, given by day and meter ID; return their homes, changed days, and meters left out.
 
-    `one_way` has the sign of each meter that may lack its other direction. Only net energy is stored, so
+    `one_way` has the sign of each meter that may lack its other direction. A reading replaces both, so
     such a meter is left out of a day on which the other direction shows.
     """
     found = set[str]()

@@ -359,6 +359,8 @@ def _take_waiting(
     if imported.is_taken:
         move(town.inbox / DONE, [*imported.left_out, *imported.warnings, *again])
         log.info("readings taken", file=file.name, homes=len(imported.homes), days=len(imported.days))
+        if imported.netted_wh:
+            log.info("import and export netted", file=file.name, netted_wh=imported.netted_wh)
     elif keeps_faulty or any(map(waits_for_change, imported.left_out)):
         move(town.inbox / REFUSED, [*imported.left_out, *again])
     else:

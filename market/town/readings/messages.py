@@ -5,6 +5,7 @@ energy, so each direction is kept beside it, with the version of each quarter ho
 """
 
 import zlib
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
@@ -34,11 +35,13 @@ class KeptMessages:
     homes : the homes that they concern
     passed_over : the meters of which other values stay, because these are newer or better
     waiting : the meters of which a direction waits for the other, because a stored reading shows that
+    two_way_wh : by the start of each day, what the changed slots have as both import and export
     """
 
     homes: set[str] = field(default_factory=set)
     passed_over: set[str] = field(default_factory=set)
     waiting: set[str] = field(default_factory=set)
+    two_way_wh: Counter[int] = field(default_factory=Counter)
 
 
 def keep_messages(
@@ -94,6 +97,7 @@ def keep_messages(
             reading = _net(curves, changed_slots, lacks_direction=not earlier <= curves.keys())
             withdraw_readings(rows, meter, changed_slots.tolist(), homes, day, slots)
             keep_readings(rows, {meter: reading}, homes, day, slots)
+        kept.two_way_wh[slots.start] += sum(reading.two_way_wh or ())
 
 
 def _is_passed_over(
@@ -163,14 +167,17 @@ def _unpacked(start_s: int, packed: bytes) -> Versioned:
 
 def _net(curves: Mapping[PointDirection, Versioned], wanted: Bools, *, lacks_direction: bool) -> Reading:
     """Return the net energy of the wanted slots, marked as an estimate while one direction is missing."""
-    net_wh = np.zeros(wanted.size, np.int64)
+    energy_wh = dict.fromkeys(SIGNS, np.zeros(wanted.size, np.int64))
     quality = np.where(wanted, Quality.MEASURED, Quality.MISSING)
     for direction, (_, curve, versions) in curves.items():
-        net_wh += SIGNS[direction] * curve.whole_wh().reshape(wanted.size, -1).sum(axis=1)
+        energy_wh[direction] = curve.whole_wh().reshape(wanted.size, -1).sum(axis=1)
         marks = np.where(versions == 0, Quality.ESTIMATED, curve.quality)  # not delivered yet
         quality = np.minimum(quality, marks.reshape(wanted.size, -1).min(axis=1))
     delivered = (
         np.any([each.versions for each in curves.values()], axis=0).reshape(wanted.size, -1).all(axis=1)
     )
     quality = np.minimum(quality, Quality.ESTIMATED if lacks_direction else Quality.MEASURED) * delivered
-    return Reading(net_wh=np.where(quality, net_wh, 0).tolist(), quality=quality.tolist())
+    import_wh = np.where(quality, energy_wh[PointDirection.CONSUMPTION], 0)
+    export_wh = np.where(quality, energy_wh[PointDirection.GENERATION], 0)
+    two_way_wh = np.minimum(import_wh, export_wh).clip(min=0)
+    return Reading.of_meter((import_wh - export_wh).tolist(), quality.tolist(), two_way_wh.tolist())

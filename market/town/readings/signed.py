@@ -209,7 +209,12 @@ def _store_readings(
 
 
 def _marked(signed: SignedDay, quality: int) -> Reading:
-    return Reading(net_wh=signed.reading.net_wh, quality=[int(quality)] * len(signed.reading.net_wh))
+    """Return a signed day's reading. A meter signs only net energy; a file that agrees adds the registers."""
+    net_wh = signed.reading.net_wh
+    filed = whole_day(signed.filed, len(net_wh))
+    slots = zip(filed.two_way_or_zero_wh, filed.net_wh, net_wh, strict=True)
+    two_way_wh = [wh if abs(filed_wh - signed_wh) <= TOLERANCE_WH else 0 for wh, filed_wh, signed_wh in slots]
+    return Reading.of_meter(net_wh, [int(quality)] * len(net_wh), two_way_wh)
 
 
 def _filed(
@@ -219,15 +224,20 @@ def _filed(
     slots: range,
 ) -> Reading:
     """Return the meter's readings that came from files since its signed day was last applied."""
+    applied_wh = _marked(signed, Quality.MEASURED).two_way_or_zero_wh
     net_wh = [0] * len(slots)
+    two_way_wh = [0] * len(slots)
     quality = [int(Quality.MISSING)] * len(slots)
     for home, period in own:
         known = whole_day(None if period.feed_in else stored.get(home.home), len(slots))
+        known_two_way_wh = known.two_way_or_zero_wh
         for place, start_s in enumerate(slots):
             is_new = signed.filed is None or known.net_wh[place] != signed.reading.net_wh[place]
+            is_new |= known_two_way_wh[place] != applied_wh[place]
             if is_new and period.start_s <= start_s < period.end_s:
                 net_wh[place], quality[place] = known.net_wh[place], int(known.quality[place])
-    return Reading(net_wh=net_wh, quality=quality)
+                two_way_wh[place] = known_two_way_wh[place]
+    return Reading.of_meter(net_wh, quality, two_way_wh)
 
 
 def _difference(filed: Reading, signed: SignedReading) -> str:

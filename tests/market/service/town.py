@@ -50,6 +50,17 @@ def write_readings(file, day=FIRST, *, meters=("AT1", "AT2"), kwh="0.5", status=
     return file
 
 
+def write_registers(file, day, columns="import_kwh,export_kwh", **noon_kwh):
+    """Write a day on which each meter counted a pair of import and export at noon, and nothing else."""
+    rows = [
+        f"{day}T{hour:02d}:00+01:00,{meter},{drawn * (hour == 12):.1f},{fed_in * (hour == 12):.1f}"
+        for meter, (drawn, fed_in) in noon_kwh.items()
+        for hour in range(24)
+    ]
+    file.write_text("\n".join([f"slot_start,home_id,{columns}", *rows]) + "\n")
+    return file
+
+
 @asynccontextmanager
 async def opened(town, clock=None, houses=None):
     """Run the town's ledger, and open its first days."""

@@ -31,7 +31,15 @@ from market.town.periods import METERS
 from market.town.proofs import prove_bills
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.meters.fitted import fitted, town_with_meter
-from tests.market.service.town import FIRST, bill_of, morning_after, opened, start_s, write_readings
+from tests.market.service.town import (
+    FIRST,
+    bill_of,
+    morning_after,
+    opened,
+    start_s,
+    write_readings,
+    write_registers,
+)
 
 pytestmark = pytest.mark.long
 
@@ -54,6 +62,21 @@ async def billed(market, home, day=FIRST):
 async def wrong_bills(market, day):
     statements = market.records.statements(start_s(day), start_s(day) + 1)
     return [wrong for check in await audit(market.member("auditor"), statements) for wrong in check.wrong]
+
+
+async def test_a_file_that_agrees_with_the_signed_net_energy_adds_the_registers(town):
+    with (town.path / "tariff.yaml").open("a") as tariff:
+        tariff.write("bill_both_registers: true\n")
+    async with fitted(town) as own:
+        await own.sign(FIRST, 0)
+        for registers_kwh, two_way_wh in (((2, 2), 2_000), ((3, 3), 3_000), ((5, 1), 0)):
+            write_registers(town.inbox / f"{two_way_wh}.csv", FIRST, AT1=registers_kwh, AT2=(1, 0))
+            await morning_after(own.market, FIRST)
+            await morning_after(own.market, FIRST)
+            [statement] = own.market.records.statements(start_s(FIRST), start_s(SECOND), home="ann")
+            assert sum(statement.billed_two_way_wh) == two_way_wh
+            assert await billed(own.market, "ann") == (Quality.SIGNED, 0)
+            assert await wrong_bills(own.market, FIRST) == []
 
 
 async def test_the_meter_goes_before_a_file_which_shows_in_the_checks_and_counts_after_a_revocation(town):
