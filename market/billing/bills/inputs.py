@@ -148,7 +148,7 @@ def two_way_wh(home: MeasuredHome) -> Ints:
     """Return the smaller of a meter's import and export in each slot, (T,); zeros without both registers."""
     smaller_kwh = np.minimum(home.load_kwh, home.pv_kwh).clip(min=0) * home.has_registers
     counted_wh = np.rint(WH_PER_KWH * np.cumsum(smaller_kwh)).astype(np.int64)
-    return np.diff(counted_wh, prepend=0)
+    return np.asarray(np.diff(counted_wh, prepend=0))
 
 
 def warn_of_netting(tariff: Tariff, homes: Sequence[MeasuredHome]) -> None:

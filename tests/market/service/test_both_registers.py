@@ -24,7 +24,7 @@ from tests.market.billing.papers import printed
 from tests.market.office.invoice_runs.support import JULY_5, office_of
 from tests.market.portal.key_forms import confirm
 from tests.market.portal.request_street import CENT_NANO, DAY, NOON_S, TARIFF, request_street
-from tests.market.portal.walks import text_of
+from tests.market.portal.stored_trades import text_of
 from tests.market.service.duties.invoiced_month import invoices_of as write_due_invoices
 from tests.market.service.duties.support import june, open_on, state, town_of
 from tests.market.service.town import morning_after, opened, write_registers
@@ -49,11 +49,11 @@ def invoiced_street(path, kind, tariff):
         request_street(path / "town", kind=kind, stand_ins=kind == "peer-to-peer") as street,
     ):
         if kind == "peer-to-peer":
-            for name, side in (("ann", "buy"), ("bob", "sell")):
-                order = {"side": side, "slot": NOON_S, "energy_kwh": "3", "price_ct": "11"}
+            for name, side, price_ct in (("ann", "buy", 11 + 4), ("bob", "sell", 11)):
+                order = {"side": side, "slot": NOON_S, "energy_kwh": "3", "price_ct": price_ct}
                 assert confirm(street.browser(name), "/market/orders", order).status_code == 303
             street.go_on_until(13)
-        write_registers(street.market.town.inbox / "first.csv", DAY, ANN=(5, 1), BOB=(2, 5), CID=(0, 0))
+        write_registers(street.market.town.inbox / "first.csv", DAY, ANN=(5, 2), BOB=(2, 5), CID=(0, 0))
         street._follow(morning_after(street.market, DAY))
         street._follow(write_due_invoices(street.market, JULY_5))
         yield street
@@ -63,7 +63,7 @@ def checked_proof(browser):
     """Return the proof of June, the genesis hash, and the result of checking it offline."""
     proof = decode(browser.get("/money/proof/2024-06").data, BillProof)
     genesis_hash = bytes.fromhex(
-        browser.get("/money/month/2024-06/check.json").json["result"]["genesis_hash"]
+        browser.get("/money/month/2024-06/check.json").json["verdict"]["genesis_hash"]
     )
     return proof, genesis_hash, check_proof(proof, genesis_hash)
 
@@ -72,7 +72,7 @@ def checked_proof(browser):
 def street(request, tmp_path_factory):
     """A street that bills both registers. A correction has added 10 kWh to each of Ann's."""
     with invoiced_street(tmp_path_factory.mktemp("registers"), request.param, BOTH) as street:
-        write_registers(street.market.town.inbox / "corrected.csv", DAY, ANN=(15, 11))
+        write_registers(street.market.town.inbox / "corrected.csv", DAY, ANN=(15, 12))
         street._follow(morning_after(street.market, JULY_5))
         street._follow(write_run(office_of(street.market)))
         yield street
@@ -80,7 +80,7 @@ def street(request, tmp_path_factory):
 
 @pytest.mark.parametrize(
     ("home", "registers_kwh", "traded"),
-    [("ann", (5, 1), {"bought_kwh": 3}), ("bob", (2, 9), {"sold_kwh": 3})],
+    [("ann", (5, 2), {"bought_kwh": 3}), ("bob", (2, 9), {"sold_kwh": 3})],
 )
 def test_the_invoice_and_its_table_follow_the_registers(street, home, registers_kwh, traded):
     folder = street.market.town.invoices
@@ -100,15 +100,15 @@ def test_a_correction_that_keeps_the_net_energy_is_invoiced_and_booked(street):
     export = make_export(date(2024, 7, 1), read_issued(folder), Receivables(folder), None)
     rows = [(row.net_cents, row.vat_cents, row.income_cents) for row in export.invoices if row.home == "ann"]
     assert correction.asked_cents == total_cents(10, 10)
-    assert "15.000 kWh consumption and 11.000 kWh feed-in in place of 5.000 kWh" in printed(correction)
-    assert rows == [(85, 17, -6), (200, 40, -60)]
+    assert "15.000 kWh consumption and 12.000 kWh feed-in in place of 5.000 kWh" in printed(correction)
+    assert rows == [(85, 17, -12), (200, 40, -60)]
     assert export.problems == []
 
 
 def test_the_proof_covers_both_registers(street):
     proof, genesis_hash, result = checked_proof(street.browser("ann"))
     assert (proof.format, result.wrong, result.unproven) == (5, [], [])
-    assert result.invoice_cents == total_cents(15, 11, bought_kwh=3)
+    assert result.invoice_cents == total_cents(15, 12, bought_kwh=3)
     last = proof.periods[-1]
     for other_wh in (UNSET, Int64Array(last.statement.two_way_wh.values[::-1])):
         altered = replace(last, statement=replace(last.statement, two_way_wh=other_wh))
@@ -119,7 +119,7 @@ def test_the_proof_covers_both_registers(street):
 def test_the_page_of_the_day_agrees_with_the_invoice(street):
     ann = street.browser("ann")
     share = ann.get(f"/money/day/{DAY}.json").json["on_invoice"]
-    assert share["total_nano"] == total_cents(15, 11, bought_kwh=3) * CENT_NANO
+    assert share["total_nano"] == total_cents(15, 12, bought_kwh=3) * CENT_NANO
     assert "kWh both in and out" in text_of(ann, f"/money/day/{DAY}")
 
 
@@ -132,12 +132,12 @@ def test_a_tariff_that_says_nothing_nets_and_the_invoice_says_how_much(tmp_path)
         statement = ann.get(f"/money/day/{DAY}/statement").json
         proposed = replace(town.tariff(), bill_both_registers=True)
         preview = _recent_bills(town, street.market.records, proposed, june(5))
-    assert issued.invoice.total_cents == total_cents(4, 0, bought_kwh=3)
-    assert "The meter counted 1.000 kWh more in each direction." in printed(issued)
+    assert issued.invoice.total_cents == total_cents(3, 0, bought_kwh=3)
+    assert "The meter counted 2.000 kWh more in each direction." in printed(issued)
     assert (proof.format, result.wrong) == (1, [])
     assert proof.periods[-1].statement.netted_wh is UNSET
     assert not {"netted_wh", "two_way_wh"} & statement.keys()
-    assert preview.after_cents - preview.before_cents == total_cents(3, 3)
+    assert preview.after_cents - preview.before_cents == total_cents(4, 4)
 
 
 async def test_each_day_follows_its_own_tariff_also_off_the_ledger(tmp_path):

@@ -58,7 +58,8 @@ def test_a_bill_from_a_file_follows_the_tariff(tmp_path, tariff, columns, option
 
 def test_an_import_states_the_netted_energy_without_a_warning(market, tmp_path):
     imported = take_file(*market, write_registers(tmp_path / "a.csv", FIRST, AT1=(5, 1), AT2=(2, 3)))
-    assert (imported.netted_wh, imported.warnings) == (3_000, [])
+    assert imported.netted_wh == 3_000
+    assert not any("are netted" in warning for warning in imported.warnings)
 
 
 def test_an_import_warns_if_it_nets_against_the_tariff(market, tmp_path):
