@@ -15,6 +15,7 @@ from chaincode.auction.errors import BookClosed, BookFull, OtherSide, TooManyOrd
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import PageOfSlot
 from chaincode.auction.records import Exposure, Order, Sealing, Side, Zone
+from chaincode.metering.errors import BeyondCapacity
 from chaincode.metering.records import OpenPeriod, Rule, Sharing
 from chaincode.registry.delegations import DelegateOrders
 from chaincode.registry.records import ClientId, HomeId
@@ -240,6 +241,16 @@ def test_a_family_cancels_and_amends_batched_orders_and_a_repeated_batch_orders_
     assert street.locked_nano() == 0
 
 
+def test_cancelling_a_batched_order_frees_the_home_s_connection(street, refused):
+    agent = street.agents[0]
+    street.batch({"h00": [(-MANDATE.limit_wh, 150)]})
+    refused(BeyondCapacity, street.ask, agent, 1, 150)
+    [order] = listed(street, "orders", Order)
+    street.cancel(street.homes[0], order)
+    street.ask(agent, MANDATE.limit_wh, 150)
+    assert street.exposure(agent).selling_wh == MANDATE.limit_wh
+
+
 def test_batched_and_single_orders_share_a_home_s_limit_of_orders(street, refused):
     for _ in range(19):
         street.bid(street.homes[0], 1, 200)
@@ -274,6 +285,18 @@ def test_batches_are_dropped_with_their_day(street):
     street.clear()
     street.advance_to(DAY_S + 10 * 86_400)
     assert [key for key in street.state()["auction"] if str(SLOT_S) in key] == []
+
+
+def test_an_archive_node_shows_batched_orders_and_trades_after_their_day_is_dropped(street):
+    street.keeps_dropped = True
+    street.bid(street.homes[0], 50, 250)
+    street.batch({"h00": BID, "h01": [(-120, 150)]})
+    street.clear()
+    exposures = listed(street, "exposures", Exposure)
+    street.advance_to(DAY_S + 10 * 86_400)
+    orders = listed(street, "orders", Order, limit=1)
+    assert [street.fill(order).energy_wh for order in orders] == [50, 70, 120]
+    assert listed(street, "exposures", Exposure, limit=1) == exposures
 
 
 @pytest.mark.long
