@@ -13,7 +13,8 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, Row, Table, delete, func, insert, select
 
-from chaincode.api.records import is_bearer
+from chaincode.api.records import MalformedRecord, decode, encode, is_bearer, organisation_of
+from chaincode.auction.batch_records import PlaceBatch, RowOrder
 from chaincode.registry.records import Client
 from market.read_model import database as tables
 from market.read_model.blocks import NOT_KEPT, BlockTransaction, ReadBlock, Reader
@@ -143,6 +144,18 @@ def entry_of(block: ReadBlock, call: BlockTransaction, signers: Mapping[str, str
     )
 
 
+def batched_orders(entry: IndexEntry, arguments: bytes) -> list[tuple[str, list[RowOrder]]]:
+    """Return a batch's rows, with party IDs in place of the homes' names; none for any other transaction."""
+    if entry.function != "auction:place_batch" or not entry.caller:
+        return []
+    try:
+        batch = decode(arguments, PlaceBatch)
+    except MalformedRecord:
+        return []
+    organisation = organisation_of(entry.caller)
+    return [(f"{organisation}.{name}", orders) for name, orders in batch.rows]
+
+
 def _is_foreign(state: Row[Any], ledger: Description) -> bool:
     """Tell whether the index belongs to another ledger, or has blocks that were lost in a restore."""
     is_ahead = ledger.engine == "solo" and state.height > ledger.height  # a network's gateway may only lag
@@ -165,7 +178,9 @@ def _listed(block: ReadBlock, signers: Mapping[str, str]) -> Iterator[tuple[Inde
         yield timers, _parties((), block.timers)
     for call in block.calls:
         entry = entry_of(block, call, signers)
-        terms = _parties((call.signed.arguments if call.signed else b"", call.result.data), call.events)
+        arguments = call.signed.arguments if call.signed else b""
+        homes = [encode(party_id) for party_id, _ in batched_orders(entry, arguments)]
+        terms = _parties((arguments, call.result.data, *homes), call.events)
         terms |= {entry.caller} - {""}
         if entry.refusal:
             terms |= {term_of(party_id, refused=True) for party_id in ("", *terms)}

@@ -16,7 +16,8 @@ from chaincode.api import Int64Array
 from market.portal.context import the_portal
 from market.portal.formats import as_cents, cent_sign
 from market.portal.language import gettext, locale
-from market.read_model.indexer import PARTY
+from market.read_model.indexer import PARTY, batched_orders
+from market.read_model.search import IndexEntry
 from market.tariffs.tariff import TariffError
 from market.town.heartbeat import read_heartbeat
 from network.describing.results import SCALES, TIMES_S
@@ -78,6 +79,22 @@ def _unpacked(name: str, value: object, depth: int) -> object:
         with suppress(ValueError):
             return list(Int64Array.unpack(value))
     return value
+
+
+def labelled_arguments(entry: IndexEntry, arguments: object) -> object:
+    """Return a transaction's decoded arguments, with field names for the bare numbers in a batch's rows."""
+    if not isinstance(arguments, dict):
+        return arguments
+    rows = [
+        {
+            "party_id": party_id,
+            "side": ["buy" if energy_wh > 0 else "sell" for energy_wh, _ in orders],
+            "energy_wh": [abs(energy_wh) for energy_wh, _ in orders],
+            "price_nano_per_wh": [price for _, price in orders],
+        }
+        for party_id, orders in batched_orders(entry, msgspec.json.encode(arguments))
+    ]
+    return arguments | {"rows": rows} if rows else arguments
 
 
 def field_text(name: str, value: object) -> str:
@@ -190,7 +207,7 @@ def _currency() -> str:
 
 
 WORDS: Final = (
-    *(field_text, field_label, is_binary, plain, is_party),
+    *(field_text, field_label, is_binary, plain, is_party, labelled_arguments),
     *(cents, per_kwh, count, rounded, size, moment, since),
 )
 """The functions available to templates."""

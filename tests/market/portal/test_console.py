@@ -16,6 +16,7 @@ import msgspec
 import pytest
 from jsonschema import Draft202012Validator
 
+from chaincode.auction.batch_records import PlaceBatch
 from chaincode.auction.records import SlotStatus
 from chaincode.governance.messages import AnyAction, Upgrade
 from chaincode.transactive.circle_records import Fate
@@ -33,7 +34,7 @@ from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
 from market.service.views import open_views
 from tests.market.portal.conftest import PASSWORD, copy_of, with_ledger
-from tests.market.portal.consortium import HOSTILE, OWED_NANO, make_consortium
+from tests.market.portal.consortium import HOSTILE, OWED_NANO, client_of, make_consortium
 from tests.market.portal.support import signed_in
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 
@@ -487,6 +488,25 @@ def test_without_consent_a_home_is_not_searched_and_its_bills_can_be_checked(con
         assert console.auditor.get(f"/money/day/{console.day}/check.json").json["verdict"]
     finally:
         console.home.post("/home/consent", data={"purpose": ["devices", "trading", "balance", "support"]})
+
+
+def test_a_batch_is_found_under_its_homes_and_shows_their_orders_with_units(console):
+    portal = console.portal
+    batch = PlaceBatch(
+        market_id=portal.town.settings.market_id,
+        slot_start_s=portal.slots_of(portal.today()).stop,
+        rows=[("home0002", [(-1_345, 82_500)]), (HOSTILE, [])],
+    )
+    with client_of(portal, portal.town.member("utility")) as client:
+        sent = client.submit("auction:place_batch", batch)
+    index_blocks(portal)
+    assert sent.tx_id in console.auditor.get("/console/explorer.json?q=home0002").text
+    assert sent.tx_id not in console.auditor.get("/console/explorer.json?q=home0001").text
+    path = f"/console/blocks/{sent.height}/{sent.index}"
+    page = console.auditor.get(path).text
+    assert re.search(r"town\.home0002.*sell.*>1\.345 kWh.*>8\.25 ct/kWh", page, re.DOTALL)
+    assert "<script>alert" not in page
+    assert console.auditor.get(f"{path}.json").json["arguments"]["rows"][0][1] == [[-1_345, 82_500]]
 
 
 def test_pages_say_so_while_the_ledger_or_a_database_is_away(sign_in, portal, tmp_path):
