@@ -125,3 +125,9 @@ class BatchIndex(Record, frozen=True, kw_only=True):
     positions: dict[str, list[str]] = field(default_factory=dict)
     orders: int = 0
     bids: int = 0
+
+
+def order_id_after(first_id: str, count: int) -> str:
+    """Return the ID of the batched order that comes `count` places after a batch's first one."""
+    height, _, index = first_id.partition(".")
+    return f"{height}.{int(index) + count}"

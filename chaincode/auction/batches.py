@@ -15,7 +15,7 @@ from chaincode.api import keys as api_keys
 from chaincode.api.records import encode, split_party
 from chaincode.api.versions import ORDER_BATCHES
 from chaincode.auction import guests, keys
-from chaincode.auction.batch_records import FIRST_INDEX, BatchFills, BatchIndex, OrderBatch
+from chaincode.auction.batch_records import FIRST_INDEX, BatchFills, BatchIndex, OrderBatch, order_id_after
 from chaincode.auction.messages import OrderRef
 from chaincode.auction.records import (
     BatchedPart,
@@ -53,7 +53,7 @@ class StoredRow(NamedTuple):
         for place in self.places:
             if energy_wh := batch.energy_wh[place]:
                 order = Order(
-                    order_id=keys.order_id_after(batch.first_order_id, place),
+                    order_id=order_id_after(batch.first_order_id, place),
                     party_id=party_id,
                     terms=terms_of(energy_wh, batch.price_nano_per_wh[place]),
                     position=f"{batch.position}.{place:04d}",
@@ -174,7 +174,7 @@ def find_order(ctx: Context, ref: OrderRef) -> BatchedOrder | None:
     ]
     begun = [batch for batch in of_block if batch.first_order_id <= ref.order_id]
     for row in rows_of(begun[-1:]):
-        if ref.order_id < keys.order_id_after(row.batch.first_order_id, row.places.stop):
+        if ref.order_id < order_id_after(row.batch.first_order_id, row.places.stop):
             own = {order.order_id: BatchedOrder(order, row.batch, place) for place, order in row.orders()}
             return own.get(ref.order_id)
     return None

@@ -9,7 +9,8 @@ from msgspec.structs import replace
 from chaincode.api import Context, Page, Record
 from chaincode.api import keys as api_keys
 from chaincode.api.state import MAX_PAGE, Overlay, State
-from chaincode.auction import batches, keys, slots
+from chaincode.auction import batches, slots
+from chaincode.auction.batch_records import order_id_after
 from chaincode.auction.messages import PageOfSlot
 from chaincode.auction.records import Exposure, Order
 
@@ -23,7 +24,7 @@ def page_of_orders(ctx: Context, request: PageOfSlot) -> Page[Order]:
     unread = [
         batch
         for batch in batches.load_batches(ctx, *where)
-        if keys.order_id_after(batch.first_order_id, len(batch.energy_wh)) > last_id
+        if order_id_after(batch.first_order_id, len(batch.energy_wh)) > last_id
     ]
     orders = (order for row in batches.rows_of(unread) for _, order in row.orders())
     following = ((order.order_id, order) for order in orders if order.order_id > last_id)

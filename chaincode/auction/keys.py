@@ -13,12 +13,6 @@ def order_id(position: Position) -> str:
     return f"{keys.number(position.height)}.{position.index:06d}"
 
 
-def order_id_after(first_id: str, count: int) -> str:
-    """Return the ID of the batched order that comes `count` places after a batch's first one."""
-    height, _, index = first_id.partition(".")
-    return f"{height}.{int(index) + count}"
-
-
 def market(market_id: str) -> str:
     """`market/<market>`."""
     return keys.join("market", market_id)

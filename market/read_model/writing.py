@@ -9,8 +9,7 @@ from sqlalchemy import Connection
 
 from chaincode.accounts.records import CreditLimit
 from chaincode.api.records import organisation_of
-from chaincode.auction.batch_records import BatchRef
-from chaincode.auction.keys import order_id_after
+from chaincode.auction.batch_records import BatchRef, order_id_after
 from chaincode.auction.messages import (
     BookCleared,
     BookSettled,

@@ -3,20 +3,22 @@
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterable, Sequence
+from typing import Final
 
 from chaincode.api import AlreadyExists, Mandate
 from chaincode.api.versions import ORDER_BATCHES
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS, MAX_ROWS, BatchResult, PlaceBatch, Row
-from chaincode.auction.errors import BookClosed
 from chaincode.auction.records import OrderTerms, Side
 from chaincode.registry.delegations import DelegateOrders, HomeIds
 from chaincode.registry.records import Mandates
 from market.service.duties.orders import summarise_orders
 from market.service.duties.sessions import ASKED_AT_ONCE, client_ids_of, mandates_of
 from market.service.market import Market, in_turns
-from market.town.agenda import DutyResult
-from network.client import Refused
+from market.town.agenda import INCOMPLETE, DutyResult
+from network.client import ClientError, Refused
 from wattloom.logs import log
+
+UNANSWERED: Final = "unanswered"
 
 
 async def uses_batches(market: Market) -> bool:
@@ -72,7 +74,11 @@ async def send_batches(
             rows = []
     if rows:
         placed += await _send(market, slot_start_s, rows, refused)
-    return summarise_orders(placed + refused.total(), placed, refused, places=MAX_BATCHED_ORDERS)
+    unanswered = refused.pop(UNANSWERED, 0)
+    results = [summarise_orders(placed + refused.total(), placed, refused, places=MAX_BATCHED_ORDERS)]
+    if unanswered:
+        results.append(DutyResult(f"the ledger has not confirmed {unanswered} orders", INCOMPLETE))
+    return DutyResult.join(results)
 
 
 def _bought_wh(terms: OrderTerms) -> int:
@@ -85,9 +91,11 @@ async def _send(market: Market, slot_start_s: int, rows: list[Row], refused: Cou
     try:
         result = (await market.utility.submit("auction:place_batch", batch, BatchResult)).result
     except Refused as refusal:
-        if refusal.code != BookClosed.code:
-            raise
         refused[refusal.code] += sum(len(orders) for _, orders in rows)
+        return 0
+    except ClientError as error:  # the next batch may get through
+        log.warning("a batch of orders got no answer", reason=str(error))
+        refused[UNANSWERED] += sum(len(orders) for _, orders in rows)
         return 0
     for faulty in result.refusals:
         if faulty.code != AlreadyExists.code:  # the service had sent that home's row before a restart

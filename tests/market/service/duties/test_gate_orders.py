@@ -25,6 +25,7 @@ from market.town.agenda import INCOMPLETE, Duty
 from market.town.clock import LiveClock
 from market.town.folder import SETTINGS, Town
 from market.town.settings import with_kind
+from network.client import NotSubmitted
 from tests.market.service.town import FIRST, HOMES, make_town, opened, start_s
 from wattloom.health import State
 from wattloom.supervision import running
@@ -165,6 +166,27 @@ async def test_the_portal_s_book_shows_the_batched_orders_that_were_not_cancelle
     with closing(open_views(town)) as database:
         [level] = Views(database).order_levels("town", NOON_S)
     assert (level.side, level.orders, level.energy_wh) == (Side.SELL, 1, 300)
+
+
+async def test_a_batch_without_an_answer_does_not_keep_the_next_one_back(town, monkeypatch):
+    async def bids():
+        for home in ("ann", "bob"):
+            yield home, [OrderTerms(side=Side.BUY, energy_wh=50, price_nano_per_wh=150_000)]
+
+    async with opened(town) as market:
+        await delegated_mandates(market, ["ann", "bob"])
+        submit = market.utility.submit
+
+        async def lose_first(function, batch, kind):
+            if batch.rows[0][0] == "ann":
+                raise NotSubmitted("no gateway answers")
+            return await submit(function, batch, kind)
+
+        monkeypatch.setattr("market.service.duties.order_batches.MAX_ROWS", 1)
+        monkeypatch.setattr(market.utility, "submit", lose_first)
+        result = await send_batches(market, NOON_S, bids())
+        assert (result.status, result.note) == (INCOMPLETE, "the ledger has not confirmed 1 orders")
+        assert list(await read_exposures(market, NOON_S)) == ["town.bob"]
 
 
 def test_status_recommends_batches_only_to_a_large_market_without_them(town, tmp_path):
