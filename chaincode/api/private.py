@@ -180,8 +180,8 @@ class Private(Record, Generic[T], frozen=True, kw_only=True):
     def erase_overwritten(ctx: Context, key: str) -> bool:
         """Erase the values that a key has held under rules 7 or later, and that no record holds any more.
 
-        Call it after `put` or `delete`. One transaction or timer handles up to 500 values. The result is
-        False if more are left for a later call.
+        Call it after `put` or `delete`. It takes effect when the transaction or timer ends, and handles up to
+        500 values. The result is False if more are left for a later call.
         """
         call = ctx.private_call
         if call is None:
@@ -193,10 +193,8 @@ class Private(Record, Generic[T], frozen=True, kw_only=True):
             if call.overwritten_count == MAX_OVERWRITTEN:
                 return False
             call.remove_from_index(ctx.contract, key, payload_id)
-            others = (ctx.overlay.get(ctx.contract, other) for other in call.keys_of(payload_id))
-            entry = _current_entry(ctx, payload_id)
-            if entry is not None and not any(has_field(other, payload_id) for other in others):
-                _erase(ctx, entry, ctx.block_time_s, None)
+            if not _is_in_a_record(ctx, call, payload_id):
+                call.unused_ids.add(payload_id)
         return True
 
     def is_erased(self, ctx: Context) -> bool:
@@ -228,13 +226,26 @@ def _erase(ctx: Context, entry: PrivateEntry, at_s: int, private: Private[Any] |
     sent = ctx.private_call.sent.get(entry.payload_id) if ctx.private_call else None
     if sent is not None and sent.is_repeated:
         is_new_value = any(private is argument for argument in sent.fields)
-        # A later time makes no sense for a value that is already erased, so it is meant for the new one.
-        if not is_new_value and not (sent.was_erased and at_s > ctx.block_time_s):
+        # A later time makes no sense for a value that is already gone, so it is meant for the new one.
+        was_gone = sent.was_erased or sent.was_replaced
+        if not is_new_value and not (was_gone and at_s > ctx.block_time_s):
             sent.erase_earlier_at_s.append(at_s)  # `finish_call` decides
             return
         sent.erase_at_s.append(at_s)
     if entry.erase_at_s is None or at_s < entry.erase_at_s:
         _save(ctx, replace(entry, erase_at_s=at_s))
+
+
+def _is_in_a_record(ctx: Context, call: PrivateCall, payload_id: str) -> bool:
+    records = (ctx.overlay.get(ctx.contract, key) for key in call.keys_of(payload_id))
+    return any(has_field(record, payload_id) for record in records)
+
+
+def _is_replaced(ctx: Context, call: PrivateCall, entry: PrivateEntry | None) -> bool:
+    """Tell whether a value waits for its erasure, and has left all records that held it."""
+    if entry is None or entry.erase_at_s is None or entry.is_erased(ctx.block_time_s):
+        return False
+    return any(call.keys_of(entry.payload_id)) and not _is_in_a_record(ctx, call, entry.payload_id)
 
 
 def index_fields(ctx: Context, call: PrivateCall, key: str, record: Record) -> None:
@@ -246,7 +257,10 @@ def index_fields(ctx: Context, call: PrivateCall, key: str, record: Record) -> N
 
 
 def finish_call(ctx: Context, call: PrivateCall) -> list[str]:
-    """Settle the values that a call has received again; return the IDs of those that it stores as erased."""
+    """Settle a call's overwritten and repeated values; return the IDs of those that it stores as erased."""
+    for payload_id in sorted(call.unused_ids):
+        if unused := _current_entry(ctx, payload_id):
+            _erase(ctx, unused, ctx.block_time_s, None)
     lost = []
     for payload_id, sent in call.sent.items():
         entry = decode(ctx.private_entries[payload_id], PrivateEntry)
@@ -254,7 +268,8 @@ def finish_call(ctx: Context, call: PrivateCall) -> list[str]:
         earlier_s = min(sent.erase_earlier_at_s, default=None)
         if earlier_s is not None and not is_stored:
             entry = replace(entry, erase_at_s=min(earlier_s, entry.erase_at_s or earlier_s))
-        elif earlier_s == ctx.block_time_s:  # the earlier value is gone, and its deadline with it
+        elif earlier_s == ctx.block_time_s or (is_stored and sent.was_replaced):
+            # The earlier value is gone, and its deadline with it.
             entry = replace(entry, erase_at_s=min(sent.erase_at_s, default=None))
         _save(ctx, entry)
         if is_stored and entry.is_erased(ctx.block_time_s):
@@ -307,7 +322,8 @@ def _record(ctx: Context, private: Private[Any]) -> None:
     entry = _current_entry(ctx, private.payload_id)
     was_erased = entry is not None and entry.is_erased(ctx.block_time_s)
     if call is not None:
-        sent = call.sent.setdefault(private.payload_id, SentValue(entry is not None, was_erased))
+        sent = SentValue(entry is not None, was_erased, _is_replaced(ctx, call, entry))
+        sent = call.sent.setdefault(private.payload_id, sent)
         sent.fields.append(private)
         if was_erased:  # it comes back only if the call stores it
             sent.erase_earlier_at_s.append(ctx.block_time_s)

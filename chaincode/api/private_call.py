@@ -17,12 +17,14 @@ class SentValue:
     ----------
     is_repeated : whether an earlier call has brought the same payload
     was_erased : whether that earlier value had been erased before this call
+    was_replaced : whether it was waiting for its erasure, and no record held it any more
     fields : the argument's own objects. An equal field from the state stands for the earlier value.
     erase_at_s, erase_earlier_at_s : the times at which the new value, and the earlier one, are to be erased
     """
 
     is_repeated: bool
     was_erased: bool
+    was_replaced: bool
     fields: list[object] = field(default_factory=list)
     erase_at_s: list[int] = field(default_factory=list)
     erase_earlier_at_s: list[int] = field(default_factory=list)
@@ -47,9 +49,11 @@ class PrivateCall:
         self.sent: dict[str, SentValue] = {}
         self.index = Overlay(state)
         self.overwritten_count = 0
+        self.unused_ids: set[str] = set()  # erased when the call ends, unless it stores them again
 
     def add_to_index(self, contract: str, key: str, payload_id: str) -> None:
         """Note that a key holds a payload."""
+        self.unused_ids.discard(payload_id)
         for row in _rows(contract, key, payload_id):
             self.index.put(LEDGER, row, encode(_Place(key=key)))
 

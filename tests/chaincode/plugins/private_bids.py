@@ -58,6 +58,13 @@ def purge(ctx: Context, lot: Lot) -> Progress:
     return Progress(is_done=Private.erase_overwritten(ctx, lot.key))
 
 
+@bids.transaction()
+def archive(ctx: Context, lot: Lot) -> None:
+    bid = ctx.state.get(lot.key, Bid)
+    purge(ctx, lot)
+    ctx.state.put("bid/archived", bid)
+
+
 @bids.query()
 def read(ctx: Context, lot: Lot) -> Price:
     return ctx.state.get(lot.key, Bid).prices[0].read(ctx, Price)

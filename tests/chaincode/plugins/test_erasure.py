@@ -43,6 +43,34 @@ def test_a_repeated_bid_survives_the_later_erasure_of_the_one_that_it_replaces(l
     assert standing(ledger) == 100
 
 
+def test_a_bid_that_returns_before_its_replaced_copy_is_erased_stays(ledger):
+    for nano in (100, 110, 100):
+        ledger.submit(ANN, "bids:revise", bid_of(nano, erase_earlier_at_s=ledger.time_s + DAY_S))
+    ledger.advance_to(ledger.time_s + 2 * DAY_S)
+    assert standing(ledger) == 100
+    assert len(ledger.payloads) == 1
+
+
+def test_a_deadline_stays_if_a_record_still_holds_the_value_or_it_is_not_stored_again(ledger):
+    ledger.submit(ANN, "bids:store", bid_of(100, erase_at_s=ledger.time_s + DAY_S))
+    ledger.submit(ANN, "bids:store", bid_of(110, erase_at_s=ledger.time_s + DAY_S))
+    ledger.submit(ANN, "bids:store", bid_of(110, key="bid/b"))
+    ledger.submit(ANN, "bids:withdraw", bid_of(100, key="bid/c"))
+    assert len(ledger.payloads) == 2
+    ledger.advance_to(ledger.time_s + DAY_S)
+    assert ledger.payloads == {}
+
+
+def test_an_overwritten_value_stays_if_the_call_then_stores_it_under_another_key(ledger):
+    for nano in (100, 110):
+        ledger.submit(ANN, "bids:store", bid_of(nano, salt=None))
+    ledger.submit(ANN, "bids:archive", Lot())
+    assert standing(ledger, "bid/archived") == 110
+    assert len(ledger.payloads) == 1
+    ledger.submit(ANN, "bids:purge", Lot(key="bid/archived"))
+    assert ledger.payloads == {}
+
+
 def test_a_repeated_bid_has_its_own_deadline(ledger):
     start_s = ledger.time_s
     for days in (1, 2):
