@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from network.application import rules
 from network.application.build_log import edited_builds
-from network.application.rules import installed_rules
 from network.cometbft.engine_process import NodeRuns, NodeUnreadable
 from network.consortium.audit import audit_node, audit_rpc
 from network.consortium.layout import NetworkFolder, NodeFolder
@@ -59,7 +59,7 @@ def _naming_edits(folder: Path) -> Iterator[None]:
     try:
         yield
     except LedgerRejected as difference:
-        what = "; ".join([difference.what, *edited_builds(folder, installed_rules())])
+        what = "; ".join([difference.what, *edited_builds(folder, rules.installed_rules())])
         raise LedgerRejected(height=difference.height, what=what) from difference
 
 
