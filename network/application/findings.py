@@ -2,8 +2,9 @@
 
 from collections.abc import Mapping
 
+from network.application import rules
 from network.application.build_log import describe_risk
-from network.application.rules import PluginRejected, installed_rules
+from network.application.rules import PluginRejected
 
 
 def plugin_findings(plugins: Mapping[str, int]) -> list[str]:
@@ -11,7 +12,7 @@ def plugin_findings(plugins: Mapping[str, int]) -> list[str]:
     if not plugins:
         return []
     try:
-        book = installed_rules()
+        book = rules.installed_rules()
     except PluginRejected as error:
         return [f"the linter did not run, because {error}"]
     sentences = []
