@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from flask import Flask
 
-from market.agents.orders.demand import FEWEST_SCENARIOS
+from market.agents.forecast.next_slot import FEWEST_SCENARIOS
 from market.households.household import Household
 from market.office.homes.order_status import OrderStatus, order_statuses
 from market.portal.context import own_household, the_portal
@@ -55,6 +55,10 @@ def order_words(status: OrderStatus) -> tuple[str, str]:
             gettext("Your agent places no orders, because you have paused it."),
         ),
         OrderStatus.AT_HOME: (gettext("has agreed; the agent runs at home"), ""),
+        OrderStatus.LEARNING: (
+            gettext("has agreed, but the devices are newly connected"),
+            gettext("Your agent places no orders until it has watched your devices for a whole day."),
+        ),
         OrderStatus.TOO_FEW_READINGS: (
             gettext("has agreed, but has too few readings"),
             gettext(

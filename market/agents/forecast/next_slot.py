@@ -10,10 +10,13 @@ from typing import Final
 import numpy as np
 
 from market.agents.agent import Agent
-from market.agents.forecast.forecasts import SUN_MEMORY
+from market.agents.forecast.forecasts import SUN_MEMORY, ForecastProfile
 from market.agents.plan.appliances import expected_kwh
 from market.homes.checks import FloatArray
 from market.units import WH_PER_KWH
+
+FEWEST_SCENARIOS: Final = 3
+"""An agent that has fewer scenarios places no orders."""
 
 USE_MEMORY: Final = 0.65
 """The exponent with which today's ratio to an earlier day's use carries over to an hour later."""
@@ -37,6 +40,27 @@ def measured_wh(agent: Agent, start_s: int) -> tuple[float, float] | None:
     return energy.load_wh * slot_s / energy.heard_s, energy.sun_wh * slot_s / energy.heard_s
 
 
+def past_scenarios_kwh(
+    profile: ForecastProfile, row: int, starts: range, *, is_live: bool
+) -> tuple[FloatArray, FloatArray]:
+    """Return a home's earlier use and generation at these times of day, (D, H) each; NaN where unknown.
+
+    One day of telemetry replaces all meter readings, which do not tell use, sun and battery apart. Until
+    there are enough such days, each also counts as if it had passed one slot earlier and one slot later.
+    """
+    rows = slice(row, row + 1)
+    [loads_kwh], [suns_kwh] = profile.past_days(starts, rows)
+    known_days = np.isfinite(loads_kwh).all(axis=1).sum()
+    if not is_live or known_days >= FEWEST_SCENARIOS:
+        return loads_kwh, suns_kwh
+    for shift_s in (-starts.step, starts.step):
+        shifted = range(starts.start + shift_s, starts.stop + shift_s, starts.step)
+        [shifted_loads_kwh], [shifted_suns_kwh] = profile.past_days(shifted, rows)
+        loads_kwh = np.vstack([loads_kwh, shifted_loads_kwh])
+        suns_kwh = np.vstack([suns_kwh, shifted_suns_kwh])
+    return loads_kwh, suns_kwh
+
+
 def need_scenarios_kwh(agent: Agent, present_s: int, start_s: int) -> FloatArray:
     """Return equally likely values of a home's use less generation in the slot from `start_s`, (D,).
 
@@ -47,12 +71,12 @@ def need_scenarios_kwh(agent: Agent, present_s: int, start_s: int) -> FloatArray
         return np.zeros(0)
     slot_s = agent.ledger.calendar.slot_s
     starts = range(present_s, start_s + slot_s, slot_s)
-    row = agent.learned.row
-    [loads_kwh], [suns_kwh] = profile.past_days(starts, slice(row, row + 1))
+    is_silent = agent.household.home in agent.learned.expected.silent
+    measured = None if is_silent else measured_wh(agent, present_s)
+    loads_kwh, suns_kwh = past_scenarios_kwh(profile, agent.learned.row, starts, is_live=measured is not None)
     load_kwh, sun_kwh = loads_kwh[:, -1], suns_kwh[:, -1]
     appliances_kwh = expected_kwh(agent.runs, starts)
-    is_silent = agent.household.home in agent.learned.expected.silent
-    if not is_silent and (measured := measured_wh(agent, present_s)) is not None:
+    if measured is not None:
         used_kwh = max(measured[0] / WH_PER_KWH - appliances_kwh[0], 0.0)
         shone_kwh = max(measured[1] / WH_PER_KWH, 0.0)
         hours = (start_s - present_s) / 3_600

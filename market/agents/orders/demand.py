@@ -11,7 +11,7 @@ from market.agents.batch import planning_inputs
 from market.agents.control.levels import HorizonPrices
 from market.agents.control.steadying import steers_battery
 from market.agents.control.targets import SlotTargets
-from market.agents.forecast.next_slot import measured_wh, need_scenarios_kwh
+from market.agents.forecast.next_slot import FEWEST_SCENARIOS, measured_wh, need_scenarios_kwh
 from market.agents.forecast.outlook import forecast_homes, refresh_forecasts
 from market.agents.ledger import Exchange
 from market.agents.orders.calls import called_battery_kwh, within_promise_kwh
@@ -23,9 +23,6 @@ from market.homes.isolation import each_apart
 from market.households.devices import DeviceState
 from market.units import WH_PER_KWH
 from wattloom.logs import log
-
-FEWEST_SCENARIOS: Final = 3
-"""An agent that knows fewer earlier days places no orders."""
 
 PRICE_LEVELS: Final = (np.arange(16) + 0.5) / 16
 """The price levels at which a battery's best power is found."""

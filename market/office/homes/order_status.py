@@ -6,8 +6,8 @@ from enum import StrEnum
 
 import numpy as np
 
-from market.agents.forecast.history import expected_of, in_chunks
-from market.agents.orders.demand import FEWEST_SCENARIOS
+from market.agents.forecast.history import DayForecast, expected_of, in_chunks, recent_days
+from market.agents.forecast.next_slot import FEWEST_SCENARIOS, past_scenarios_kwh
 from market.agents.store import Plan
 from market.households.consent import Purpose
 from market.households.household import Household
@@ -27,6 +27,7 @@ class OrderStatus(StrEnum):
     NO_CONSENT = "no-consent"
     PAUSED = "paused"
     AT_HOME = "at-home"
+    LEARNING = "learning"
     TOO_FEW_READINGS = "too-few-readings"
     NOT_BEGUN = "not-begun"
     NO_KEY = "no-key"
@@ -50,14 +51,16 @@ def order_statuses(
     hosted = [home for home in homes if home.home not in statuses]
     without_key = refused_homes(town) | {name for name in noted_homes(town) if key_fault(town, name)}
     next_s = calendar.start_of(now_s) + calendar.slot_s
+    next_slot = range(next_s, next_s + 1, calendar.slot_s)
     for chunk in in_chunks(hosted):
-        profile, silent = expected_of(calendar, records, chunk, today)
-        known_days = np.zeros(len(chunk))
-        if profile is not None:
-            load_kwh, _ = profile.past_days(range(next_s, next_s + 1, calendar.slot_s))
-            known_days = np.isfinite(load_kwh).sum(axis=(1, 2))
-        for home, days in zip(chunk, known_days, strict=True):
-            if days < FEWEST_SCENARIOS:
+        forecast = expected_of(calendar, records, chunk, today)
+        live_days = recent_days(calendar, records, chunk, now_s)
+        for row, home in enumerate(chunk):
+            is_silent = home.home in forecast.silent
+            is_heard = home.allows(Purpose.DEVICES) and any(day.load_wh for day in live_days[row].values())
+            if home.is_flexible and is_silent and is_heard:
+                statuses[home.home] = OrderStatus.LEARNING
+            elif not _has_scenarios(forecast, row, next_slot, is_live=is_heard and not is_silent):
                 statuses[home.home] = OrderStatus.TOO_FEW_READINGS
             elif not home.takes_part(today):
                 statuses[home.home] = OrderStatus.NOT_BEGUN
@@ -65,10 +68,17 @@ def order_statuses(
                 statuses[home.home] = OrderStatus.NO_KEY
             else:
                 plan = records.plans(home.home).get(home.home)
-                steers = home.is_flexible and home.home not in silent
+                steers = home.is_flexible and not is_silent
                 # The plan of the present slot may still be in the making.
                 statuses[home.home] = _by_plan(plan, next_s - 2 * calendar.slot_s, steers=steers)
     return statuses
+
+
+def _has_scenarios(forecast: DayForecast, row: int, starts: range, *, is_live: bool) -> bool:
+    if forecast.profile is None:
+        return False
+    loads_kwh, _ = past_scenarios_kwh(forecast.profile, row, starts, is_live=is_live)
+    return bool(np.isfinite(loads_kwh).sum() >= FEWEST_SCENARIOS)
 
 
 def _by_settings(home: Household, today: date, *, for_staff: bool) -> OrderStatus | None:

@@ -90,8 +90,15 @@ def test_a_battery_makes_up_for_a_cloud_to_keep_a_sale(ledger):  # noqa: F811
     assert agent.open_slots[at(12)].net_wh == pytest.approx(-800, abs=1)
 
 
+@pytest.mark.parametrize("days", [1, 2])
+@pytest.mark.parametrize("battery", [None, BATTERY])
+def test_a_home_orders_as_soon_as_telemetry_has_replaced_its_meter_readings(ledger, days, battery):  # noqa: F811
+    agent = agent_in(11, ledger, replace(PLAIN, battery=battery), days=days)
+    assert pytest.approx(-1_500) in list(wanted_wh(agent, 11))
+
+
 def test_an_agent_does_not_order_with_too_few_days_or_a_stale_plan(ledger):  # noqa: F811
-    assert len(wanted_wh(agent_in(18, ledger, days=2), 18)) == 0
+    assert len(wanted_wh(agent_in(18, ledger, days=2, source=Source.METER), 18)) == 0
     assert len(wanted_wh(agent_in(17, ledger), 18)) == 0
 
 

@@ -11,11 +11,13 @@ from chaincode.auction.records import Slot
 from market.agents.forecast.history import counted_days
 from market.households.consent import Consent, Purpose
 from market.households.household import Household
+from market.households.readings import Reading, Source
 from market.office.homes.importing import import_homes, one_row
 from market.office.homes.order_status import order_statuses
 from market.service.run import run
 from market.town.periods import FOR_EVER_S, with_days
 from market.town.readings.file_import import take_file
+from tests.market.agents.support import BATTERY
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
 
 MOVED_IN = date(2024, 5, 10)
@@ -96,6 +98,16 @@ def test_an_agent_waits_for_three_days_of_readings(town, records):
     assert status_of_bob(town, records, start_s(OPENS)) == "too-few-readings"
     import_days(town, records, [22])
     assert status_of_bob(town, records, start_s(OPENS)) == "not-begun"
+
+
+@pytest.mark.parametrize(("hours", "status"), [(5, "learning"), (24, "not-begun")])
+def test_an_agent_that_begins_to_steer_needs_only_one_day_of_telemetry(town, records, hours, status):
+    state_residence(town, records, "bob")
+    import_days(town, records, [20, 21, 22])
+    records.change_household("bob", battery=BATTERY)
+    live = Reading(net_wh=[700] * hours, load_wh=[700] * hours, sun_wh=[0] * hours)
+    records.put_readings(start_s(OPENS - timedelta(days=1)), {"bob": live}, source=Source.LIVE)
+    assert status_of_bob(town, records, start_s(OPENS)) == status
 
 
 def test_staff_learn_of_a_pause_only_with_consent(town, records):
