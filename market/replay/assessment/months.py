@@ -19,6 +19,8 @@ from market.replay.town import DAYS_BEFORE
 SLOT_LENGTHS_S: Final = (900, 1_800, 3_600)
 FEWEST_HOMES: Final = 2
 MAX_HOMES: Final = 10_000
+MAX_HISTORY_GAPS: Final = 3
+"""Incomplete days that a home's history may have. It serves only the forecasts, and is not billed."""
 
 CompleteDays = Mapping[str, Mapping[date, MeterDay]]
 """The days without gaps, by meter ID."""
@@ -75,7 +77,8 @@ def select_months(found: MeterFile, zone: tzinfo) -> Selection:
 
     first = calendar.day(found.start_s)
     count = (calendar.day(found.end_s - 1) - first).days + 1
-    candidates = [_largest_part(complete, month, calendar) for month in by_month(first, count)]
+    after_history = by_month(first + timedelta(days=DAYS_BEFORE), count - DAYS_BEFORE)
+    candidates = [_largest_part(complete, month, calendar) for month in after_history]
     months = [month for month in candidates if month is not None]
     _require_market(found, months)
     homes_left_out = {meter: fault.problem for meter, fault in faults.items()}
@@ -103,23 +106,36 @@ def _largest_part(complete: CompleteDays, month: Sequence[date], calendar: SlotC
     days: Sequence[date] = []
     meters: list[str] = []
     for first, end in combinations(range(len(month) + 1), 2):
-        rows = np.flatnonzero(is_complete[:, first : DAYS_BEFORE + end].all(axis=1))
+        history_gaps = (~is_complete[:, first : DAYS_BEFORE + first]).sum(axis=1)
+        has_all_days = is_complete[:, DAYS_BEFORE + first : DAYS_BEFORE + end].all(axis=1)
+        rows = np.flatnonzero(has_all_days & (history_gaps <= MAX_HISTORY_GAPS))
         if len(rows) >= FEWEST_HOMES and len(rows) * (end - first) > len(meters) * len(days):
             days = month[first:end]
             meters = [all_meters[row] for row in rows]
     if not days:
         return None
-    history = [[complete[meter][day] for day in _history_of(days[0])] for meter in meters]
     assessed = [[complete[meter][day] for day in days] for meter in meters]
     return Month(
         calendar,
         days,
         meters,
-        history_wh=np.array([np.concatenate([day.net_wh for day in row]) for row in history]),
+        history_wh=np.array([_history_wh(complete[meter], days[0], calendar) for meter in meters]),
         net_wh=np.array([np.concatenate([day.net_wh for day in row]) for row in assessed]),
         two_way_wh=np.array([np.concatenate([_two_way_wh(day) for day in row]) for row in assessed]),
         estimated_slots=sum(int((day.quality == Quality.ESTIMATED).sum()) for row in assessed for day in row),
     )
+
+
+def _history_wh(complete: Mapping[date, MeterDay], first: date, calendar: SlotCalendar) -> Ints:
+    """Return a home's net energy before `first`; the nearest complete day replaces an incomplete one."""
+    history = _history_of(first)
+    known = [day for day in history if day in complete]
+    days_wh = []
+    for day in history:
+        _, nearest = min((abs(other - day), other) for other in known)
+        # The lengths differ if the clocks change on one of the two days.
+        days_wh.append(np.resize(complete[nearest].net_wh, len(calendar.slots_of(day))))
+    return np.concatenate(days_wh)
 
 
 def _two_way_wh(day: MeterDay) -> Ints:
@@ -150,7 +166,7 @@ def _require_market(found: MeterFile, months: Sequence[Month]) -> None:
 
 def _days_left_out(first: date, count: int, months: Sequence[Month]) -> dict[date, str]:
     assessed = {day for month in months for day in month.days}
-    history = {day for month in months for day in _history_of(month.days[0])}
+    history = _history_of(first + timedelta(days=DAYS_BEFORE))
     days = (first + timedelta(days=number) for number in range(count))
     return {
         day: "history for the forecasts" if day in history else "gaps in the readings on or near these days"
@@ -163,7 +179,7 @@ def _with_gaps(complete: CompleteDays, months: Sequence[Month]) -> dict[str, str
     """Return the reason for each meter that is missing from some months."""
     gaps: dict[str, list[str]] = {}
     for month in months:
-        needed = [*_history_of(month.days[0]), *month.days]
+        needed = [*month.days, *_history_of(month.days[0])]
         for meter in sorted(complete.keys() - set(month.meters)):
             gap = next(day for day in needed if day not in complete[meter])
             gaps.setdefault(meter, []).append(f"{month.days[0]:%Y-%m} (readings are missing on {gap})")

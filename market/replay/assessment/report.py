@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from market.data.meter_file import MeterFile
+from market.data.meter_file import NO_REGISTERS, MeterFile
 from market.local_time import local_time
 from market.office.customers.home_table import write_table
 from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
@@ -87,6 +87,12 @@ def assess_file(
     cautions = ["The prices are an example. Name your own tariff with --tariff."]
     if tariff_name:
         cautions = list(_tariff_cautions(tariff, found, selection))
+    if selection.homes_left_out:
+        all_meters = days_by_home.keys() | selection.homes_left_out.keys()
+        cautions.append(
+            f"The amounts leave out {len(selection.homes_left_out)} of the file's {len(all_meters)} homes "
+            "on some or all days. With all homes, savings and losses are probably higher."
+        )
     return Assessment(
         file=found.file.name,
         read_as=found.understood,
@@ -113,6 +119,8 @@ def assess_file(
 
 def _tariff_cautions(tariff: Tariff, found: MeterFile, selection: Selection) -> Iterator[str]:
     yield from no_prices(tariff)
+    if tariff.bill_both_registers and any(home.may_be_behind_meter for home in found.homes):
+        yield f"The tariff bills both registers, but a meter's {NO_REGISTERS}."
     if selection.months[0].days[0] < tariff.valid_from:
         yield f"The tariff begins on {tariff.valid_from}. Earlier days are billed at its first prices."
     if selection.months[-1].days[-1] > (tariff.valid_until or date.max):

@@ -91,14 +91,23 @@ def test_todays_bills_and_the_saving_by_sharing_follow_from_the_meters(tmp_path,
 
 
 def test_the_report_names_what_it_left_out_and_keeps_meter_ids_as_text(tmp_path):
-    write_meters(tmp_path, is_missing=lambda meter, day: meter == "AT3" and day.day == 25)
+    write_meters(tmp_path, is_missing=lambda meter, day: meter == "AT3" and day.day == 29)
     assessed(tmp_path)
     page = (tmp_path / "assessment.html").read_text("utf-8")
     assert "2026-03-21 to 2026-03-28: history" in page
-    assert "Meter AT3: left out of 2026-03 (readings are missing on 2026-03-25)" in page
+    assert "Meter AT3: left out of 2026-03 (readings are missing on 2026-03-29)" in page
+    assert "leave out 1 of the file&#39;s 3 homes" in page.partition("<figure")[0]
     assert "<b>$x$" not in page
     rows = csv.DictReader((tmp_path / "assessment.csv").read_text("utf-8-sig").splitlines())
     assert {row["meter"]: row["days"] for row in rows} == {"'=1+1": "1", "<b>$x$": "1", "AT3": "0"}
+
+
+def test_the_report_warns_if_it_nets_against_the_tariff(tmp_path):
+    write_meters(tmp_path)
+    file = tmp_path / "meters.csv"
+    file.write_text(file.read_text().replace("import_kwh,export_kwh", "load_kwh,pv_kwh"))
+    report = assessed(tmp_path, TARIFF + "bill_both_registers: true\n")
+    assert any("use and generation are netted" in caution for caution in report["cautions"])
 
 
 def test_a_gap_of_one_home_costs_that_home_only_its_month(tmp_path):
@@ -108,9 +117,26 @@ def test_a_gap_of_one_home_costs_that_home_only_its_month(tmp_path):
     assert [(len(month.days), len(month.meters)) for month in found.months] == [(3, 3), (30, 2), (9, 3)]
 
 
+def test_a_gap_in_the_history_takes_the_nearest_day_and_changes_no_assessed_reading(tmp_path):
+    whole = selected(tmp_path, days=13).months[1]
+    found = selected(tmp_path, days=13, is_missing=lambda meter, day: (meter, day.day) == ("AT3", 29))
+    april = found.months[1]
+    expected_wh = whole.history_wh.copy()
+    row = whole.meters.index("AT3")
+    expected_wh[row, 5 * 24 : 5 * 24 + 23] = expected_wh[row, 4 * 24 : 4 * 24 + 23]
+    assert np.array_equal(april.net_wh, whole.net_wh)
+    assert np.array_equal(april.history_wh, expected_wh)
+
+
+@pytest.mark.parametrize(("first_day", "left_out"), [(24, []), (25, ["AT3"])])
+def test_a_home_may_lack_three_days_of_history(tmp_path, first_day, left_out):
+    found = selected(tmp_path, is_missing=lambda meter, day: meter == "AT3" and day.day < first_day)
+    assert list(found.homes_left_out) == left_out
+
+
 def test_a_gap_of_all_homes_shortens_the_month(tmp_path):
     found = selected(tmp_path, days=30, is_missing=lambda _, day: day == date(2026, 4, 2))
-    assert found.months[1].days[0] == date(2026, 4, 11)
+    assert found.months[1].days[0] == date(2026, 4, 3)
     assert "gaps" in found.days_left_out[date(2026, 4, 2)]
 
 
