@@ -41,7 +41,7 @@ from market.holds.declarations import PrivateTrade
 from market.local_time import local_time
 from market.tariffs.files import read_tariff
 from market.tariffs.sealed import digest_of, seal
-from market.units import NANO
+from market.units import NANO, WH_PER_KWH
 from network.client import AsyncClient
 from network.ledger_options import SETTINGS_FILE, LedgerOptions
 from wattloom.formats import read_stated
@@ -197,6 +197,17 @@ def settle_period(
     amounts = ledger.run(lambda client: settle(client, statements, keep=keep))
     typer.echo(f"{readings}: {measured.understood}")
     show_table(("home", "pays"), [(home, _amount(nano)) for home, nano in amounts.items()])
+    _warn_of_two_way_energy(statements)
+
+
+def _warn_of_two_way_energy(statements: Sequence[Statement]) -> None:
+    """Warn that the ledger's amounts are for net energy, although both registers are to be billed."""
+    energy_wh = sum(sum(statement.billed_two_way_wh) for statement in statements)
+    if energy_wh:
+        warn(
+            f"the ledger's amounts leave out {energy_wh / WH_PER_KWH:.3f} kWh of import and export in the "
+            "same slots; to bill them, use `wattloom bill invoices` instead of `wattloom bill collect`"
+        )
 
 
 def _counted_trades(file: Path, homes: Sequence[str], slots: range) -> list[PrivateTrade]:
@@ -219,7 +230,9 @@ def collect(folder: Statements, ledger: LedgerOptions, as_json: AsJson = False) 
     `wattloom bill received` takes the output of --json.
     """
     refuse_market_with_invoices(ledger, folder)
-    homes = sorted({each.party_id for each in _read_statements(folder)})
+    statements = _read_statements(folder)
+    _warn_of_two_way_energy(statements)
+    homes = sorted({statement.party_id for statement in statements})
     found = ledger.run(lambda client: make_collection(client, homes))
     if as_json:
         typer.echo(encode(found))

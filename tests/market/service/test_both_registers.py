@@ -16,18 +16,26 @@ from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.items import Receivables
 from market.billing.bills.proof import BillProof, check_proof
 from market.billing.invoicing.documents import invoices_of, read_issued
+from market.office.changes.change_log import command_user
 from market.office.invoice_runs.late_corrections import add_late_correction
 from market.office.invoice_runs.run import write_run
+from market.office.prices.price_corrections import billed_prices, plan_correction, save_correction
 from market.office.prices.tariff_preview import _recent_bills
+from market.portal.people.accounts import Role
+from market.service.duties.spot_prices import fetch_late_prices
+from market.town.clock import ReplayClock
 from market.town.readings.file_import import take_file
 from tests.market.billing.papers import printed
 from tests.market.office.invoice_runs.support import JULY_5, office_of
+from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.key_forms import confirm
 from tests.market.portal.request_street import CENT_NANO, DAY, NOON_S, TARIFF, request_street
 from tests.market.portal.stored_trades import text_of
 from tests.market.service.duties.invoiced_month import invoices_of as write_due_invoices
-from tests.market.service.duties.support import june, open_on, state, town_of
-from tests.market.service.town import morning_after, opened, write_registers
+from tests.market.service.duties.priced_days import spot
+from tests.market.service.duties.spot_market import publish
+from tests.market.service.duties.support import changed, june, open_on, state, town_of
+from tests.market.service.town import FIRST, morning_after, opened, start_s, write_registers
 
 pytestmark = pytest.mark.long
 
@@ -158,3 +166,37 @@ async def test_each_day_follows_its_own_tariff_also_off_the_ledger(tmp_path):
     assert issued.invoice.total_cents == total_cents(4 + 5 + 7, 1 + 3)
     assert issued.metered.netted_wh == 1_000
     assert issued.reconciliation.rounding_nano == 0
+
+
+async def test_a_quarter_bills_both_registers_at_late_and_corrected_prices(tmp_path):
+    """The ledger bills both days at the fallback of 10 cents."""
+    tariff = spot() + "\nfeed_in: [{cents_per_kwh: 6}]\nbill_both_registers: true\n"
+    days = [date(2024, 7, 31), date(2024, 8, 1)]
+    town = changed(town_of(tmp_path, *days, tariff), 'invoice_period = "month"', 'invoice_period = "quarter"')
+    async with opened(town, ReplayClock(start_s(days[0]) - 23 * 3_600)) as market:
+        for day in days:
+            write_registers(town.inbox / f"{day}.csv", day, AT1=(10, 4), AT2=(1, 0))
+            await morning_after(market, day)
+        publish(town, *days, prices=[300] * 24)
+        await fetch_late_prices(market)
+        await write_due_invoices(market, date(2024, 9, 5))
+        [price] = (price for price in billed_prices(town, market.records) if price.key.part == "feed_in")
+        cells = {"price": price.choice, "value": "16", "first": str(days[0]), "last": str(days[1])}
+        entry = town, market.records, cells, date(2024, 9, 5)
+        save_correction(*entry, digest=plan_correction(*entry).digest, by=command_user())
+        await write_run(office_of(market))
+    quarter, correction = invoices_of(town.invoices, "ann")
+    assert (quarter.metered.drawn_wh, quarter.metered.fed_in_wh) == (20_000, 8_000)
+    assert quarter.invoice.total_cents == 20 * 36 - 8 * 6
+    assert quarter.reconciliation.late_prices_nano == 20 * 20 * CENT_NANO
+    assert correction.asked_cents == -8 * 10
+    assert quarter.reconciliation.rounding_nano == correction.reconciliation.rounding_nano == 0
+
+
+def test_the_console_says_how_much_of_an_upload_is_netted(tmp_path):
+    file = write_registers(tmp_path / "day.csv", FIRST, ANN=(5, 2))
+    with request_street(tmp_path / "town") as street, file.open("rb") as upload:
+        accounts = street.portal.accounts
+        accounts.accept(accounts.invite(Role.STAFF, "", now_s=0), "clerk", PASSWORD, now_s=0)
+        page = street.browser("clerk").post("/office/readings", data={"file": upload}).text
+    assert "The tariff nets 2.00 kWh of import" in " ".join(page.split())

@@ -13,6 +13,7 @@ from chaincode.api.records import encode
 from chaincode.metering.records import GainCap, Period
 from chaincode.registry.records import Home
 from market.billing.bills.key import SharingKey, make_period
+from market.billing.invoicing.documents import read_issued
 from market.holds.declarations import PrivateTrade
 from market.studies.day.ledgers import AdjustableClock, BlockClock, SoloLedger
 from market.tariffs.files import read_tariff
@@ -244,3 +245,29 @@ def test_a_month_is_invoiced_and_corrected_by_one_command(town):
     ]
     assert (bills / f"{yesterday:%Y-%m}" / "bob-4.pdf").exists()
     assert "for the bank" not in invoice()
+
+
+@pytest.mark.long
+def test_both_registers_are_settled_invoiced_and_proven_and_collecting_warns(town):
+    folder, address, yesterday = town
+    command = command_on(folder, address)
+    (folder / "customers.yaml").write_text(CUSTOMERS.format(days=f"since: {yesterday}, until: {yesterday}"))
+    (folder / "both.yaml").write_text((folder / "tariff.yaml").read_text() + "bill_both_registers: true\n")
+    tariff = ("--tariff", folder / "both.yaml")
+    readings = write_readings(folder, yesterday, {"ann": (3, 2), "bob": (1, 0), "sun": (1, 1)})
+    readings.write_text(readings.read_text().replace("load_kwh,pv_kwh", "import_kwh,export_kwh"))
+    statements = folder / "statements"
+
+    settled = command("settle", readings, *tariff, "--period", yesterday, "--to", statements, by="grid")
+    collected = command("collect", statements, by="bank")
+    assert command("audit", statements, by="audit").count("right") == 3
+    options = ("--month", f"{yesterday:%Y-%m}", "--customers", folder / "customers.yaml")
+    options += ("--to", folder / "bills", "--bank", folder / "bank")
+    command("invoices", statements, *tariff, *options, by="grid")
+    cents = {issued.home: issued.invoice.total_cents for issued in read_issued(folder / "bills")}
+    assert cents == {"ann": 24 * (3 * 36 - 2 * 8), "bob": 24 * 36, "sun": 24 * (36 - 8)}
+    command("prove", statements / "ann.json", *tariff, "--to", folder / "proof.json", by="ann")
+    checked = run("check", folder / "proof.json", "--genesis", folder / "ledger" / "genesis.json")
+    assert "costs 22.08 EUR with VAT" in checked
+    assert "leave out 72.000 kWh" in settled
+    assert "leave out 72.000 kWh" in collected
