@@ -61,9 +61,9 @@ async def order_before(market: Market, at_s: int) -> None:
     due_s = order_time_s(slot.start_s, gate_closure_s)
     if due_s >= at_s or slot.start_s <= market.ordered_for_s:
         return
-    # Beside the agenda, `market.homes` may still be those of yesterday.
-    is_live = isinstance(market.clock, LiveClock)
-    homes = await asyncio.to_thread(market.records.households) if is_live else market.homes
+    homes = market.homes
+    if isinstance(market.clock, LiveClock) and market.settings.trading.kind == "peer-to-peer":
+        homes = await asyncio.to_thread(market.records.households)  # the agenda may still be at yesterday
     willing = [home for home in homes if home.agent_orders]
     if not willing:
         return
