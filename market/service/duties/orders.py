@@ -70,7 +70,9 @@ async def send_orders(
 
     await in_turns(starmap(place, takewhile(lambda _: TOO_LATE.isdisjoint(refused), orders)))
     displaced = await _count_displaced(market, orders[0][1].slot_start_s, placed) if placed else 0
-    result = summarise_orders(len(orders) - len(unsigned), len(placed) - displaced, refused, displaced)
+    result = summarise_orders(
+        len(orders) - len(unsigned), len(placed) - displaced, refused, displaced, places=MAX_ORDERS
+    )
     return with_left_out(result, without_key={*without_key, *unsigned}, unreadable=unreadable)
 
 
@@ -159,7 +161,7 @@ async def _count_displaced(market: Market, slot_start_s: int, placed: Sequence[R
 
 
 def summarise_orders(
-    wanted: int, in_book: int, refused: Counter[str], displaced: int = 0, *, places: int = MAX_ORDERS
+    wanted: int, in_book: int, refused: Counter[str], displaced: int = 0, *, places: int
 ) -> DutyResult:
     """Summarise a slot's orders; the result is incomplete if any came too late or found the book full."""
     if in_book == wanted:
