@@ -15,6 +15,7 @@ import typer
 from msgspec.structs import replace
 
 from benchmarks.page import PERFORMANCE, markdown, write_block
+from chaincode.auction.batch_records import MAX_ORDERS_OF_ROW
 from loadtest.generator.traffic import Traffic
 from loadtest.report import sizing, tables
 from loadtest.report.records import read_report
@@ -33,6 +34,9 @@ def size_tables(costs: sizing.Costs) -> dict[str, tables.Table]:
     town, hosted = costs.town, costs.hosted
     return {
         "towns": tables.town_sizes([size_town(Traffic(homes=each), town, hosted) for each in HOMES]),
+        "peers": tables.town_sizes(
+            [size_town(Traffic(homes=homes), town, costs.hosted_in("peer-to-peer")) for homes in HOMES[1:]]
+        ),
         "limits": tables.limits(find_limits(Traffic(homes=1), town, hosted)),
         "orders": tables.sizes([sizing.size_for(each, costs) for each in HOMES]),
     }
@@ -65,12 +69,20 @@ def main(
     ] = None,
     hosted: Annotated[Path | None, typer.Option(help="Output of `python -m benchmarks.town`.")] = None,
     live: Annotated[Path | None, typer.Option(help="Output of `python -m benchmarks.live_town`.")] = None,
+    batches: Annotated[
+        Path | None, typer.Option(help="Output of `python -m benchmarks.order_batches`.")
+    ] = None,
 ) -> None:
     """Write the costs and the guide's tables, and print the costs as JSON."""
     read = [read_report(each) for each in reports or ()]
     costs = sizing.costs_of(read)
+    if batches:
+        books = map(json.loads, batches.read_text(encoding="utf-8").splitlines())
+        order_cpu_s = max((book["taking_cpu_s"] + book["clearing_cpu_s"]) / book["orders"] for book in books)
+        costs = replace(costs, batched_cpu_s=round(MAX_ORDERS_OF_ROW * order_cpu_s, 5))
     if hosted and live:
-        costs = replace(costs, hosted=hosted_costs(hosted, live))
+        field = "peer_to_peer" if "books" in json.loads(live.read_bytes()) else "hosted"
+        costs = replace(costs, **{field: hosted_costs(hosted, live)})
     elif hosted or live:
         raise typer.BadParameter("give both --hosted and --live")
     sizing.OUR_COSTS.write_bytes(text := msgspec.json.format(msgspec.json.encode(costs)) + b"\n")

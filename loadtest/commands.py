@@ -5,7 +5,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 from shlex import quote
-from typing import Annotated, NoReturn
+from typing import Annotated, Literal, NoReturn
 
 import typer
 from msgspec.structs import asdict, replace
@@ -383,10 +383,16 @@ def size(
     as_json: AsJson = False,
     at_home_percent: AtHome = AT_HOME_PERCENT,
     views_a_day: Views = VIEWS_A_DAY,
+    kind: Annotated[
+        Literal["sharing", "peer-to-peer"],
+        typer.Option(
+            help="Kind of market. In a peer-to-peer market all homes order, hosted ones in batches."
+        ),
+    ] = "sharing",
 ) -> None:
     """Estimate the cores, memory and disk that a town needs, and where one ledger ends.
 
-    A second table is for homes that also place an order every quarter hour.
+    For a sharing community, a second table is for homes that also place an order every quarter hour.
     """
     reports = {path: read_report(path) for path in report or ()}
     for path, each in reports.items():
@@ -397,8 +403,8 @@ def size(
     costs = sizing.costs_of(list(reports.values()))
     shares = _traffic(1, at_home_percent, views_a_day)
     homes = homes or list(sizing.HOMES)
-    towns = [size_town(replace(shares, homes=each), costs.town, costs.hosted) for each in homes]
-    limits = find_limits(shares, costs.town, costs.hosted)
+    towns = [size_town(replace(shares, homes=each), costs.town, costs.hosted_in(kind)) for each in homes]
+    limits = find_limits(shares, costs.town, costs.hosted_in(kind))
     most = costs.most_homes(window_s)
     sizes = [sizing.size_for(each, costs, window_s) for each in homes]
     if as_json:
@@ -413,6 +419,9 @@ def size(
         "least one core.\nOne market ends at:"
     )
     show_table(*tables.limits(limits))
+    if kind == "peer-to-peer":
+        typer.echo("These figures include three orders of each home in every quarter hour.")
+        return
     typer.echo(f"If all homes also order every quarter hour within {window_s} s, a validator needs besides:")
     show_table(*tables.sizes(sizes))
     typer.echo(

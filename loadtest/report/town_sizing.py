@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from chaincode.auction.batch_records import MAX_BATCHED_ORDERS, MAX_ORDERS_OF_ROW
 from chaincode.transactive.masked_records import MAX_MASKED_HOMES
 from loadtest.generator.traffic import Activity, Traffic
 from loadtest.report.records import Kind, TownRun, TownStep, Usage
@@ -24,6 +25,10 @@ MAX_CORES: Final = 0.5
 
 SESSION_S: Final = 600
 """The time limit of a day-ahead session, s; no iteration starts after it."""
+
+BOOKS_A_DAY: Final = 96
+ORDERING_S: Final = 150
+"""The time in which the orders of a peer-to-peer book arrive, s."""
 
 LOOK_SHARE: Final = 1 / 3
 """The cost of reading a round (an event and a query) relative to planning a slot (six queries)."""
@@ -101,6 +106,24 @@ class TownCosts(Struct, frozen=True, kw_only=True):
     peer_bytes: Bytes
 
 
+class BookCosts(Struct, frozen=True, kw_only=True):
+    """What a validator spends on a home's orders in one book of a peer-to-peer market.
+
+    Attributes
+    ----------
+    batched_cpu_s : for a hosted home, by `benchmarks.order_batches`
+    single_cpu_s, single_disk_bytes : for an agent at home, which signs each order, by the scenario `orders`
+    """
+
+    batched_cpu_s: float
+    single_cpu_s: float
+    single_disk_bytes: float
+
+    def cpu_of(self, traffic: Traffic) -> float:
+        """Return the CPU seconds for a whole book."""
+        return (traffic.homes - traffic.agents) * self.batched_cpu_s + traffic.agents * self.single_cpu_s
+
+
 class HostedCosts(Struct, frozen=True, kw_only=True):
     """The resources that one hosted home uses per day, measured by `benchmarks.town` and `live_town`.
 
@@ -109,6 +132,7 @@ class HostedCosts(Struct, frozen=True, kw_only=True):
     cpu_s : of the service with its solo ledger and its workers: ticks, slots, session and bill
     memory_mb, home_memory_mb : the peak of all these, and what a home adds
     ledger_bytes, records_bytes, views_bytes : growth of the ledger, the utility's records, and the read model
+    book : None in a sharing community
     """
 
     cpu_s: float
@@ -117,6 +141,7 @@ class HostedCosts(Struct, frozen=True, kw_only=True):
     ledger_bytes: float
     records_bytes: float
     views_bytes: float
+    book: BookCosts | None = None
 
 
 class Needs(Struct, frozen=True, kw_only=True):
@@ -253,9 +278,15 @@ def needs_of(traffic: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[Se
         if server is Server.SERVICE:
             hosting_cores = homes * hosted.cpu_s / DAY_S
             memory_mb = _service_memory_mb(homes, costs, hosted)
+        book_cpu_s = 0.0
+        if server is Server.VALIDATOR and hosted.book is not None:
+            book_cpu_s = hosted.book.cpu_of(traffic)
+            day_bytes[server] += BOOKS_A_DAY * traffic.agents * hosted.book.single_disk_bytes
         found[server] = Needs(
-            cores=hosting_cores + max(own.cpu_of(traffic.busiest()), own.cpu_of(during)),
-            mean_cores=hosting_cores + own.cpu_of(mean),
+            cores=hosting_cores
+            + max(own.cpu_of(traffic.busiest()), own.cpu_of(during))
+            + book_cpu_s / ORDERING_S,
+            mean_cores=hosting_cores + own.cpu_of(mean) + book_cpu_s * BOOKS_A_DAY / DAY_S,
             memory_mb=10 * math.ceil(memory_mb / 10),
             disk_gb_a_year=round(365 * day_bytes[server] / 1e9, 1),
         )
@@ -295,6 +326,10 @@ def find_limits(shares: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[
         f"a gateway's {streams:,} streams for agents at home": most(lambda each: each.agents <= streams),
         **{f"half a core of the {server}": most(has_time(server)) for server in Server},
     }
+    if hosted.book is not None:
+        found["a book's batched orders, three for each hosted home"] = most(
+            lambda town: MAX_ORDERS_OF_ROW * (town.homes - town.agents) <= MAX_BATCHED_ORDERS
+        )
     near = (limit for limit in found.items() if limit[1] <= 10 * MAX_MASKED_HOMES)  # drop irrelevant ones
     return dict(sorted(near, key=lambda limit: limit[1]))
 

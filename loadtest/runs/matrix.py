@@ -29,7 +29,7 @@ def plan_matrix(validators: Sequence[int]) -> list[Setup]:
         *(setup_of("transfers", each) for each in validators),
         setup_of("transfers", usual, own_calls=True),
         setup_of("transfers", usual, small=True),
-        *(setup_of(scenario, usual) for scenario in ("orders", "sessions", "readings", "holds")),
+        *(setup_of(scenario, usual) for scenario in ("orders", "batches", "sessions", "readings", "holds")),
         setup_of("portal", 1),
     ]
 

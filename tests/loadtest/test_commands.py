@@ -1,3 +1,4 @@
+import json
 import subprocess
 import sys
 
@@ -67,6 +68,20 @@ def test_a_mistake_is_named_before_any_server_starts(arguments, sentence, tmp_pa
 def test_the_guide_shows_what_the_calculator_says():
     guide = (ROOT / "docs/how-to/operator/capacity.md").read_text()
     assert all(markdown(*table) in guide for table in size_tables(our_costs()).values())
+
+
+def test_a_peer_to_peer_market_needs_more_disk_and_most_if_its_agents_run_at_home():
+    def validator_gb(options):
+        printed = CliRunner().invoke(app, f"size 1000 --json {options}".split()).stdout
+        return json.loads(printed)["towns"][0]["servers"]["validator"]["disk_gb_a_year"]
+
+    def more_gb(at_home_percent):
+        town = f"--at-home-percent {at_home_percent}"
+        return validator_gb(f"{town} --kind peer-to-peer") - validator_gb(town)
+
+    more_bytes = our_costs().peer_to_peer.ledger_bytes - our_costs().hosted.ledger_bytes
+    assert more_gb(0) == pytest.approx(1_000 * 365 * more_bytes / 1e9, abs=0.11)
+    assert more_gb(10) > 2 * more_gb(0) > 0
 
 
 def test_the_matrix_has_every_scenario_and_every_size():
