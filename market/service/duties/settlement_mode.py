@@ -88,7 +88,7 @@ async def with_stand_ins(market: Market, period: OpenPeriod) -> OpenPeriod:
     if trading.kind != "peer-to-peer" or not trading.stand_ins:
         return period
     if (await market.utility.describe()).rules_version < NEIGHBOURS_STAND_IN:
-        log.warning(f"stand_ins has no effect until the members vote for rules {NEIGHBOURS_STAND_IN}")
+        log.warning("stand_ins has no effect until the members vote for rules %s", NEIGHBOURS_STAND_IN)
         return period
     return replace(period, stand_ins=True)
 
