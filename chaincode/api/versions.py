@@ -211,7 +211,6 @@ BUILT_IN_TIMERS_KEPT: Final = 7
 A book that settles after its bills pays for no energy twice, and a grid event's proof waits for its gate.
 """
 
-
 STORED_VALUES_KEPT: Final = 7
 """A private value that is sent again survives the erasure of the earlier one, and a duration is refused as
 the time of an erasure. A contract can erase the values that it has overwritten.
