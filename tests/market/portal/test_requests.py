@@ -120,7 +120,7 @@ def test_a_home_that_buys_and_sells_in_one_slot_is_warned_and_its_bill_explains_
     assert offer(bob, ask(ann, "0.3", "18", slot=later_s), "0.3", "9").status_code == 303
     assert offer(ann, ask(cid, "0.3", "18", slot=later_s), "0.3", "9").status_code == 303
     street.go_on_until(13)
-    assert ">12.625<" in cid.get(f"/market/book?slot={NOON_S}").text
+    assert ">12.62<" in cid.get(f"/market/book?slot={NOON_S}").text
     assert "1.00 kWh · 20.0 ct/kWh" in cid.get("/market/trades").text
 
     street.bill(DAY, ann=-0.6, bob=-0.4, cid=1)
