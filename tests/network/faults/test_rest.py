@@ -61,7 +61,7 @@ def test_a_transaction_and_a_timer_wake_a_network_that_a_strangers_marker_does_n
 
 def test_events_up_to_a_height_to_come_wake_the_network(home):
     height = at_rest(home).height + 3
-    assert list(home.events(height - 2, to_height=height, contract="nobody")) == []
+    assert list(home.events(height - 2, to_height=height, contract="escrow")) == []
     assert home.describe().height >= height
 
 
