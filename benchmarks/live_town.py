@@ -114,7 +114,7 @@ def run(
     return {"homes": homes, "minutes": minutes, **figures, "billed_homes": len(billed)}
 
 
-def set_up(path: str, homes: int, address: str, kind: str = "sharing") -> None:
+def set_up(path: str, homes: int, address: str, kind: Literal["sharing", "peer-to-peer"] = "sharing") -> None:
     """Create a market that opened two days ago. This runs in the release that is measured."""
     compile_solvers()  # a machine does that once, so it is not the service's cost
     now = datetime.now(UTC)
@@ -128,10 +128,13 @@ def set_up(path: str, homes: int, address: str, kind: str = "sharing") -> None:
         tariff="tariff.yaml",
         slot_minutes=15,
         address=address,
+        kind=kind,
+        batch_orders=kind == "peer-to-peer",
     )
     households = _households(homes)
     if kind == "peer-to-peer":
-        settings = town_settings.with_kind(settings, "peer-to-peer", batch_orders=True)
+        if hasattr(town_settings, "with_kind"):  # `--source` is release 0.7.0, whose template has no `kind`
+            settings = town_settings.with_kind(settings, kind, batch_orders=True)
         households = [replace(home, agent_orders=True) for home in households]
     town = Town.create(Path(path), settings, now_s=opened_s)
     mixed_town.write_tariff(town.path, days=8, first=now.date() - timedelta(days=4), zone=zone)

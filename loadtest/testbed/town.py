@@ -73,6 +73,7 @@ def make_town(servers: Servers, traffic: Traffic) -> NoonTown:
     now_s = int(time.time())
     offset_min = (NOON_S - now_s % DAY_S + now_s % SLOT_S) // 60
     zone = f"{'-' if offset_min < 0 else '+'}{abs(offset_min) // 60:02d}:{abs(offset_min) % 60:02d}"
+    place = Membership(servers.authorities[HOMES_OF], CHAIN_ID, servers.addresses, servers.ca_pem)
     settings = TEMPLATE.substitute(
         organisation=HOMES_OF,
         chain_id=CHAIN_ID,
@@ -80,8 +81,8 @@ def make_town(servers: Servers, traffic: Traffic) -> NoonTown:
         tariff="tariff.yaml",
         slot_minutes=SLOT_S // 60,
         address=servers.addresses[0],
+        network=place.parameters(),
     )
-    place = Membership(servers.authorities[HOMES_OF], CHAIN_ID, servers.addresses, servers.ca_pem)
     town = Town.create(servers.path / "town", settings, now_s=now_s, membership=place)
     today = town.settings.calendar.day(now_s)
     assume_tariff(str(EXAMPLE_TARIFF), town.path / "tariff.yaml", today - timedelta(days=LOAD_DAYS), zone)

@@ -2,14 +2,14 @@
 
 import math
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 from itertools import product
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import Any, Final
 
 import yaml
 from msgspec.structs import replace
@@ -41,7 +41,7 @@ from market.tariffs.times import Validity
 from market.town.agenda import Duty, events_of
 from market.town.folder import SETTINGS, SIMULATED, Town
 from market.town.membership import Membership, membership
-from market.town.settings import TEMPLATE, MarketKind, SettingsError, with_kind
+from market.town.settings import TEMPLATE, MarketKind, SettingsError
 from wattloom.logs import log
 
 START_HOUR: Final = 9
@@ -107,6 +107,7 @@ def open_town(
     batch_orders: bool = False,
     battery_kwh: float = BATTERY.capacity_kwh,
     meter_only: bool = False,
+    settings: Mapping[str, object] | None = None,
 ) -> Replayed:
     """Open the replay town at `path`, or create it from the measured homes in `data`.
 
@@ -115,6 +116,7 @@ def open_town(
     get certified meters. If its `kind` is peer-to-peer, all homes let their agents order.
     Solar homes get a battery of `battery_kwh`, unless that is 0. With `meter_only`, homes without a battery
     send no live data, so their agents know only the meter readings of earlier days.
+    `settings` are further parameters for a new `market.toml`; see `SettingsTemplate.substitute`.
 
     A new town that shares a network is given its place there by `join`, for the time at which it opens;
     `pick` chooses its homes from all.
@@ -157,9 +159,10 @@ def open_town(
         households = [home if home.battery else _without_live_data(home) for home in households]
     if kind == "peer-to-peer":
         households = [replace(each, agent_orders=True, orders_follow_sharing=True) for each in households]
+    parameters = {"kind": kind, "batch_orders": batch_orders, **(settings or {})}
     with whole_folder(path) as folder:
         made = Replayed(
-            _make(folder, whole, tariff, first, place, kind=kind, batch_orders=batch_orders),
+            _make(folder, whole, tariff, first, place, parameters),
             houses,
             whole,
             first,
@@ -288,9 +291,7 @@ def _make(
     tariff: str,
     first: date,
     place: Membership | None,
-    *,
-    kind: MarketKind,
-    batch_orders: bool,
+    parameters: Mapping[str, Any],
 ) -> Town:
     settings = TEMPLATE.substitute(
         organisation="town" if place is None else place.authority.organisation,
@@ -299,12 +300,12 @@ def _make(
         tariff="tariff.yaml",
         slot_minutes=measured.slot_s // 60,
         address="127.0.0.1:7460",
+        network=None if place is None else place.parameters(),
+        **parameters,
     )
     opens_s = day_start_s(first - timedelta(days=1), measured.zone) + START_HOUR * 3600
     now_s = opens_s if place is None else int(time.time())  # certificates are checked against this time
-    town = Town.create(
-        path, with_kind(settings, kind, batch_orders=batch_orders), now_s=now_s, membership=place
-    )
+    town = Town.create(path, settings, now_s=now_s, membership=place)
     assume_tariff(tariff, path / "tariff.yaml", first, town.settings.time_zone)
     return town
 

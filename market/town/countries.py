@@ -5,6 +5,8 @@ from decimal import Decimal
 from string import Template
 from typing import Final, Literal, NamedTuple
 
+from market.town.settings_template import SettingsTemplate
+
 EXAMPLE_PRICES: Final = "an example; put your own prices here"
 """The `source` of a tariff that nobody has edited yet."""
 
@@ -53,7 +55,7 @@ LINE_NAMES: Final = {
 }
 """What invoices call the lines of a simple tariff."""
 
-ON_DEMAND_TEMPLATE: Final = Template("""\
+ON_DEMAND_TEMPLATE: Final = SettingsTemplate("""\
 # A community that supplies its members in full, such as a vZEV; see docs/how-to/utility/communities.md
 
 organisation = "$organisation"         # the community's name on the ledger
@@ -61,9 +63,8 @@ chain_id = "$chain_id"             # the ledger's name
 time_zone = "$time_zone"   # time zone of the market; choose it before the first start
 tariff = "$tariff"        # the grid operator's prices, fees and VAT
 sharing = "sharing.yaml"      # the price of the community's own energy, and how it is shared
-
-[ledger]
-address = "$address"    # where pages and commands reach the ledger, which runs inside the service
+$language
+$ledger
 
 [day]
 on_demand = true              # nothing is billed until you ask for it, so the program may rest for months
@@ -107,12 +108,6 @@ EXAMPLE_KEY: Final = """\
 rounds: [use]               # the surplus is shared in proportion to use
 inside_cents_per_kwh: 18    # what members pay, and producers get, for the community's own energy
 """
-
-
-def settings_in(country: CountryProfile, settings: str) -> str:
-    """Return the text of a new `market.toml` with a country's language."""
-    line = f'language = "{country.language}"               # of invoices, unless a member has another\n'
-    return settings.replace("\n[ledger]", f"{line}\n[ledger]", 1)
 
 
 def example_tariff(template: Template, country: CountryProfile | None, time_zone: str, today: date) -> str:

@@ -33,13 +33,14 @@ from market.tariffs.history import TariffHistory, require_clock
 from market.tariffs.stored_prices import StoredPrices
 from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
-from market.town.membership import GATEWAY_CA, Membership
+from market.town.membership import Membership
 from market.town.modes import mode_of
 from market.town.periods import HomesEdit, NameTaken, PeriodChange
 from market.town.records import Records
 from market.town.records.changes import Transaction
 from market.town.refusals import ChangeRefused, RefusalReason
 from market.town.settings import MailSettings, SettingsError, parse_settings, read_settings
+from market.town.settings_template import GATEWAY_CA
 from network.consortium.layout import ADMIN_NAME
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
@@ -128,7 +129,8 @@ class Town:
     def create(cls, path: Path, settings: str, *, now_s: int, membership: Membership | None = None) -> "Town":
         """Create a market folder with keys and an empty ledger; `settings` is the text of `market.toml`.
 
-        A `membership` puts it on a network instead, under its `Membership.market_authority`.
+        A `membership` puts it on a network instead, under its `Membership.market_authority`. The settings
+        must then be written with its `Membership.parameters`.
 
         Raises
         ------
@@ -136,9 +138,9 @@ class Town:
         """
         if path.exists() and any(path.iterdir()):
             raise SettingsError(f"{path}: is not empty; name a new folder")
-        if membership is not None:
-            settings = membership.settings(settings)
-        parse_settings(settings.encode(), path / SETTINGS)  # a refusal leaves no folder
+        parsed = parse_settings(settings.encode(), path / SETTINGS)  # a refusal leaves no folder
+        if membership is not None and not parsed.ledger.gateways:
+            raise SettingsError(f"{path / SETTINGS}: ledger.gateways: name the gateways of the network")
         files.make_folder(path)
         path.chmod(0o700)  # it will hold readings and accounts, and may have been there before
         TOWN_FOLDER.write(path)

@@ -5,17 +5,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-import msgspec
-
 from chaincode.api.versions import MARKET_CAS_LIMITED
 from identity.certificates import Authority
 from identity.credentials import load_roots
 from market.town.settings import SettingsError
+from market.town.settings_template import GATE_CLOSURE_MINUTES, NetworkParameters
 from network.client import Client, ClientError
 from network.consortium.gateways import ASK_S, gateway_addresses, gateway_roots
 from network.consortium.layout import NetworkFolder
-
-GATEWAY_CA = "tls-ca.pem"
 
 CLEARING_TAKES_S = 4
 """Time allowed to clear an order book between its gate closure and its slot, s; a later clearing is void."""
@@ -46,17 +43,10 @@ class Membership:
             return self.authority.issue_market_authority()
         return self.authority
 
-    def settings(self, text: str) -> str:
-        """Return the text of `market.toml`, changed to use the network instead of its own ledger."""
-        before, _, rest = text.partition("[ledger]\n")
-        _, _, after = rest.partition("\n[day]")
-        closure = f"gate_closure_minutes = {min(60, max(5, CLEARING_TAKES_S * self.pace // 60))} "
-        after = after.replace("gate_closure_minutes = 5 ", closure)
-        gateways = msgspec.json.encode(list(self.gateways)).decode().replace(",", ", ")
-        return (
-            f"{before}[ledger]                      # of a network: the next gateway serves when one fails\n"
-            f'gateways = {gateways}\ngateway_ca = "{GATEWAY_CA}"\n\n[day]{after}'
-        )
+    def parameters(self) -> NetworkParameters:
+        """Return the parameters that put a new `market.toml` on this network."""
+        clearing_minutes = CLEARING_TAKES_S * self.pace // 60
+        return NetworkParameters(self.gateways, min(60, max(GATE_CLOSURE_MINUTES, clearing_minutes)))
 
 
 def membership(network: Path, organisation: str) -> Membership:

@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import Final
 
 from identity import files
-from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TEMPLATE, CountryProfile, example_tariff, settings_in
+from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TEMPLATE, CountryProfile, example_tariff
 from market.town.folder import SETTINGS, Town
-from market.town.settings import OFFICIAL_TEMPLATE, TEMPLATE, SettingsError
+from market.town.settings import OFFICIAL_TEMPLATE, TEMPLATE, MarketKind, SettingsError
+from market.town.settings_template import NetworkParameters
 
 LEDGER_ADDRESS: Final = "127.0.0.1:7460"
 
@@ -30,6 +31,9 @@ def first_settings(
     organisation: str = "town",
     chain_id: str = "town",
     ledger_address: str = LEDGER_ADDRESS,
+    network: NetworkParameters | None = None,
+    kind: MarketKind = "sharing",
+    batch_orders: bool = False,
 ) -> str:
     """Return the text of a new market's `market.toml`."""
     if is_official:
@@ -38,15 +42,17 @@ def first_settings(
         template = ON_DEMAND_TEMPLATE
     else:
         template = TEMPLATE
-    text = template.substitute(
+    return template.substitute(
         organisation=organisation,
         chain_id=chain_id,
         time_zone=time_zone,
         tariff="tariff.yaml",
-        slot_minutes=15,
         address=ledger_address,
+        network=network,
+        language=country.language if country else None,
+        kind=kind,
+        batch_orders=batch_orders,
     )
-    return settings_in(country, text) if country else text
 
 
 def write_example_prices(town: Town, country: CountryProfile | None, *, has_tariff: bool = False) -> None:

@@ -20,6 +20,7 @@ from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
 from market.meter.addresses import Address, ServiceAddress
 from market.tariffs.spot import is_loopback
 from market.town.portal_settings import LegalSettings, SignOnSettings, StaffSettings
+from market.town.settings_template import SettingsTemplate
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
 from wattloom.logs import log
@@ -451,7 +452,16 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
         return self.calendar.slots_of(day)
 
 
-TEMPLATE: Final = Template("""\
+_OWN_LEDGER: Final = """\
+[ledger]
+address = "$address"    # where homes and commands reach the ledger, which runs inside the service
+# For a network of several organisations, name its gateways instead:
+# gateways = ["node.north.example:7460", "node.south.example:7460"]
+# gateway_ca = "tls-ca.pem"\
+"""
+
+TEMPLATE: Final = SettingsTemplate(
+    """\
 # The market of a community, run by its utility. Start it with: wattloom market serve FOLDER
 
 organisation = "$organisation"         # the utility's name on the ledger
@@ -461,18 +471,14 @@ tariff = "$tariff"   # a published tariff, or a file beside this one; see docs/r
 # sharing = "sharing.yaml"   # the sharing key; by use if left out; see docs/how-to/utility/tariffs.md
 slot_minutes = $slot_minutes             # 15, 30 or 60: as your meters count
 credit = 500                  # how much a home may owe, for each month of its invoice period
-# co2_g_per_kwh = 200         # what the grid's energy emits; the portal then tells homes what they avoid
-
-[ledger]
-address = "$address"    # where homes and commands reach the ledger, which runs inside the service
-# For a network of several organisations, name its gateways instead:
-# gateways = ["node.north.example:7460", "node.south.example:7460"]
-# gateway_ca = "tls-ca.pem"
+$co2_g_per_kwh # what the grid's energy emits; the portal then tells homes what they avoid
+$language
+$ledger
 
 [day]                         # times of day, in the market's time zone
 session = "12:00"             # homes plan tomorrow together
 bills = "08:00"               # yesterday is shared among neighbours and billed
-invoices_on = 5               # day of the month on which the last month's invoices are written
+$invoices_on # day of the month on which the last month's invoices are written
 correct_spot_prices = true    # spot prices that come too late for a day's bills still count on the invoice
 invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/invoices.md
 # bill_closed_days_from = 2026-01-01  # invoice days before the first start, too, by the tariff
@@ -485,8 +491,8 @@ printed_reference = true      # customers quote the printed invoice number in th
 # approval_above = 100        # larger payouts, credits, write-offs and corrections need two people
 
 [trading]
-kind = "sharing"              # or "peer-to-peer": no rebate, and what homes do not trade costs the tariff
-coordination = "second-order" # how they find plans; "admm": slowly, on the ledger; "none": they only share
+$kind # $kind_comment
+$coordination # how they find plans; "admm": slowly, on the ledger; "none": they only share
 settlement = "metered"        # the tariff for metered energy, less a rebate; "firm": plans are binding trades
 cap_gains = true              # trades gain no more than the metered energy is worth: credit buys energy alone
 stand_ins = true              # peer-to-peer: neighbours cover missed trades, and you keep no charge for them
@@ -494,11 +500,11 @@ battery_resale = false        # true: batteries may buy from the grid to sell to
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
 mask_in_circles = true        # a faulty agent takes only its circle of about four out; members see each sum
 ask_live_balance = true       # families with a battery or a car are asked once whether these may follow it
-batch_orders = false          # true: a peer-to-peer market sends up to 1,000 homes' orders in one transaction
-gate_closure_minutes = 5      # until so long before delivery
+$batch_orders # true: a peer-to-peer market sends up to 1,000 homes' orders in one transaction
+gate_closure_minutes = $gate_closure_minutes      # until so long before delivery
 # hold_node = "../node"       # your hold node: bills leave out the private trades that are declared to it
 # backbone = "backbone.yaml"  # with a hold node: families make private trades on their pages
-# market = "north"            # in whose books agents order, for the homes that have chosen that
+$market # in whose books agents order, for the homes that have chosen that
 
 # [databases]                 # PostgreSQL instead of files in this folder; choose before you add homes
 # records = "postgresql://wattloom@localhost/records"
@@ -551,9 +557,11 @@ estimate_after_days = 3       # when their readings are so late, and in any case
 # sender = "energy@example.org"
 # user = "energy"             # its password stands in keys/mail.password
 # invoices_from = 2026-06-01  # e-mail the invoices and reminders that are written from this day on
-""")
+""",
+    own_ledger=_OWN_LEDGER,
+)
 
-OFFICIAL_TEMPLATE: Final = Template("""\
+OFFICIAL_TEMPLATE: Final = SettingsTemplate("""\
 # A community whose members keep their suppliers; see docs/how-to/utility/communities.md
 
 organisation = "$organisation"         # the community's name on the ledger
@@ -561,9 +569,8 @@ chain_id = "$chain_id"             # the ledger's name
 time_zone = "$time_zone"   # time zone of the market; choose it before the first start
 tariff = "$tariff"        # the prices of received and given energy, fees and VAT
 billing = "official-split"    # only shared energy is billed, as the grid operator has split it
-
-[ledger]
-address = "$address"    # where pages and commands reach the ledger, which runs inside the service
+$language
+$ledger
 
 [day]
 invoice_period = "quarter"    # or "month" or "year"; see docs/how-to/utility/invoices.md
@@ -600,16 +607,6 @@ feed_in:      # what they are paid for the energy that they give
 # fixed:      # for each member
 #   - {name: Membership, per_month: 1}
 """)
-
-
-def with_kind(text: str, kind: MarketKind, *, batch_orders: bool = False) -> str:
-    """Return the text of `TEMPLATE` for a kind of market."""
-    if batch_orders:
-        text = text.replace("batch_orders = false", "batch_orders = true ")
-    if kind == "sharing":
-        return text
-    line = 'kind = "peer-to-peer"         # what homes do not trade costs the tariff; or "sharing"'
-    return re.sub(r'(?m)^kind = "sharing".*$', line, text)
 
 
 def read_settings(file: Path) -> MarketSettings:

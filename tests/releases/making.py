@@ -37,11 +37,15 @@ def town(databases=None, kind="sharing"):
     template = replayed_town.TEMPLATE
     usual = template.template
     urls = "".join(f'{name} = "{url}"\n' for name, url in (databases or {}).items())
-    template.template = usual.replace("invoices_on = 5", "invoices_on = 2") + (
-        urls and f"[databases]\n{urls}"
-    )
+    template.template = usual + (urls and f"[databases]\n{urls}")
     made = replayed_town.open_town(
-        Path("town"), data, days=MEASURED_DAYS, tariff=str(data / "tariff.yaml"), most_homes=3, kind=kind
+        Path("town"),
+        data,
+        days=MEASURED_DAYS,
+        tariff=str(data / "tariff.yaml"),
+        most_homes=3,
+        kind=kind,
+        settings={"invoices_on": 2},
     )
     template.template = usual
     customers = CUSTOMERS.replace("  ann:", "  home0002:").replace("  bob:", "  home0001:")

@@ -13,7 +13,7 @@ from chaincode.auction.messages import ExposureRef
 from chaincode.auction.records import Exposure
 from market.billing.bills.statement import audit
 from market.portal.app import create_app
-from market.town.settings import TEMPLATE, with_kind
+from market.town.settings import TEMPLATE
 from tests.market.at_home.harness import pairing_code
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.request_street import DAY, NOON_S, request_street
@@ -115,8 +115,8 @@ async def test_a_guest_of_the_earlier_release_may_order_and_its_upgraded_auditor
     tmp_path, exported, monkeypatch
 ):
     def make_peer_to_peer_host(**values):
-        text = TEMPLATE.substitute(**values)
-        return with_kind(text, "peer-to-peer") if values["organisation"] == "north" else text
+        kind = "peer-to-peer" if values["organisation"] == "north" else "sharing"
+        return TEMPLATE.substitute(**values, kind=kind)
 
     monkeypatch.setattr("tests.market.service.two_markets.TEMPLATE", Mock(substitute=make_peer_to_peer_host))
     old = Installation(exported("8be2667"), SharedClock(tmp_path))

@@ -14,13 +14,15 @@ from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Pe
 from identity.certificates import Authority
 from market.town.agenda import DONE, WAITS, Duty
 from market.town.folder import SETTINGS, Town
-from market.town.membership import GATEWAY_CA, membership
+from market.town.membership import membership
+from market.town.settings_template import GATEWAY_CA
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
 from network.consortium.layout import NetworkFolder
 from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
 from network.ledger_options import LedgerOptions
 from tests.market.replay.days import JUNE, write_days
+from tests.market.town.editing import on_network
 from tests.network.clock import move_clock
 from tests.network.waiting import wait_for
 from tests.releases.shell import ask, attempt, run, serving, unpack
@@ -51,7 +53,7 @@ def move_to_network():
     solo, authority = read_solo(town.ledger()), Authority.load(town.keys / "ca")
     network_from_solo(solo, Path("net"), spec=with_free_ports(spec), authorities=[authority])
     place, settings = membership(Path("net"), "town"), town.path / SETTINGS
-    settings.write_text(place.settings(settings.read_text()))
+    settings.write_text(on_network(settings.read_text(), place))
     (town.path / GATEWAY_CA).write_bytes(place.gateway_ca)
     for file in town.path.glob("views.db*"):
         file.unlink()

@@ -5,8 +5,9 @@ from functools import cache
 
 from msgspec import inspect
 
-from market.town.countries import COUNTRIES, ON_DEMAND_TEMPLATE, settings_in
-from market.town.settings import OFFICIAL_TEMPLATE, TEMPLATE, MarketSettings
+from market.town.countries import COUNTRIES
+from market.town.new_market import first_settings
+from market.town.settings import MarketSettings
 from network.describing import docstrings
 from network.describing.records import struct_of
 from reference.fields import default_text, meaning_of, record_in, type_text, value_text
@@ -72,17 +73,9 @@ def _in_new_markets(section: str, field: inspect.Field) -> str:
 
 @cache
 def _new_markets() -> dict[str, MarketSettings]:
-    answers = {
-        "organisation": "town",
-        "chain_id": "town",
-        "time_zone": "UTC",
-        "tariff": "tariff.yaml",
-        "slot_minutes": 15,
-        "address": "127.0.0.1:7460",
-    }
     texts = {
-        "utility": TEMPLATE.substitute(answers),
-        "official split": settings_in(COUNTRIES["AT"], OFFICIAL_TEMPLATE.substitute(answers)),
-        "on demand": settings_in(COUNTRIES["CH"], ON_DEMAND_TEMPLATE.substitute(answers)),
+        "utility": first_settings(None, is_official=False, time_zone="UTC"),
+        "official split": first_settings(COUNTRIES["AT"], is_official=True, time_zone="UTC"),
+        "on demand": first_settings(COUNTRIES["CH"], is_official=False, time_zone="UTC"),
     }
     return {kind: parse_form(text.encode(), MarketSettings) for kind, text in texts.items()}

@@ -18,7 +18,7 @@ from market.commands.grid.desk import GridLedgerAccess
 from market.grid import operator, parsing
 from market.town.folder import GRID_OPERATOR, SETTINGS, Town
 from market.town.ledger import endpoint_of
-from market.town.membership import GATEWAY_CA
+from market.town.settings_template import GATEWAY_CA
 from market.units import NANO
 from network.client import AsyncClient, ClientError
 from network.ledger_options import LedgerOptions

@@ -22,7 +22,7 @@ from market.town.countries import COUNTRIES, CountryProfile
 from market.town.folder import Town
 from market.town.membership import Membership, membership, remote_membership
 from market.town.new_market import first_settings, write_example_prices
-from market.town.settings import MarketKind, with_kind
+from market.town.settings import MarketKind
 from network.client import ClientError
 from wattloom.terminal import fail, warn
 
@@ -115,10 +115,11 @@ def init(
         organisation=organisation,
         chain_id=organisation if place is None else place.chain_id,
         time_zone=time_zone,
+        network=None if place is None else place.parameters(),
+        kind=kind,
+        batch_orders=batch_orders,
     )
-    town = Town.create(
-        folder, with_kind(text, kind, batch_orders=batch_orders), now_s=int(time.time()), membership=place
-    )
+    town = Town.create(folder, text, now_s=int(time.time()), membership=place)
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
     if place is not None and not town.has_issuing_authority():
         warn(

@@ -36,12 +36,6 @@ MORNING: Final = "09:00"
 TIME_ZONE: Final = "Europe/Vienna"
 LOOK_S: Final = 0.1
 
-OWN_SETTINGS: Final = {
-    'coordination = "second-order"': 'coordination = "none"',
-    "invoices_on = 5 ": "invoices_on = 20",
-}
-"""Changes to the default settings: no joint planning, and late invoices so that the clerk can go first."""
-
 
 class _Size(msgspec.Struct, frozen=True):
     """The content of `practice.json`."""
@@ -75,9 +69,9 @@ class Practice:
             tariff="tariff.yaml",
             slot_minutes=60,
             address=ANY_PORT,
+            coordination="none",
+            invoices_on=20,  # late, so that the clerk can go first
         )
-        for usual, own in OWN_SETTINGS.items():
-            settings = settings.replace(usual, own.ljust(len(usual)))
         with whole_folder(path) as folder:
             Town.create(folder, settings, now_s=day_start_s(OPENS, time_zone(TIME_ZONE)))
             shutil.copyfile(Path(__file__).with_name("tariff.yaml"), folder / "tariff.yaml")

@@ -99,6 +99,7 @@ def town_on_a_network(path, clock, homes, *, rules_version=NEWEST_RULES):
             tariff="tariff.yaml",
             slot_minutes=60,
             address="",
+            network=place.parameters(),
         )
         town = Town.create(path / "town", text, now_s=now_s, membership=place)
         (town.path / "tariff.yaml").write_text(TARIFF)

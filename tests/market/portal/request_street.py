@@ -25,11 +25,11 @@ from market.town.agenda import Duty
 from market.town.clock import ReplayClock
 from market.town.folder import Town
 from market.town.ledger import running_ledger
-from market.town.settings import with_kind
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
 from tests.market.portal.key_forms import confirm
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, start_s
+from tests.market.town.editing import with_kind
 
 DAY = FIRST + timedelta(days=1)
 NOON_S = start_s(DAY) + 12 * 3_600

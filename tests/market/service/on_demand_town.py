@@ -43,7 +43,7 @@ def hand_in(market, day, kwh="0.5"):
 @pytest.fixture
 def town(tmp_path):
     names = {"organisation": "town", "chain_id": "town", "tariff": "tariff.yaml", "address": "127.0.0.1:0"}
-    settings = ON_DEMAND_TEMPLATE.substitute(names, time_zone="+01:00").replace(
+    settings = ON_DEMAND_TEMPLATE.substitute(**names, time_zone="+01:00").replace(
         "\n[ledger]", "slot_minutes = 60\n[ledger]"
     )
     town = Town.create(tmp_path, settings, now_s=start_s(APRIL))

@@ -37,11 +37,11 @@ from market.service.run import run
 from market.service.views import open_views
 from market.town.clock import ReplayClock
 from market.town.folder import Town
-from market.town.settings import with_kind
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
 from tests.market.replay.days import JUNE, TARIFF, write_days
 from tests.market.service.town import FIRST, OPENS, start_s
 from tests.market.service.two_markets import endpoint_at, towns
+from tests.market.town.editing import with_kind
 from wattloom.ports import free_address
 
 FEE = "  - {name: Grid, part: grid, energy_from: neighbours, cents_per_kwh: 4}\nfeed_in:"

@@ -81,7 +81,9 @@ async def network_market(path, root, *, holds_root=False):
             root, "valley", [gateway.address], tls.ca_pem, rules_version=3 if holds_root else 4
         )
         names = {"organisation": "town", "chain_id": "valley", "tariff": "tariff.yaml"}
-        text = TEMPLATE.substitute(names, time_zone="+01:00", slot_minutes=60, address="")
+        text = TEMPLATE.substitute(
+            **names, time_zone="+01:00", slot_minutes=60, address="", network=place.parameters()
+        )
         town = Town.create(path / "town", text, now_s=NOW_S, membership=place)
         (town.path / "tariff.yaml").write_text(TARIFF)
         town.add_homes(HOMES, now_s=NOW_S)

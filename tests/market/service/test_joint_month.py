@@ -50,6 +50,7 @@ def wattloom(*words):
 
 
 def make_town(network, name):
+    place = membership(network, name)
     settings = TEMPLATE.substitute(
         organisation=name,
         chain_id=SIMULATED,
@@ -57,9 +58,10 @@ def make_town(network, name):
         tariff="tariff.yaml",
         slot_minutes=60,
         address="",
+        network=place.parameters(),
     )
     now_s = int(time.time())
-    town = Town.create(network.parent / name, settings, now_s=now_s, membership=membership(network, name))
+    town = Town.create(network.parent / name, settings, now_s=now_s, membership=place)
     joint_homes.write_files(town.path, name)
     numbered = enumerate(joint_homes.homes_of(name))
     homes = [Household(home=home, meter=f"AT{number}", since=FIRST) for number, home in numbered]

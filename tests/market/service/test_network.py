@@ -33,6 +33,7 @@ def test_a_town_joins_a_network_under_its_organisations_authority(tmp_path, netw
         tariff="tariff.yaml",
         slot_minutes=60,
         address="",
+        network=place.parameters(),
     )
     town = Town.create(tmp_path / "town", text, now_s=int(time.time()), membership=place)
     assert town.settings.ledger.gateways == ("127.0.0.1:7610", "127.0.0.1:7600")

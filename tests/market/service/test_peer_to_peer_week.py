@@ -39,7 +39,7 @@ from market.town.ledger import endpoint_of
 from market.town.membership import membership
 from market.town.proofs import latest_invoice, prove_bills
 from market.town.readings.file_import import take_file
-from market.town.settings import TEMPLATE, with_kind
+from market.town.settings import TEMPLATE
 from network.consortium.governance import administrator
 from tests import peer_to_peer_by_hand as by_hand
 from tests.chaincode.metering.stand_ins_by_hand import missed_abroad, outcomes_by_hand
@@ -47,6 +47,7 @@ from tests.market.portal.walks import mentions_of_sharing, walk
 from tests.market.service import joint_homes, two_markets
 from tests.market.service.joint_homes import CENT, NANO_PER_CENT, VAT, homes_of, tariff_at
 from tests.market.service.town import ZONE, bill_of, start_s
+from tests.market.town.editing import with_kind
 
 NAMES = ("north", "east")
 HOMES = [(name, home) for name in NAMES for home in homes_of(name)]
@@ -106,8 +107,9 @@ async def on_four_validators(path, standing_in):
     settings = {"chain_id": SIMULATED, "time_zone": "+01:00", "tariff": "tariff.yaml", "slot_minutes": 60}
     towns = []
     for name in NAMES:
-        text, now_s = TEMPLATE.substitute(organisation=name, address="", **settings), int(time.time())
-        town = Town.create(path / name, text, now_s=now_s, membership=membership(network.path, name))
+        place, now_s = membership(network.path, name), int(time.time())
+        text = TEMPLATE.substitute(organisation=name, address="", network=place.parameters(), **settings)
+        town = Town.create(path / name, text, now_s=now_s, membership=place)
         towns.append(as_peer_to_peer(town, standing_in))
         towns[-1].add_homes(households(name), now_s=now_s)
     async with AsyncExitStack() as stack:

@@ -66,9 +66,9 @@ def make_town(path, place, tariff, homes):
         tariff="tariff.yaml",
         slot_minutes=60,
         address="",
+        network=place.parameters()._replace(gate_closure_minutes=60),
+        market="north",
     )
-    text = text.replace('# market = "north"', 'market = "north"')
-    text = text.replace("gate_closure_minutes = 5 ", "gate_closure_minutes = 60 ")
     town = Town.create(path, text, now_s=start_s(OPENS), membership=place)
     (path / "tariff.yaml").write_text(tariff)
     town.add_homes(homes, now_s=start_s(OPENS))

@@ -16,7 +16,7 @@ JANUARY, MARCH, APRIL, JUNE = (date(2025, month, 1) for month in (1, 3, 4, 6))
 
 
 def town_of(path, template):
-    (path / SETTINGS).write_text(template.substitute(NAMES, time_zone="Europe/Vienna", slot_minutes=15))
+    (path / SETTINGS).write_text(template.substitute(**NAMES, time_zone="Europe/Vienna", slot_minutes=15))
     return Town(path)
 
 

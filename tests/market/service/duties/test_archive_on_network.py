@@ -20,8 +20,9 @@ from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.town.folder import SETTINGS, Town
 from market.town.ledger import clock_of, endpoint_of
-from market.town.membership import GATEWAY_CA, membership
+from market.town.membership import membership
 from market.town.proofs import prove_bills
+from market.town.settings_template import GATEWAY_CA
 from network.client import Refused
 from network.consortium import processes
 from network.consortium.audit import audit_node
@@ -34,6 +35,7 @@ from network.state.store import Store
 from tests.market.service.duties.grid_week import DAYS, serve, small_town
 from tests.market.service.duties.support import refusal_of, wait_for
 from tests.market.service.town import ZONE, morning_after, opened, start_s
+from tests.market.town.editing import on_network
 from tests.network.waiting import TIMEOUT_S
 
 
@@ -45,7 +47,7 @@ def move_to_network(town, path):
     authorities = [Authority.load(town.keys / "ca")]
     network = network_from_solo(read_solo(town.ledger()), path, spec=spec, authorities=authorities)
     place, settings = membership(path, "town"), town.path / SETTINGS
-    settings.write_text(place.settings(settings.read_text()))
+    settings.write_text(on_network(settings.read_text(), place))
     (town.path / GATEWAY_CA).write_bytes(place.gateway_ca)
     return network
 

@@ -24,9 +24,9 @@ from market.service.views import keeping_views, open_views
 from market.town.agenda import INCOMPLETE, Duty
 from market.town.clock import LiveClock
 from market.town.folder import SETTINGS, Town
-from market.town.settings import with_kind
 from network.client import NotSubmitted
 from tests.market.service.town import FIRST, HOMES, make_town, opened, start_s
+from tests.market.town.editing import with_kind
 from wattloom.health import State
 from wattloom.supervision import running
 

@@ -48,6 +48,7 @@ def make_town(path, more, *, slot_minutes, now_s, place=None):
         tariff="tariff.yaml",
         slot_minutes=slot_minutes,
         address=free_address(),
+        network=None if place is None else place.parameters(),
     )
     text = text.replace('"second-order"', '"none"')
     town = Town.create(path, text + more, now_s=now_s, membership=place)
