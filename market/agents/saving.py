@@ -37,6 +37,15 @@ def steering_nano(household: Household, store: Store, slots: range, buy: Ints, s
     return int(costs[0] - costs[1]) + wear_nano(household, alone) - wear_nano(household, lived)
 
 
+def extra_wear_nano(household: Household, store: Store, slots: range) -> int:
+    """Return what a day's battery wear has cost beyond that without the community; zero if unknown."""
+    alone = household.battery and day_of(household, store, slots, Source.ALONE)
+    lived = alone and day_of(household, store, slots, Source.LIVE)
+    if alone is None or lived is None:
+        return 0
+    return wear_nano(household, lived) - wear_nano(household, alone)
+
+
 def day_of(household: Household, store: Store, slots: range, source: Source) -> Reading | None:
     """Return a home's reading of a day from a source; None unless it is complete."""
     found = store.readings(slots.start, slots.start + 1, source=source, home=household.home)

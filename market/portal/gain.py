@@ -1,9 +1,28 @@
 """The figure that answers "does this pay off?", with which Today, Money and each bill begin."""
 
 from collections.abc import Sequence
+from enum import StrEnum
 from typing import Self
 
 import msgspec
+
+
+class LossCause(StrEnum):
+    """The part of a result that has cost a home the most."""
+
+    UNDELIVERED = "undelivered"
+    PRICES = "prices"
+    TRADES = "trades"
+    """One of the two above; an agent at home cannot tell which."""
+    WEAR = "wear"
+    DEVICES = "devices"
+    PENALTIES = "penalties"
+
+
+def trading_cause(gain_nano: float, unkept_nano: float) -> LossCause:
+    """Tell whether trades have lost more by the charges for undelivered energy, or by their prices."""
+    lost_by_prices_nano = -gain_nano - unkept_nano
+    return LossCause.UNDELIVERED if unkept_nano > lost_by_prices_nano else LossCause.PRICES
 
 
 class Gain(msgspec.Struct, frozen=True, kw_only=True):
@@ -15,11 +34,39 @@ class Gain(msgspec.Struct, frozen=True, kw_only=True):
     trading_nano : the part that trades have added to it; None without a trade whose price is known
     devices_nano : the estimated part, before VAT, that comes from steering devices for the community. None if
         the devices are not known; the total then compares only the bills with the tariff
+    unkept_nano : the charges for undelivered trades, which `trading_nano` includes; None if unknown
+    wear_nano : the cost of extra battery wear, as far as it is known; `devices_nano` includes it
+    earned_nano : the part, before VAT, that comes from services to the grid, less penalties
     """
 
     total_nano: int
     trading_nano: int | None = None
     devices_nano: int | None = None
+    unkept_nano: int | None = None
+    wear_nano: int = 0
+    earned_nano: int = 0
+
+    @property
+    def cause(self) -> LossCause | None:
+        """The main cause of a loss; None if no part is negative."""
+        if (self.trading_nano or 0) < min(self.devices_nano or 0, self.earned_nano, 0):
+            return self.cause_in_trading
+        return self.cause_beside_trading
+
+    @property
+    def cause_in_trading(self) -> LossCause:
+        """The main cause of a loss by trading."""
+        if self.unkept_nano is None:
+            return LossCause.TRADES
+        return trading_cause(self.trading_nano or 0, self.unkept_nano)
+
+    @property
+    def cause_beside_trading(self) -> LossCause | None:
+        """The main cause of a loss by everything else. Sharing never loses."""
+        devices_nano = self.devices_nano or 0
+        if devices_nano < min(self.earned_nano, 0):
+            return LossCause.WEAR if self.wear_nano > -devices_nano / 2 else LossCause.DEVICES
+        return LossCause.PENALTIES if self.earned_nano < 0 else None
 
     @classmethod
     def summed(cls, days: Sequence[Self]) -> Self | None:
@@ -28,8 +75,12 @@ class Gain(msgspec.Struct, frozen=True, kw_only=True):
             return None
         trading = [day.trading_nano for day in days if day.trading_nano is not None]
         devices = [day.devices_nano for day in days if day.devices_nano is not None]
+        unkept = [day.unkept_nano for day in days if day.unkept_nano is not None]
         return cls(
             total_nano=sum(day.total_nano for day in days),
             trading_nano=sum(trading) if trading else None,
             devices_nano=sum(devices) if devices else None,
+            unkept_nano=sum(unkept) if unkept else None,
+            wear_nano=sum(day.wear_nano for day in days),
+            earned_nano=sum(day.earned_nano for day in days),
         )

@@ -26,6 +26,7 @@ from market.portal.context import Portal, the_portal
 from market.portal.people.access import current_account, public, start_session
 from market.portal.people.accounts import Role
 from market.portal.people.sign_in import wanted_page
+from market.portal.tour_offer import prefill_offer
 from market.portal.tour_picture import (
     SHOWN_BLOCKS,
     Neighbourhood,
@@ -141,6 +142,7 @@ class Demo:
         app.before_request_funcs[None].insert(0, _note_changes)
         app.before_request(_wait_until_ready)
         app.before_request(take_over_on_first_trade)
+        app.before_request(lambda: prefill_offer(self.state.portals, self.state.neighbour_code))
         app.register_blueprint(bp)
 
 

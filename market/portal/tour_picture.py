@@ -14,6 +14,7 @@ from market.portal.console.blocks import validator_names
 from market.portal.console.ledger import read_ledger
 from market.portal.context import Portal
 from market.portal.market_kind import is_peer_to_peer_on
+from market.portal.tour_result import StreetResult, street_result
 from market.portal.trading.depth import cleared_books
 from network.client import ClientError
 from wattloom import DAY_S
@@ -56,6 +57,7 @@ class Neighbourhood(msgspec.Struct, frozen=True, kw_only=True):
     shared_w: int
     grid_w: int
     traded_w: int | None = None
+    result: StreetResult | None = None
 
 
 class NewestBlocks(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,6 +78,7 @@ def neighbourhood_of(portals: Sequence[Portal], accounts: Mapping[str, str], *, 
         shared_w=min(drawn_w, fed_in_w),
         grid_w=drawn_w - fed_in_w,
         traded_w=_traded_w(simulated[0], at_s) if simulated else None,
+        result=street_result(simulated, at_s) if simulated else None,
     )
 
 

@@ -98,7 +98,9 @@ def _market_steps(offer_path: str) -> list[TourStep]:
     )
     market = _family(gettext("Market"), "/market", gettext("See whether a trade is worth it."))
     book = _family(
-        gettext("Order book"), "/market/book", gettext("Bids and asks meet here for each time slot.")
+        gettext("Order book"),
+        "/market/book?slot=traded",
+        gettext("Bids and asks meet here for each time slot."),
     )
     trades = _family(
         gettext("Your trades"), "/market/trades", gettext("Each trade shows its state and its result.")

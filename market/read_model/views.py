@@ -27,7 +27,7 @@ from sqlalchemy import (
 
 from chaincode.api import Int64Array, Record
 from chaincode.metering import records as metering
-from chaincode.metering.firm_trades import days_of, flows
+from chaincode.metering.firm_trades import QUARTER_S, days_of, flows
 from chaincode.metering.records import Period, Sums
 from market.read_model import database as tables
 from market.read_model.database import ViewDatabase, generations
@@ -49,6 +49,7 @@ from market.read_model.records import (
 )
 from market.read_model.search import Search
 from network.client import ReleaseTooOld, read_result, whole
+from wattloom import DAY_S
 
 R = TypeVar("R", bound=Record)
 Values = Mapping[str, Any]
@@ -103,6 +104,11 @@ _TRADES: Final = _rows(
     tables.trades.c.source.in_([literal(source.value) for source in TradeSource]),
     _of_home(tables.trades),
 )
+_ALL_ORDER_TRADES: Final = _rows(
+    tables.trades,
+    tables.trades.c.day.in_(bindparam("days", expanding=True)),
+    tables.trades.c.source == TradeSource.ORDERS.value,
+).with_only_columns(tables.trades.c.party_id, tables.trades.c.day, tables.trades.c.energy_wh)
 _BILLS: Final = _rows(tables.bills, _of_home(tables.bills), start=tables.bills.c.slot_start_s)
 _LAST_BILL: Final = (
     _BILLS.order_by(None).order_by(*(each.desc() for each in tables.bills.primary_key)).limit(1)
@@ -196,6 +202,16 @@ class Views:
         """Return a home's firm trades in slots, whose step is their length in seconds; without any: zeros."""
         found = self._trades(party_id, slots)
         return TradesBySource(session=found[TradeSource.SESSION], orders=found[TradeSource.ORDERS])
+
+    def count_trading_homes(self, slots: range) -> int:
+        """Return how many of the organisation's homes have traded by orders or requests in some slots."""
+        parties = set()
+        for party_id, day, quarters_wh in self.database.rows(_ALL_ORDER_TRADES, days=days_of(slots)):
+            first = max(slots.start - day * DAY_S, 0) // QUARTER_S
+            end = (slots.stop - day * DAY_S) // QUARTER_S
+            if any(quarters_wh[first:end]):
+                parties.add(party_id)
+        return len(parties)
 
     def request_trades(self, party_id: str, slots: range) -> Trades:
         """Return the part of a home's trades by orders that comes from requests and their offers."""

@@ -47,6 +47,7 @@ class DaySaving(msgspec.Struct, frozen=True, kw_only=True):
     is_steered : whether the agent has given the battery a set point on that day
     ahead_wh, ahead_nano : how much more energy the real battery held at midnight than the simulated one, and
         the value of that energy. The value is added to this day's saving and deducted from the next day's
+    wear_nano : the cost of extra battery wear, which the saving includes; None in earlier releases
     """
 
     day: date
@@ -55,6 +56,7 @@ class DaySaving(msgspec.Struct, frozen=True, kw_only=True):
     is_steered: bool = False
     ahead_wh: int = 0
     ahead_nano: int = 0
+    wear_nano: int | None = None
 
 
 class OwnSavings(msgspec.Struct, frozen=True, kw_only=True):
@@ -119,8 +121,16 @@ class SavingsBook:
         is_stopped = (prices.feed_in < 0) & (np.array(lived.net_wh) > -STOPPED_W * slots.step / 3600)
         least_wh = np.where(is_stopped, np.minimum(lived.net_wh, 0), normal.net_wh)
         saved_nano = _cost_nano(np.maximum(normal.net_wh, least_wh).tolist(), prices) - real.cost_nano
-        saved_nano += wear_nano(home, normal) - wear_nano(home, lived) + ahead_nano - before.ahead_nano
-        return replace(real, saved_nano=saved_nano, is_steered=True, ahead_wh=ahead_wh, ahead_nano=ahead_nano)
+        extra_wear_nano = wear_nano(home, lived) - wear_nano(home, normal)
+        saved_nano += ahead_nano - before.ahead_nano - extra_wear_nano
+        return replace(
+            real,
+            saved_nano=saved_nano,
+            is_steered=True,
+            ahead_wh=ahead_wh,
+            ahead_nano=ahead_nano,
+            wear_nano=extra_wear_nano,
+        )
 
     def _level_at_end_wh(self, day: date) -> int | None:
         slots = self._calendar.slots_of(day)

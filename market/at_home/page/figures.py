@@ -220,6 +220,7 @@ def _cost(source: PageBackend, household: Household, bill: SettledDay) -> Billed
             total_nano=billed_gain_nano + devices_gross_nano,
             trading_nano=bill.gain_by_trading_nano,
             devices_nano=devices_nano,
+            earned_nano=-bill.services_nano,
         )
     return BilledDay(
         day=bill.day,

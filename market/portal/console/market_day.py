@@ -19,6 +19,7 @@ from chaincode.transactive.errors import SessionDropped
 from chaincode.transactive.messages import PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Residual
 from market.households.readings import Reading, Source, metered
+from market.portal.console.trading import DayTrading, day_trading
 from market.portal.context import Portal
 from market.read_model.records import BookRecord, DayTotals, SessionRecord
 from market.tariffs.tariff import TariffError
@@ -93,6 +94,7 @@ class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
     books : those that are matched, the latest first
     open_books : the next that take orders, on today's page
     totals : once its metering period is opened
+    trading : None unless the day is peer-to-peer
     """
 
     day: date
@@ -107,6 +109,7 @@ class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
     books: list[BookRecord]
     open_books: list[Slot]
     totals: DayTotals | None
+    trading: DayTrading | None = None
 
 
 def market_day(portal: Portal, day: date) -> MarketDay:
@@ -133,6 +136,7 @@ def market_day(portal: Portal, day: date) -> MarketDay:
         books=portal.views.books(slots.start, slots.stop)[::-1],
         open_books=[],
         totals=next(iter(portal.views.totals(slots.start, slots.stop)), None),
+        trading=day_trading(portal, day),
     )
 
 
@@ -211,9 +215,9 @@ def _energy(portal: Portal, day: date) -> Energy:
     known = np.zeros((len(homes), len(slots)), np.bool_)
     for row, both in enumerate(homes):
         for reading in both:
-            present = np.setdiff1d(np.arange(min(len(reading.net_wh), len(slots))), reading.missing).astype(
-                int
-            )
+            present = np.arange(min(len(reading.net_wh), len(slots)))
+            if reading.missing:
+                present = np.setdiff1d(present, reading.missing)
             net_wh[row, present] = np.array(reading.net_wh, np.int64)[present]
             known[row, present] = True
     reporting = np.trim_zeros(known.sum(axis=0), "b")

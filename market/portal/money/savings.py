@@ -10,7 +10,7 @@ from functools import cache, lru_cache, partial
 import msgspec
 from msgspec.structs import replace
 
-from market.agents.saving import day_of, steering_nano
+from market.agents.saving import day_of, extra_wear_nano, steering_nano
 from market.households.household import Household
 from market.households.readings import Source
 from market.portal.context import Portal
@@ -39,6 +39,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     earned_nano : by services to the grid, less penalties; what devices cost for them is in `devices_nano`
     vat_nano : the VAT that the home saves besides
     trading_gain_nano : what trades have gained against not trading; a part of the rebate and `trades_nano`
+    unkept_nano, wear_nano : the costs of undelivered trades and of extra battery wear, included above
     """
 
     saved_nano: int
@@ -48,6 +49,19 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     earned_nano: int = 0
     vat_nano: int = 0
     trading_gain_nano: int = 0
+    unkept_nano: int = 0
+    wear_nano: int = 0
+
+    def as_gain(self) -> Gain:
+        """Return the saving with VAT, and its parts without."""
+        return Gain(
+            total_nano=self.saved_nano + self.vat_nano,
+            trading_nano=self.trading_gain_nano,
+            devices_nano=self.devices_nano,
+            unkept_nano=self.unkept_nano,
+            wear_nano=self.wear_nano,
+            earned_nano=self.earned_nano,
+        )
 
 
 class SavedDay(Saved, frozen=True, kw_only=True):
@@ -134,8 +148,8 @@ def gain_in(portal: Portal, household: Household, first: date, end: date) -> Gai
             return None
         results = trading_results(portal, household.home, bill, rates).values()
         days.append(
-            Gain(
-                total_nano=saved.saved_nano + saved.vat_nano,
+            replace(
+                saved.as_gain(),
                 trading_nano=sum(each.gain_nano for each in results) if results else None,
                 devices_nano=saved.devices_nano if household.is_hosted else None,
             )
@@ -188,6 +202,8 @@ def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord,
         devices_nano=devices_nano,
         vat_nano=energy_vat_nano + devices_gross_nano - devices_nano,
         trading_gain_nano=trading_gain_nano(portal, household.home, [bill]) or 0,
+        unkept_nano=int(slots.unkept_nano.sum()),
+        wear_nano=extra_wear_nano(household, portal.records, portal.slots_of(day)),
     )
 
 

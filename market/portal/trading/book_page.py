@@ -56,7 +56,7 @@ class BookPage(msgspec.Struct, frozen=True, kw_only=True):
 def book() -> PageResponse[BookPage]:
     """Show bids and asks by price, and the prices of a `period`: `day`, `week` or `month`.
 
-    `slot` is a slot's start in Unix seconds.
+    `slot` is a slot's start in Unix seconds, or `traded` for the latest book that has traded.
     """
     portal = the_portal()
     period = asked_period()
@@ -66,7 +66,13 @@ def book() -> PageResponse[BookPage]:
     first_open_s = settings.calendar.start_of(at_s + 60 * settings.trading.gate_closure_minutes) + slot_s
     starts = range(first_open_s - CLOSED_SLOTS * slot_s, first_open_s + SLOTS * slot_s, slot_s)
     books = [slot_book(portal, each) for each in starts]
-    chosen = slot_book(portal, _asked_slot(portal, at_s)) if "slot" in request.args else _default_book(books)
+    last_traded = last_traded_book(portal)
+    if request.args.get("slot") == "traded":
+        chosen = slot_book(portal, last_traded.slot_start_s) if last_traded else _default_book(books)
+    elif "slot" in request.args:
+        chosen = slot_book(portal, _asked_slot(portal, at_s))
+    else:
+        chosen = _default_book(books)
     figures = BookPage(
         at_s=at_s,
         book=chosen,
@@ -74,7 +80,7 @@ def book() -> PageResponse[BookPage]:
         recent=_recent_prices(portal, books),
         period=period,
         days=price_days(portal, period, portal.today()),
-        last_traded=last_traded_book(portal),
+        last_traded=last_traded,
     )
     return show("book.html", figures)
 

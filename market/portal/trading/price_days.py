@@ -55,7 +55,7 @@ def price_days(portal: Portal, period: Period, last: date) -> list[DayPrices]:
                 utility_nano_per_wh=utility,
                 feed_in_nano_per_wh=feed_in,
                 session_nano_per_wh=_mean(planned.get(starts.start, ())),
-                auction_nano_per_wh=_mean_clearing_price(books[day]),
+                auction_nano_per_wh=mean_clearing_price(books[day]),
             )
         )
     return found
@@ -72,7 +72,8 @@ def _mean(prices_nano_per_wh: Sequence[int]) -> int | None:
     return round(sum(prices_nano_per_wh) / len(prices_nano_per_wh)) if prices_nano_per_wh else None
 
 
-def _mean_clearing_price(books: Sequence[BookRecord]) -> int | None:
+def mean_clearing_price(books: Sequence[BookRecord]) -> int | None:
+    """Return the books' mean price, weighted by energy; None without a trade."""
     volume_wh = sum(each.volume_wh for each in books)
     paid_nano = sum(each.volume_wh * each.price_nano_per_wh for each in books)
     return round(paid_nano / volume_wh) if volume_wh else None

@@ -4,15 +4,25 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from market.portal.gain import LossCause, trading_cause
 from market.portal.money.trading_result import PrivatePart, TradingResult
 
 
 class Outcome(NamedTuple):
-    """What a bill makes of a trade: the energy that it counts, the final amount and the gain, with VAT."""
+    """What a bill makes of a trade: the energy that it counts, the final amount and the gain, with VAT.
+
+    `unkept_nano` is the part of the amount that is for undelivered energy, less any compensation.
+    """
 
     delivered_wh: float
     paid_nano: float
     gain_nano: float
+    unkept_nano: float = 0
+
+    @property
+    def cause(self) -> LossCause:
+        """The main cause of a loss."""
+        return trading_cause(self.gain_nano, self.unkept_nano)
 
     @classmethod
     def summed(cls, parts: Iterable["Outcome"]) -> "Outcome":
@@ -86,7 +96,7 @@ def _share(result: TradingResult, line: TradeLine) -> Outcome | None:
     untraded_nano = float(result.paid_nano + result.gain_nano)
     if result.delivered_wh:
         untraded_nano *= delivered_wh / result.delivered_wh
-    return Outcome(share * delivered_wh, paid_nano, share * untraded_nano - paid_nano)
+    return Outcome(share * delivered_wh, paid_nano, share * untraded_nano - paid_nano, share * unkept_nano)
 
 
 def _settled_with(result: TradingResult, line: TradeLine) -> tuple[int, int, int]:
@@ -107,4 +117,5 @@ def _rest(result: TradingResult, taken: Sequence[Outcome | None]) -> Outcome | N
         result.delivered_wh - others.delivered_wh,
         result.paid_nano - others.paid_nano,
         result.gain_nano - others.gain_nano,
+        result.unkept_nano - result.compensation_nano - others.unkept_nano,
     )

@@ -1,7 +1,7 @@
 """Compare a billed day's cost with no community and with sharing alone, and store the community's totals."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date
 
 import numpy as np
@@ -10,8 +10,9 @@ from msgspec.structs import replace
 from chaincode.metering.billing import NO_TRADE, HomeEnergy, sums_of
 from chaincode.metering.joint_sharing import rebates_nano
 from chaincode.metering.prices import prices_of
-from chaincode.metering.records import Period, PeriodRef, Rule
+from chaincode.metering.records import Period, PeriodRef, Rule, Trades, is_peer_to_peer
 from chaincode.metering.sharing import NANO_KWH_PER_WH
+from chaincode.metering.stand_ins import BUYERS, SELLERS
 from market.agents.balance_worth import balance_nano
 from market.agents.bounds import steerable
 from market.agents.control.balance_history import DayFlow
@@ -24,7 +25,7 @@ from market.households.household import Household
 from market.households.readings import Source
 from market.local_time import Ints
 from market.service.market import Market
-from market.town.records.community_days import CommunityDay
+from market.town.records.community_days import CommunityDay, CommunityTrades
 
 
 def is_coordinated(market: Market, home: Household, day: date) -> bool:
@@ -57,7 +58,32 @@ async def keep_community_day(
     if joint_nano := await _joint_rebate_nano(market, statements[0].period):
         # Other utilities' homes are not simulated alone, so their whole effect counts as sharing.
         day = replace(day, sharing_nano=day.sharing_nano - joint_nano)
+    if is_peer_to_peer(period):
+        day = replace(day, trades=await asyncio.to_thread(_sum_trades, period, statements, traded, paid_nano))
     market.records.put_community_day(period.slot_start_s, day)
+
+
+def _sum_trades(
+    period: Period, statements: Sequence[Statement], traded: Mapping[str, Trades], paid_nano: int
+) -> CommunityTrades:
+    meters_wh = np.array([statement.metered_wh.values for statement in statements], dtype=np.int64)
+    agreed_wh = np.zeros_like(meters_wh)
+    for row, statement in enumerate(statements):
+        agreed_wh[row] = statement.private_wh.values or 0
+        if firm := traded.get(statement.party_id):
+            agreed_wh[row] += firm.energy_wh.values
+            agreed_wh[row] -= firm.grid_wh.values if firm.grid_wh else 0
+    side = BUYERS if agreed_wh.sum() > 0 else SELLERS
+    traded_wh = (side * agreed_wh).clip(min=0)
+    kept_wh = (side * meters_wh).clip(0, traded_wh)
+    buy, sell, _, _ = np.array(prices_of(period), dtype=np.int64).T
+    tariff_nano = int((meters_wh * np.where(meters_wh > 0, buy, sell)).sum())
+    return CommunityTrades(
+        side=side,
+        traded_wh=int(traded_wh.sum()),
+        kept_wh=int(kept_wh.sum()),
+        gain_nano=tariff_nano - paid_nano,
+    )
 
 
 async def _joint_rebate_nano(market: Market, ref: PeriodRef) -> int:

@@ -38,6 +38,22 @@ class CommunityCosts(msgspec.Struct, frozen=True, kw_only=True):
     gap_home_days: int
 
 
+class CommunityTrades(msgspec.Struct, frozen=True, kw_only=True):
+    """The billed homes' firm and private trades of a day, taken net for each home and slot.
+
+    Fields
+    ------
+    side : -1 if the energy is that of their sales, or 1 if it is that of their purchases, which were larger
+    kept_wh : the part of `traded_wh` that the homes' own meters show
+    gain_nano : what all homes have paid less than their tariff
+    """
+
+    side: int
+    traded_wh: int
+    kept_wh: int
+    gain_nano: int
+
+
 class CommunityDay(CommunityCosts, frozen=True, kw_only=True):
     """A day's costs.
 
@@ -45,10 +61,12 @@ class CommunityDay(CommunityCosts, frozen=True, kw_only=True):
     ------
     balance_nano : what the live balance would have saved; None if unknown
     flow : what the live balance learns from the day; None if an earlier release has billed it
+    trades : None likewise, and unless the day is peer-to-peer
     """
 
     balance_nano: int | None
     flow: DayFlow | None = None
+    trades: CommunityTrades | None = None
 
 
 _DAY: Final = msgspec.json.Decoder(CommunityDay)

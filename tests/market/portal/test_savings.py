@@ -68,6 +68,7 @@ def test_a_loss_is_shown_on_every_page(sign_in, own_portal):
         page = browser.get(path).text
         assert re.search(f"€{lost:.2f} (<small>)?worse off", page), path
         assert "is rounded" in page, path
+        assert "Mainly because devices ran at other times" in page, path
         if path != "/money/savings":
             assert f"€{devices:.2f} that your devices cost you" in page, path
             assert 'href="/money/savings"' in page, path
