@@ -16,6 +16,7 @@ from identity.credentials import SigningKey
 from identity.digests import HASH_BYTES, leaf_hash, node_hash
 from identity.errors import Code, IdentityError, IdentityRejected, KeyFileError
 from identity.signatures import VerifyingKey
+from wattloom.atomic_files import replacing
 
 _LABEL: Final = b"wattloom/identity/tree-head/v1\0"
 
@@ -137,9 +138,8 @@ class MonitorState(msgspec.Struct, frozen=True):
 
     def save(self, path: Path) -> None:
         """Write the state to a file, replacing it atomically."""
-        beside = path.with_name(f"{path.name}.new")
-        beside.write_bytes(msgspec.json.encode(self))
-        beside.replace(path)
+        with replacing(path, draft_name=f"{path.name}.new", mode=0o666, sync=False) as file:
+            file.write(msgspec.json.encode(self))
 
     @property
     def root(self) -> bytes:

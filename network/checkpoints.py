@@ -21,6 +21,7 @@ from network.block_records import TABLES
 from network.chain.encoding import HASH_BYTES
 from network.chain.verify import Tip
 from network.state.store import OWN_TABLES, Store
+from wattloom.atomic_files import replacing
 from wattloom.errors import WattloomError
 from wattloom.formats import read_stated
 
@@ -111,18 +112,13 @@ class CheckpointFolder:
 
     def save(self, checkpoint: Checkpoint, store: Store, tables: Sequence[str]) -> None:
         """Replace the checkpoint durably, with these tables of the store. May raise `CheckpointUnusable`."""
-        beside = self.path / "checkpoint.new"
         digest = hashlib.sha256()
         with self._faults():
-            descriptor = os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, files.PRIVATE)
-            with os.fdopen(descriptor, "wb") as file:
+            with replacing(self._file, draft_name="checkpoint.new") as file:
                 for part in _parts(checkpoint, store, tables):
                     digest.update(part)
                     file.write(part)
                 file.write(digest.digest())
-                file.flush()
-                os.fsync(descriptor)
-            beside.replace(self._file)
             files.sync_folder(self.path)
 
     @contextmanager

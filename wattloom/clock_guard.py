@@ -18,6 +18,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec.structs import replace
 
+from wattloom.atomic_files import replacing
 from wattloom.errors import WattloomError
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.logs import log
@@ -230,13 +231,9 @@ class ClockGuard:
 
     def _save(self, note: _Note) -> None:
         self._file.parent.mkdir(exist_ok=True)
-        beside = self._file.with_name(f".clock.{os.urandom(4).hex()}")
-        with beside.open("wb") as file:
+        with replacing(self._file, draft_name=f".clock.{os.urandom(4).hex()}") as file:
             file.write(msgspec.json.encode(note))
-            file.flush()
-            os.fsync(file.fileno())
-        beside.chmod(0o644)  # root may confirm the time
-        beside.replace(self._file)
+            os.fchmod(file.fileno(), 0o644)  # root may confirm the time
 
     def _is_watched(self) -> bool:
         try:

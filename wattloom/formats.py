@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from wattloom.atomic_files import replacing
 from wattloom.errors import MachineFault, WattloomError
 from wattloom.logs import log
 
@@ -55,16 +56,9 @@ class FolderFormat:
     def write(self, folder: Path, **facts: str) -> None:
         """Write a folder's format file atomically, because a truncated file would make it unusable."""
         text = json.dumps({"kind": self.kind, "format": self.version, **facts})
-        draft = folder / f"{FORMAT_FILE}.{secrets.token_hex(4)}.new"  # two programs may write at once
-        try:
-            with open(draft, "w", encoding="utf-8", opener=_private) as file:
-                file.write(f"{text}\n")
-                file.flush()
-                os.fsync(file.fileno())
-            draft.replace(folder / FORMAT_FILE)
-        except OSError:
-            draft.unlink(missing_ok=True)
-            raise
+        draft_name = f"{FORMAT_FILE}.{secrets.token_hex(4)}.new"  # two programs may write at once
+        with replacing(folder / FORMAT_FILE, draft_name=draft_name) as file:
+            file.write(f"{text}\n".encode())
 
     def require(self, folder: Path) -> dict[str, Any]:
         """Return the content of a folder's FORMAT file; raise `FormatRefused` if it is unusable."""
@@ -75,10 +69,6 @@ class FolderFormat:
         if not isinstance(stated.get("format"), int):
             raise FormatRefused(f"{path} states no format: restore the file from a backup")
         return stated
-
-
-def _private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,6 +35,7 @@ from market.households.devices import CarWish
 from market.local_time import local_time
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
+from wattloom.atomic_files import replacing
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -232,8 +233,8 @@ class AgentProcess(ABC, Generic[SiteT]):
         file = self._link.folder.status_file
         last = self._last_step(status, doing)
         # No fsync, because frequent syncs wear out memory cards.
-        file.with_suffix(".new").write_bytes(msgspec.json.encode(last))
-        file.with_suffix(".new").replace(file)
+        with replacing(file, draft_name=f"{file.stem}.new", mode=0o666, sync=False) as draft:
+            draft.write(msgspec.json.encode(last))
 
     def _last_step(self, status: AgentStatus, doing: str) -> LastStep:
         return LastStep(

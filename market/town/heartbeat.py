@@ -15,6 +15,7 @@ import msgspec
 
 from chaincode.api.context import MarketClock
 from market.town.folder import Town
+from wattloom.atomic_files import replacing
 from wattloom.health import Check
 from wattloom.loaded_certificates import loaded_ends_s
 from wattloom.supervision import Supervisor
@@ -74,15 +75,12 @@ def read_note(file: Path, kind: type[T]) -> T | None:
 
 def write_note(file: Path, note: msgspec.Struct) -> None:
     """Replace a heartbeat or a list of checks atomically; ignore failures, such as a full disk."""
-    beside = file.with_name(f".{file.name}.{os.urandom(4).hex()}")  # several processes write the same file
-    try:
+    draft_name = f".{file.name}.{os.urandom(4).hex()}"  # several processes write the same file
+    with suppress(OSError):
         _make_folder(file.parent)
-        beside.write_bytes(msgspec.json.encode(note))
-        beside.chmod(0o644)  # root may run `status`; the market folder keeps others out
-        beside.replace(file)
-    except OSError:
-        with suppress(OSError):
-            beside.unlink()
+        with replacing(file, draft_name=draft_name, sync=False) as draft:
+            draft.write(msgspec.json.encode(note))
+            os.fchmod(draft.fileno(), 0o644)  # root may run `status`; the market folder keeps others out
 
 
 def _make_folder(folder: Path) -> None:

@@ -4,7 +4,6 @@ import hashlib
 import os
 import stat
 import tempfile
-from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
@@ -18,6 +17,7 @@ from network.chain.errors import ChainError
 from network.chain.genesis import Genesis
 from network.cometbft.rpc import NO_SOCKET_PATH, SOCKET_PATH
 from network.consortium.errors import FolderError
+from wattloom.atomic_files import replacing
 from wattloom.formats import FolderFormat
 from wattloom.ports import LOOPBACK
 
@@ -294,17 +294,10 @@ def write_whole(path: Path, content: bytes, *, mode: int = 0o600) -> None:
     ------
     FolderError : it cannot be written, and the older one stands as it was
     """
-    scratch = path.with_name(f".{path.name}.new")
     try:
-        descriptor = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
-        with os.fdopen(descriptor, "wb") as file:
+        with replacing(path, draft_name=f".{path.name}.new", mode=mode) as file:
             file.write(content)
-            file.flush()
-            os.fsync(descriptor)
-        scratch.replace(path)
     except OSError as error:
-        with suppress(OSError):
-            scratch.unlink()
         raise FolderError(f"{path} cannot be written: {error.strerror}") from error
 
 

@@ -26,6 +26,7 @@ from market.town.folder import Town
 from market.town.periods import homes_by_meter
 from market.town.readings.file_import import UNKNOWN, ImportedFile, take_file
 from market.town.records import Records
+from wattloom.atomic_files import replacing
 from wattloom.logs import log
 from wattloom.processes import check_stop
 
@@ -232,16 +233,8 @@ def hand_in(
 
 def _copy(content: IO[bytes], file: Path) -> None:
     """Write a large file into the locked inbox, whole or not at all."""
-    beside = file.with_name(".upload")
-    try:
-        beside.touch(files.PRIVATE)
-        with beside.open("wb") as written:
-            shutil.copyfileobj(content, written)
-            written.flush()
-            os.fsync(written.fileno())
-        beside.rename(file)
-    finally:
-        beside.unlink(missing_ok=True)
+    with replacing(file, draft_name=".upload") as draft:
+        shutil.copyfileobj(content, draft)
 
 
 def take_again(town: Town, records: Records, *, has_new_meters: bool = False) -> list[str]:
