@@ -1,4 +1,4 @@
-"""Time limits for a server's complete response.
+"""HTTP clients, and time limits for a server's complete response.
 
 A socket's timeout applies to each single read, so a server that sends one byte at a time could block its
 caller for ever.
@@ -6,13 +6,23 @@ caller for ever.
 
 import io
 import socket
+import ssl
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from http.client import HTTPConnection, HTTPResponse
+from contextlib import closing, contextmanager, suppress
+from http.client import HTTPConnection, HTTPResponse, HTTPSConnection
 from typing import Any
-from urllib.request import AbstractHTTPHandler, HTTPHandler, HTTPSHandler
+from urllib.error import URLError
+from urllib.parse import urlsplit
+from urllib.request import (
+    AbstractHTTPHandler,
+    HTTPHandler,
+    HTTPSHandler,
+    OpenerDirector,
+    ProxyHandler,
+    Request,
+)
 
 
 def longest_s(timeout_s: float) -> float:
@@ -40,6 +50,50 @@ def answer_in_time(sock: socket.socket) -> Iterator[None]:
         timer.cancel()
         if is_late.is_set():  # the data read so far is truncated, even if it looks complete
             raise TimeoutError("its answer is too slow")
+
+
+class HttpClient:
+    """A client that makes one connection for each request, and limits the time of each response.
+
+    It follows no redirect, so that a token or a signature goes only to the named server.
+
+    Parameters
+    ----------
+    tls : the context for `https://`; None if the client is used only for `http://`
+    use_proxy : whether to use the proxy that the environment names
+    """
+
+    def __init__(self, tls: ssl.SSLContext | None, *, use_proxy: bool) -> None:
+        self._opener = OpenerDirector()
+        self._opener.add_handler(ProxyHandler(None if use_proxy else {}))
+        self._opener.add_handler(_HTTPHandler())
+        if tls is not None:
+            self._opener.add_handler(_HTTPSHandler(context=tls))
+
+    def open(
+        self, url: str, body: bytes | None = None, headers: dict[str, str] | None = None, *, timeout_s: float
+    ) -> closing[HTTPResponse]:
+        """Send a GET request, or POST with a body, and return the response, whatever its status.
+
+        Raises
+        ------
+        OSError, HTTPException, ValueError : see `reason_of`
+        """
+        request = Request(url, body, headers or {})  # noqa: S310 - the opener knows only HTTP
+        return closing(self._opener.open(request, timeout=timeout_s))
+
+
+def reason_of(error: Exception) -> BaseException | str:
+    """Return the cause of a failed request, without urllib's wrapper."""
+    return error.reason if isinstance(error, URLError) else error
+
+
+def direct_connection(url: str, tls: ssl.SSLContext | None, *, timeout_s: float) -> HTTPConnection:
+    """Return a reusable connection to a URL's host that uses no proxy, and limits each response's time."""
+    address = urlsplit(url).netloc
+    if tls is None:
+        return timely(HTTPConnection(address, timeout=timeout_s))
+    return timely(HTTPSConnection(address, timeout=timeout_s, context=tls))
 
 
 def timely(connection: HTTPConnection) -> HTTPConnection:
@@ -77,9 +131,9 @@ class _Handler(AbstractHTTPHandler):
         return super().do_open(lambda *given, **named: timely(http_class(*given, **named)), req, **options)
 
 
-class TimelyHTTPHandler(_Handler, HTTPHandler):
+class _HTTPHandler(_Handler, HTTPHandler):
     """A urllib handler for `http://` that limits the time of the complete response; see `timely`."""
 
 
-class TimelyHTTPSHandler(_Handler, HTTPSHandler):
+class _HTTPSHandler(_Handler, HTTPSHandler):
     """A urllib handler for `https://` that limits the time of the complete response; see `timely`."""

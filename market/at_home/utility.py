@@ -1,13 +1,10 @@
 """The client with which an agent at home calls the portal: JSON over HTTPS, signed with the agent's key."""
 
 import time
-from contextlib import closing
 from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
 from typing import Final, TypeVar
-from urllib.error import URLError
-from urllib.request import OpenerDirector, ProxyHandler, Request
 
 import msgspec
 
@@ -17,7 +14,7 @@ from market.at_home.settings import HomeError
 from market.tariffs.spot import is_loopback
 from network.client.release import UPGRADE
 from wattloom.errors import WattloomError
-from wattloom.timely import TimelyHTTPHandler, TimelyHTTPSHandler
+from wattloom.timely import HttpClient, reason_of
 from wattloom.tls import client_context
 from wattloom.unknown_fields import known_part
 
@@ -68,13 +65,11 @@ class PortalClient:
         self.url = url.rstrip("/")
         self._key = key
         self.home = home
-        self._opener = OpenerDirector()  # which follows no redirect: a code goes to the named server alone
-        self._opener.add_handler(ProxyHandler({} if is_loopback(url) else None))
         try:
-            secure = url.startswith("https:") and TimelyHTTPSHandler(context=client_context(ca))
+            tls = client_context(ca) if url.startswith("https:") else None
         except OSError as error:
             raise HomeError(f"{ca}: cannot be read as certificates in PEM ({error.strerror})") from error
-        self._opener.add_handler(secure or TimelyHTTPHandler())
+        self._http = HttpClient(tls, use_proxy=not is_loopback(url))
 
     def call(
         self, path: str, record: msgspec.Struct, result_type: type[RecordT], *, timeout_s: float = TIMEOUT_S
@@ -94,13 +89,11 @@ class PortalClient:
             pairing.SIGNATURE_HEADER: self._key.sign(pairing.signed_bytes(path, self.home, at_s, body)).hex(),
         }
         try:
-            request = Request(self.url + path, body, headers)  # noqa: S310 - the opener knows only HTTP
-            with closing(self._opener.open(request, timeout=timeout_s)) as answer:
+            with self._http.open(self.url + path, body, headers, timeout_s=timeout_s) as answer:
                 status = answer.status
                 data = answer.read(MAX_ANSWER_BYTES)
         except (OSError, HTTPException, ValueError) as error:
-            reason = error.reason if isinstance(error, URLError) else error
-            raise PortalAway(f"the portal at {self.url} cannot be reached ({reason})") from None
+            raise PortalAway(f"the portal at {self.url} cannot be reached ({reason_of(error)})") from None
         try:
             if status == HTTPStatus.OK:
                 return msgspec.json.decode(known_part(data, result_type).data, type=result_type)

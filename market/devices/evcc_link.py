@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from http import HTTPStatus
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from http.client import HTTPException
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import urlsplit
@@ -30,7 +30,7 @@ from market.devices.links import (
 )
 from market.devices.record import DeviceRecord
 from market.devices.settings import EvccSettings
-from wattloom.timely import timely
+from wattloom.timely import direct_connection
 
 if TYPE_CHECKING:
     from market.households.household import Household
@@ -117,12 +117,7 @@ class Evcc:
         return self._request(method, f"/api/batterymode{path}", int) == MODES[mode]
 
     def _request(self, method: str, path: str, kind: type[T]) -> T:
-        address = urlsplit(self._url).netloc
-        connection = timely(
-            HTTPConnection(address, timeout=TIMEOUT_S)
-            if self._tls is None
-            else HTTPSConnection(address, timeout=TIMEOUT_S, context=self._tls)
-        )
+        connection = direct_connection(self._url, self._tls, timeout_s=TIMEOUT_S)
         try:
             with closing(connection):
                 connection.request(method, path)

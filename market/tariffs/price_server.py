@@ -3,7 +3,7 @@
 import re
 import time
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, tzinfo
 from email.utils import parsedate_to_datetime
@@ -11,14 +11,12 @@ from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse
 from pathlib import Path
 from typing import Final
-from urllib.error import URLError
 from urllib.parse import urlsplit
-from urllib.request import OpenerDirector, ProxyHandler
 
 from market.data.tables.table import DataError
 from market.local_time import local_time
 from market.tariffs.spot import is_loopback, quarters_of
-from wattloom.timely import TimelyHTTPHandler, TimelyHTTPSHandler
+from wattloom.timely import HttpClient, reason_of
 from wattloom.tls import client_context
 
 RATE_LIMIT_PAUSE_S: Final = 60
@@ -112,18 +110,12 @@ def download(url: str, name: Path, *, most_bytes: int, timeout_s: float) -> tupl
 
     No redirect is followed, so that a token goes to the named server alone.
     """
-    opener = OpenerDirector()
-    for handler in (
-        ProxyHandler({} if is_loopback(url) else None),
-        TimelyHTTPHandler(),
-        TimelyHTTPSHandler(context=client_context()),
-    ):
-        opener.add_handler(handler)
+    client = HttpClient(client_context(), use_proxy=not is_loopback(url))
     try:
-        with closing(opener.open(url, timeout=timeout_s)) as answer:
+        with client.open(url, timeout_s=timeout_s) as answer:
             return answer, _body(answer, most_bytes, timeout_s)
     except (OSError, HTTPException, ValueError) as error:
-        reason = error.reason if isinstance(error, URLError) else error
+        reason = reason_of(error)
         kind = DataError if isinstance(reason, ValueError) else ServerUnavailable
         raise kind(file=name, problem=f"cannot be read ({reason})", remedy="check the URL") from None
 

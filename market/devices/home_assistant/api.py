@@ -11,7 +11,7 @@ from datetime import datetime
 from difflib import get_close_matches
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from http.client import HTTPConnection, HTTPException
 from itertools import count
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -23,7 +23,7 @@ import websocket
 from market.agents.ports import DeviceError
 from market.devices.links import TIMEOUT_S, LinkDown, check_clock, read_secret, tls_context
 from market.devices.settings import url_mistake
-from wattloom.timely import answer_in_time, timely
+from wattloom.timely import answer_in_time, direct_connection
 
 T = TypeVar("T")
 
@@ -259,10 +259,7 @@ class HomeAssistant:
             raise LinkDown(f"{self._url} does not answer as Home Assistant does; check the URL") from None
 
     def _new_connection(self) -> HTTPConnection:
-        address = urlsplit(self._url).netloc
-        if self._tls is None:
-            return timely(HTTPConnection(address, timeout=2 * TIMEOUT_S))
-        return timely(HTTPSConnection(address, timeout=2 * TIMEOUT_S, context=self._tls))
+        return direct_connection(self._url, self._tls, timeout_s=2 * TIMEOUT_S)
 
     def _usable_token(self) -> str:
         if self._refused_at is not None:

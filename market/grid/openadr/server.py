@@ -3,21 +3,19 @@
 No redirect is followed, so secret and token reach the named servers alone. No error quotes them.
 """
 
-from contextlib import closing, suppress
+from contextlib import suppress
 from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
 from typing import Annotated, Final, TypeVar
-from urllib.error import URLError
 from urllib.parse import urlencode, urlsplit
-from urllib.request import OpenerDirector, ProxyHandler, Request
 
 import msgspec
 from msgspec import Meta
 
 from market.grid.operator import GridError
 from market.tariffs.spot import is_loopback
-from wattloom.timely import TimelyHTTPHandler, TimelyHTTPSHandler
+from wattloom.timely import HttpClient, reason_of
 from wattloom.tls import client_context
 
 T = TypeVar("T")
@@ -73,9 +71,7 @@ class VtnClient:
             context = client_context(ca)
         except OSError as error:
             raise GridError(f"{ca}: is no readable root certificate (PEM)") from error
-        self._opener = OpenerDirector()
-        for handler in (ProxyHandler({}), TimelyHTTPHandler(), TimelyHTTPSHandler(context=context)):
-            self._opener.add_handler(handler)
+        self._http = HttpClient(context, use_proxy=False)
 
     def all_of(self, collection: str, kind: type[T]) -> list[T]:
         """Return all objects of a collection, such as `events`, including those targeted at this client."""
@@ -145,12 +141,10 @@ class VtnClient:
 
     def _send(self, url: str, body: bytes | None, headers: dict[str, str]) -> tuple[int, bytes]:
         try:
-            request = Request(url, body, headers)  # noqa: S310 - the opener knows only HTTP
-            with closing(self._opener.open(request, timeout=TIMEOUT_S)) as answer:
+            with self._http.open(url, body, headers, timeout_s=TIMEOUT_S) as answer:
                 return answer.status, answer.read(MAX_BYTES)
         except (OSError, HTTPException) as error:
-            reason = error.reason if isinstance(error, URLError) else error
-            raise GridError(f"{url.partition('?')[0]}: cannot be reached ({reason})") from error
+            raise GridError(f"{url.partition('?')[0]}: cannot be reached ({reason_of(error)})") from error
 
 
 def _id_of(document: object) -> str:
