@@ -14,12 +14,13 @@ from msgspec.structs import replace
 
 from market.agents.control.alone_battery import AloneBattery
 from market.agents.control.balance import BalanceReport, Signal
+from market.agents.control.battery_batch import BELOW_EXPORT_LIMIT_W
 from market.agents.control.levels import Levels
 from market.agents.control.limiting import Reach, Steered
 from market.agents.control.slot_energy import SlotEnergy
 from market.agents.control.steadying import aimed, catch_up_w, may_aim, renew_aim, steadied, steers_battery
 from market.agents.control.switching import ModeChoice, car_can_w, car_goes_on_w, for_rest_of_slot
-from market.agents.control.targets import BELOW_EXPORT_LIMIT_W, BatteryTargets, PowerBounds, SlotTargets
+from market.agents.control.targets import BatteryTargets, PowerBounds, SlotTargets
 from market.agents.grid.promises import MORE_USE
 from market.agents.ports import SetPoints, Telemetry
 

@@ -13,18 +13,14 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.control.alone_battery import AloneBattery, Follower
-from market.agents.control.expected_price import ExpectedPrice
+from market.agents.control.battery_batch import BatteryBatch, battery_export_limit_w
 from market.agents.control.levels import (
-    Horizon,
     HorizonPrices,
     Levels,
     Step,
     floors_wh,
-    levels_alone,
-    levels_of,
 )
 from market.agents.control.peak_rule import Habit
-from market.agents.control.risk import possible_days_kwh
 from market.agents.forecast.community import UsualFlow
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
@@ -38,22 +34,6 @@ from market.households.household import HomeBattery, Household
 from market.local_time import Ints
 from market.tariffs.times import Bools
 from market.units import WH_PER_KWH
-
-ERRORS: Final = np.array([-0.5, 0.0, 0.5])
-"""Relative errors of the net load in three scenarios. Levels at neighbours' prices are for their mean."""
-
-LIMIT_ERROR: Final = 0.15
-"""The largest relative error of the net load for which a battery buys energy to stay in its envelope.
-
-An envelope is shared out for the forecast. On a much darker day only a full battery could keep it, and to
-prepare for such a day every night would cost the family more than its battery saves.
-"""
-
-BELOW_EXPORT_LIMIT_W: Final = 200.0
-"""Distance that a battery keeps from the export limit. At the limit, no sensor shows what is curtailed."""
-
-EXPORT_SHARE: Final = 0.4
-"""Share of its home's solar energy that a battery expects to give to neighbours in each later slot."""
 
 LEAD_H: Final = 1.5
 """A target for heating follows the plan's mean over this time, because radiators and floors react slowly."""
@@ -210,7 +190,7 @@ def targets_of(
         if planned.steered_wh:
             need_kwh[row] += np.array(planned.steered_wh) / WH_PER_KWH
     allowed = _by_peak_rule(homes, envelopes, usual, habits, obligations, need_kwh)
-    following = {row: each for row, each in enumerate(followers) if each is not None}
+    following = {row: follower for row, follower in enumerate(followers) if follower is not None}
     # A battery with a promise or a firm trade keeps that first, and obeys the peak rule by its envelope.
     is_free = _has_peak_rule(envelopes) & (trades_wh[:, 0] == 0)
     pooled = [row for row in following if is_free[row] and obligations[row] is None]
@@ -225,88 +205,68 @@ def targets_of(
     ]
     prices = _prices(homes, tariffs, need_kwh, shared_per_kwh, slot_h=slot_h)
     if book_levels is not None:
-        prices = [each.without_sharing() for each in prices]
+        prices = [home_prices.without_sharing() for home_prices in prices]
 
     # 3. Find the levels of all batteries in one batch.
-    batteries = {row: each.battery for row, each in enumerate(homes) if each.battery is not None}
-    levels: dict[int, tuple[list[Levels], list[Step]]] = {}
-    alone: dict[int, tuple[Levels, Levels]] = {}
-    if rows := list(batteries):
-        follows = np.isin(rows, list(following))
-        exchange_kwh = aims_wh[rows] / WH_PER_KWH, trades_wh[rows] / WH_PER_KWH
-        if book_levels is None:
-            excess_w = np.array([[following.get(row, Follower()).excess_w] for row in rows])
-            lately = usual and usual._replace(mean_kwh=usual.mean_kwh + excess_w * slot_h / WH_PER_KWH)
-            expected = ExpectedPrice.of(*exchange_kwh, lately, follows=follows)
-        else:
-            owners = [homes[row] for row in rows]
-            expected = ExpectedPrice.in_books(*exchange_kwh, book_levels, homes=owners, slot_h=slot_h)
-        export_kwh = _export_kwh(
-            list(batteries.values()), [plans[row] for row in rows], need_kwh[rows], may_resell=may_resell
-        )
-        free = Habit(np.full(len(starts), np.inf), *np.zeros((2, len(starts))))
-        below_peak_kwh = (np.array(peaks_w)[:, None] * slot_h / WH_PER_KWH - need_kwh)[rows]
-
-        def horizon(errors_kwh: FloatArray, *, limit_error: float) -> Horizon:
-            scenarios_kwh = need_kwh[rows] + errors_kwh
-            largest_kwh = limit_error * np.abs(net_kwh[rows])
-            limited_kwh = need_kwh[rows] + np.clip(errors_kwh, -largest_kwh, largest_kwh)
-            least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], limited_kwh)
-            return Horizon(
-                need_kwh=scenarios_kwh,
-                least_kwh=least_kwh,
-                most_kwh=np.minimum(most_kwh, below_peak_kwh),
-                export_kwh=np.where(expected.is_learned, export_kwh, np.inf),
-                export_limit_kwh=np.array([[_export_limit_w(homes[row])] for row in rows])
-                * slot_h
-                / WH_PER_KWH,
-                held_wh=_held_wh([obligations[row] for row in rows], len(starts)),
-                expected=expected,
-                peak=Habit(*np.array([allowed.get(row, free) for row in rows]).swapaxes(0, 1)),
-            )
-
-        own_sun_kwh = np.maximum(-net_kwh, 0.0) if sun_kwh is None else sun_kwh
-        days_kwh = possible_days_kwh(net_kwh[rows], own_sun_kwh[rows])
-        other_days = horizon(days_kwh - net_kwh[rows], limit_error=LIMIT_ERROR)
-        batch = list(batteries.values()), [prices[row] for row in rows]
-        found = levels_of(
-            *batch,
-            horizon(ERRORS[:, None, None] * np.abs(net_kwh[rows]), limit_error=ERRORS.max()),
-            other_days,
-            slot_h=slot_h,
-            follows=follows,
-        )
-        levels = dict(zip(rows, found, strict=True))
-        if pooled:
-            by_row = dict(zip(rows, levels_alone(*batch, other_days, slot_h=slot_h), strict=True))
-            alone = {row: by_row[row] for row in pooled}
+    batch = BatteryBatch(
+        homes=homes,
+        plans=plans,
+        prices=prices,
+        net_kwh=net_kwh,
+        need_kwh=need_kwh,
+        sun_kwh=np.maximum(-net_kwh, 0.0) if sun_kwh is None else sun_kwh,
+        aims_wh=aims_wh,
+        trades_wh=trades_wh,
+        peaks_w=peaks_w,
+        envelopes=envelopes,
+        obligations=obligations,
+        allowed=allowed,
+        following=following,
+        usual=usual,
+        book_levels=book_levels,
+        may_resell=may_resell,
+        slot_h=slot_h,
+    )
+    levels, alone = batch.find_levels(pooled)
 
     # 4. Add each home's devices and promises to its targets.
-    def with_devices(
-        row: int, home: Household, planned: SolvedPlan, obligation: Obligation | None
-    ) -> SlotTargets:
-        battery, car, pump = None, None, home.heat_pump
-        if home.battery is not None:
-            battery = _battery(home.battery, *levels[row], planned, may_resell=may_resell, slot_h=slot_h)
-            if math.isfinite(limit_w := _export_limit_w(home)):
-                battery = replace(battery, export_limit_w=limit_w)
-            if (rule := allowed.get(row)) is not None:
-                charge_w = WH_PER_KWH * float(rule.charge_kwh[0]) / slot_h
-                battery = replace(battery, peak=(round(charge_w), round(float(rule.cover_share[0]), 3)))
-            if row in alone:
-                battery = _with_alone(battery, following[row], *alone[row], stored_wh=planned.start.stored_wh)
-        if home.car is not None and planned.car_wh:
-            car = _car(home.car, planned, prices[row], slot_h=slot_h)
-        return replace(
-            plain[row],
-            peak_w=peaks_w[row],
-            battery=battery,
-            car=car,
-            heat_pump_c=_heat_pump_c(pump, planned, slot_h) if pump and planned.indoor_c else None,
-            duty=None if obligation is None else _obligation(obligation, battery, need_kwh[row], slot_h),
-        )
+    return [_with_devices(targets, batch, row, levels, alone) for row, targets in enumerate(plain)]
 
-    return list(map(with_devices, range(len(homes)), homes, plans, obligations))
+
+def _with_devices(
+    plain: SlotTargets,
+    batch: BatteryBatch,
+    row: int,
+    levels: Mapping[int, tuple[list[Levels], list[Step]]],
+    alone: Mapping[int, tuple[Levels, Levels]],
+) -> SlotTargets:
+    """Add the devices and promises of one home in the batch to its plain targets."""
+    home = batch.homes[row]
+    planned = batch.plans[row]
+    obligation = batch.obligations[row]
+    slot_h = batch.slot_h
+    battery, car, pump = None, None, home.heat_pump
+    if home.battery is not None:
+        battery = _battery(home.battery, *levels[row], planned, may_resell=batch.may_resell, slot_h=slot_h)
+        if math.isfinite(limit_w := battery_export_limit_w(home)):
+            battery = replace(battery, export_limit_w=limit_w)
+        if (rule := batch.allowed.get(row)) is not None:
+            charge_w = WH_PER_KWH * float(rule.charge_kwh[0]) / slot_h
+            battery = replace(battery, peak=(round(charge_w), round(float(rule.cover_share[0]), 3)))
+        if row in alone:
+            battery = _with_alone(
+                battery, batch.following[row], *alone[row], stored_wh=planned.start.stored_wh
+            )
+    if home.car is not None and planned.car_wh:
+        car = _car(home.car, planned, batch.prices[row], slot_h=slot_h)
+    return replace(
+        plain,
+        peak_w=batch.peaks_w[row],
+        battery=battery,
+        car=car,
+        heat_pump_c=_heat_pump_c(pump, planned, slot_h) if pump and planned.indoor_c else None,
+        duty=None if obligation is None else _obligation(obligation, battery, batch.need_kwh[row], slot_h),
+    )
 
 
 def plain_targets(
@@ -411,33 +371,6 @@ def _widened(envelopes: Envelopes, allowed: Mapping[int, Habit], need_kwh: Float
     return envelopes._replace(upper_wh=upper_wh)
 
 
-def _export_kwh(
-    batteries: Sequence[HomeBattery], plans: Sequence[SolvedPlan], need_kwh: FloatArray, *, may_resell: bool
-) -> FloatArray:
-    """Return what each battery can count on sending through the meter in each slot, (N, H)."""
-    specs = [(each.efficiency, each.capacity_kwh, not each.has_modes_only) for each in batteries]
-    efficiency, capacity_kwh, takes_power = np.array(specs).T[:, :, None]
-    if may_resell:
-        return np.asarray(takes_power * capacity_kwh + 0 * need_kwh)
-    spare_kwh = efficiency * np.maximum(-need_kwh, 0.0)
-    start_kwh = np.array([[each.start.own_sun_wh] for each in plans]) / WH_PER_KWH
-    own_sun_kwh = np.minimum(start_kwh + spare_kwh.cumsum(axis=1) - spare_kwh, capacity_kwh)
-    return np.asarray(takes_power * EXPORT_SHARE * efficiency * own_sun_kwh)
-
-
-def _export_limit_w(home: Household) -> float:
-    return max(home.export_limit_w - BELOW_EXPORT_LIMIT_W, 0.0)
-
-
-def _held_wh(obligations: Sequence[Obligation | None], slots: int) -> FloatArray:
-    """Return the energy that each battery holds back for promises, (N, H)."""
-    held_wh = np.zeros((len(obligations), slots))
-    for row, obligation in enumerate(obligations):
-        if obligation is not None:
-            held_wh[row] = obligation.held_wh
-    return held_wh
-
-
 def _battery(
     battery: HomeBattery,
     levels: list[Levels],
@@ -476,15 +409,6 @@ def _obligation(
     need_w = WH_PER_KWH * float(need_kwh[:2].max()) / slot_h
     ready = Readiness(call_w=obligation.call_w, call_s=obligation.call_s, need_w=need_w, export_w=free_w)
     return ObligationTargets(most_w=most_w, held_wh=held_wh, export_w=0.0, ready=ready)
-
-
-def _left_to_battery(
-    envelope: Envelopes, need_kwh: FloatArray, scenarios_kwh: FloatArray
-) -> tuple[FloatArray, FloatArray]:
-    """Return the range of energy that a battery may take within an envelope, (scenarios, N, H) each."""
-    lower_kwh, upper_kwh = envelope.lower_wh / WH_PER_KWH, envelope.upper_wh / WH_PER_KWH
-    most_kwh = np.where(envelope.groups, upper_kwh - scenarios_kwh, np.maximum(upper_kwh - need_kwh, 0.0))
-    return lower_kwh - scenarios_kwh, most_kwh
 
 
 def _heat_pump_c(pump: HeatPump, planned: SolvedPlan, slot_h: float) -> float:
