@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from chaincode.api.records import encode
-from network.application.application import BLOCK_TIME, Application
+from network.application.application import Application
+from network.application.committed import BLOCK_TIME
 from network.cometbft.snapshots import ChunkAnswer, OfferAnswer, Snapshots
 from network.state.store import META, Store
 from network.state.world import WorldState

@@ -18,10 +18,11 @@ from chaincode.governance.records import Rules
 from chaincode.plugins.trial.runner import TrialRunner, Verdicts
 from chaincode.registry.records import Client
 from network import block_records
-from network.application.application import Application, Question
+from network.application.application import Application
 from network.application.backfill import Backfill
 from network.application.build_log import BuildLog
 from network.application.execution import BlockResult, DecidedBlock
+from network.application.queries import Question
 from network.application.rules import RuleBook
 from network.chain.genesis import Genesis
 from network.chain.validators import ValidatorSet

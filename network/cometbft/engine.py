@@ -8,9 +8,10 @@ from contextlib import contextmanager
 from itertools import chain, islice
 
 from chaincode.governance.consensus import Misbehaviour, Offence
-from network.application.application import Application, Question
+from network.application.application import Application
 from network.application.backfill import BlocksAway
 from network.application.execution import DecidedBlock
+from network.application.queries import Question
 from network.chain.block import Block, misbehaviours
 from network.chain.errors import HeightMissing
 from network.chain.genesis import Genesis

@@ -7,7 +7,7 @@ votes stay as they are.
 import shutil
 
 from chaincode.api.records import encode
-from network.application.application import BLOCK_TIME
+from network.application.committed import BLOCK_TIME
 from network.application.rules import installed_rules, open_state
 from network.block_records import TABLES, read_record, remove_record
 from network.cometbft.engine_process import roll_back_engine

@@ -13,7 +13,7 @@ import msgspec
 
 from chaincode.api.errors import ChaincodeError
 from chaincode.governance.records import Rules
-from network.application.application import Question
+from network.application.queries import Question
 from network.application.rules import RuleBook, WrongRules
 from network.block_records import committed_transaction
 from network.engine import Engine, NewBlock

@@ -33,7 +33,7 @@ def test_a_verified_signature_vouches_for_no_other_signature_over_the_same_bytes
 
 def test_what_is_remembered_is_bounded_and_forgetting_changes_no_verdict(bench, monkeypatch):
     monkeypatch.setattr(admission, "REMEMBERED", 2)
-    judge = bench.application._admission
+    judge = bench.application.admission
     txs = [a_transaction(bench) for _ in range(5)]
     for tx in [*txs, *txs]:
         assert bench.application.check(tx.raw) == tx

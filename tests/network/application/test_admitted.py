@@ -23,7 +23,7 @@ def verdict(bench, *raws, time_s=None):
 def test_it_is_judged_once_on_its_way_into_a_block(bench, tx, monkeypatch):
     bench.application.check(tx.raw)
     bench.block()
-    monkeypatch.setattr(bench.application._admission, "judge", None)
+    monkeypatch.setattr(bench.application.admission, "judge", None)
     assert bench.application.check(tx.raw) == tx
     assert verdict(bench, tx.raw) == ""
 
@@ -65,14 +65,14 @@ def test_a_checked_first_use_still_introduces_its_sender_within_a_proposal(bench
 
 
 def test_a_check_that_its_own_block_overtakes_is_not_remembered(bench, tx, monkeypatch):
-    judge = bench.application._judge
+    judge = bench.application.judge
 
     def overtaken(*arguments, **options):
         monkeypatch.undo()
         bench.block(tx)
         return judge(*arguments, **options)
 
-    monkeypatch.setattr(bench.application, "_judge", overtaken)
+    monkeypatch.setattr(bench.application, "judge", overtaken)
     bench.application.check(tx.raw)
     with pytest.raises(DuplicateTransaction):
         bench.application.check(tx.raw)
