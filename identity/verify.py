@@ -292,9 +292,9 @@ def verify_blind_signature(blind_key: bytes, blinded: bytes, signature: bytes) -
 
 def verify_receipt(receipt: Receipt, *, chain_id: str, contract: str, root: bytes, depth: int) -> None:
     """Verify a receipt against the tree's `root` and `depth` from the ledger; raise `IdentityRejected`."""
-    # (1) the key stands in the tree, by our hashes and at the tree's depth
+    # (1) The Merkle path proves that the one-time key is a leaf of the tree.
     check_path(receipt.public_key, receipt.index, receipt.path, root=root, depth=depth)
-    # (2) the key, a P-256 point, has signed just this
+    # (2) That key has signed this subject and energy, for this ledger and contract.
     statement = receipts.receipt_statement(
         chain_id, contract=contract, root=root, subject=receipt.subject, energy_wh=receipt.energy_wh
     )

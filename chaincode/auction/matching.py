@@ -32,7 +32,11 @@ class Trade(NamedTuple):
 
 
 def match_orders(bids: Sequence[Quote], asks: Sequence[Quote], pricing: Pricing) -> list[Trade]:
-    """Match bids with asks and return the trades. This takes O(n log n) for each `Kind` of quote."""
+    """Match bids with asks and return the trades. This takes O(n log n) for each `Kind` of quote.
+
+    Wang et al. (2023), section 2, steps 7 and 8, serve one request from offers that are sorted by price; see
+    `accept_cheapest`. This double auction is our extension of that merit order to many buyers.
+    """
     book = Book(bids, asks)
     if pricing is Pricing.UNIFORM:
         return _at_one_price(book)
@@ -58,36 +62,44 @@ def _at_one_price(book: Book) -> list[Trade]:
     price. Another price is used only if preferences split the book so that more than twice as much trades
     there.
     """
+    # (1) Build the demand and supply curves in merit order.
     demand = _Side.of([bid.price_nano_per_wh for bid in book.bids], book.bids, book.bid_rank)
     supply = _Side.of([-ask.price_nano_per_wh for ask in book.asks], book.asks, book.ask_rank)
-    wishes = any(quote.green_only or quote.local_only for quote in (*book.bids, *book.asks))
-    if wishes:
+    # (2) Limit the weight of quotes that preferences keep from trading, so that they cannot set the price.
+    has_preferences = any(quote.green_only or quote.local_only for quote in (*book.bids, *book.asks))
+    if has_preferences:
         bid_kinds, ask_kinds, suited = book.bid_kinds, book.ask_kinds, book.suited_kinds
         demand, supply = (
             _limit(demand, bid_kinds, supply, ask_kinds, suited),
             _limit(supply, ask_kinds, demand, bid_kinds, {(ask, bid) for bid, ask in suited}),
         )
-    volume_wh, bid_worth, ask_worth = _margin(demand.counted(), supply.counted())
+    # (3) Intersect the curves. An ask's worth is its negated price, so the difference gives the mean.
+    volume_wh, marginal_bid_worth, marginal_ask_worth = _margin(demand.counted(), supply.counted())
     if not volume_wh:
         return []
-    price = (bid_worth - ask_worth) // 2
-    bought = demand.share(bid_worth, volume_wh)
-    sold = supply.share(ask_worth, volume_wh)
-    if not wishes:
-        return [Trade(*pair, price) for pair in book.trade(bought, sold)]
-    possible = list(book.trade([*demand.energy_wh], [*supply.energy_wh]))
-    busiest = _busiest_price(book, possible)
-    if 2 * _traded_wh(book, possible, price) < _traded_wh(book, possible, busiest):
-        price = busiest
-        bought = [0] * len(bought)
-        sold = [0] * len(sold)
-    wanted_wh = [bid.energy_wh if bid.price_nano_per_wh >= price else 0 for bid in book.bids]
-    offered_wh = [ask.energy_wh if ask.price_nano_per_wh <= price else 0 for ask in book.asks]
-    pairs = list(book.trade(bought, sold))
+    clearing_price = (marginal_bid_worth - marginal_ask_worth) // 2
+    # (4) Allocate the volume: in full to quotes that beat the marginal price, and pro rata to those at it.
+    bought_wh = demand.share(marginal_bid_worth, volume_wh)
+    sold_wh = supply.share(marginal_ask_worth, volume_wh)
+    if not has_preferences:
+        return [Trade(*pair, clearing_price) for pair in book.trade(bought_wh, sold_wh)]
+    # (5) If preferences let more than twice as much trade at another price, use it and drop the allocation.
+    possible_trades = list(book.trade([*demand.energy_wh], [*supply.energy_wh]))
+    busiest_price = _busiest_price(book, possible_trades)
+    if 2 * _traded_wh(book, possible_trades, clearing_price) < _traded_wh(
+        book, possible_trades, busiest_price
+    ):
+        clearing_price = busiest_price
+        bought_wh = [0] * len(bought_wh)
+        sold_wh = [0] * len(sold_wh)
+    # (6) Pair the allocated energy, and then match in merit order what is left and accepts the price.
+    wanted_wh = [bid.energy_wh if bid.price_nano_per_wh >= clearing_price else 0 for bid in book.bids]
+    offered_wh = [ask.energy_wh if ask.price_nano_per_wh <= clearing_price else 0 for ask in book.asks]
+    pairs = list(book.trade(bought_wh, sold_wh))
     for bid, ask, energy_wh in pairs:
         wanted_wh[bid] -= energy_wh
         offered_wh[ask] -= energy_wh
-    return [Trade(*pair, price) for pair in (*pairs, *book.trade(wanted_wh, offered_wh))]
+    return [Trade(*pair, clearing_price) for pair in (*pairs, *book.trade(wanted_wh, offered_wh))]
 
 
 def _traded_wh(book: Book, pairs: Iterable[tuple[int, int, int]], price: int) -> int:
@@ -183,16 +195,18 @@ def _limit(
     for at in side.rank:
         places.setdefault(kinds[at], []).append(at)
     for kind, own in places.items():
-        rivals = (
+        counterparts = (
             (others.worth[at], others.energy_wh[at])
             for at in others.rank
             if (kind, other_kinds[at]) in suited
         )
-        best = next(rivals, NOBODY)
-        able = [at for at in own if side.worth[at] + best[0] >= 0]
-        most_wh, _, _ = _margin(((side.worth[at], side.energy_wh[at]) for at in able), chain([best], rivals))
+        best = next(counterparts, NOBODY)
+        tradable = [at for at in own if side.worth[at] + best[0] >= 0]
+        most_wh, _, _ = _margin(
+            ((side.worth[at], side.energy_wh[at]) for at in tradable), chain([best], counterparts)
+        )
         left_wh = 2 * most_wh
-        for at in able:
+        for at in tradable:
             counted_wh[at] = min(side.energy_wh[at], left_wh)
             left_wh -= counted_wh[at]
     return side._replace(counted_wh=counted_wh)

@@ -3,6 +3,9 @@
 A commitment is paid at most once, because its purse remembers its number. What it does not pay stays in the
 purse. Hold nodes sign no commitment that the purse could not pay beside all others that are open, so a
 certificate is always covered; only an organisation that spends beyond its issuing limit can break that.
+
+`settle` completes the atomic meta-transaction of Dorri et al. (2018), section II-B. Our commitment is the
+paper's Commit To Pay (CTP), and our receipt is its Energy Receipt Confirmation (ERC).
 """
 
 from msgspec.structs import replace
@@ -68,28 +71,35 @@ def settle(ctx: Context, request: Settle) -> Paid:
     """
     # READ
     commitment, deal, receipt = request.held.commitment, request.deal, request.receipt
-    name = commitment_id(ctx.block.chain_id, commitment)
+    ctp_id = commitment_id(ctx.block.chain_id, commitment)
     # CHECK
+    # (1) The deal and the receipt both belong to this commitment.
     if purpose_of(deal) != commitment.purpose or deal.price_nano != commitment.amount_nano:
         raise OtherPurpose(what="deal")
-    if receipt.subject != name:
+    if receipt.subject != ctp_id:
         raise OtherPurpose(what="receipt")
+    # (2) The delivery period is over.
     if ctx.block_time_s <= deal.ends_at_s:
         raise NotDelivered(ends_at_s=deal.ends_at_s, block_time_s=ctx.block_time_s)
+    # (3) The commitment is unexpired and unpaid. The hold nodes' votes replace the lookup in the paper's
+    # CTP database (section III).
     purse = _claim(ctx, request.held)
+    # (4) A genuine meter has signed the receipt, as its certificate of existence proves.
     trees.spend(ctx, receipt)
+    # (5) Only energy that was both agreed and received counts, and a public offer must have that much left.
     energy_wh = min(receipt.energy_wh, deal.energy_wh)
-    offers.take(ctx, request, name, energy_wh)
+    offers.take(ctx, request, ctp_id, energy_wh)
     # WRITE
+    # (6) Mark the commitment as used, and pay the seller. The rest of the money stays in the purse.
     paid = Paid(
-        commitment_id=name,
+        commitment_id=ctp_id,
         purse=purse.purse,
         payee=deal.payee,
         energy_wh=energy_wh,
         amount_nano=energy_wh * deal.price_nano_per_wh,
     )
     ctx.state.put(keys.purse(purse.term, purse.purse), purse)
-    ctx.state.put(keys.paid(purse.term, name), paid)
+    ctx.state.put(keys.paid(purse.term, ctp_id), paid)
     _pay(ctx, purse.purse, paid.payee, paid.amount_nano)
     ctx.emit("settled", paid)
     return paid

@@ -1,6 +1,11 @@
 """Trees of one-time keys: requested by a meter, published anonymously, spent key by key.
 
 Relayers and other contracts call `spend`, which verifies a receipt and spends its key.
+
+A signed root is the certificate of existence (CoE) of Dorri et al. (2018), section II-B, which names two
+checks. `publish` makes check (i), of the root's signatures, once for each tree. `spend` makes check (ii),
+that the key is in the tree, for each receipt. The paper has one other meter sign a root; here all signers of
+an epoch sign it blindly.
 """
 
 from hashlib import sha256
@@ -148,14 +153,18 @@ def publish(ctx: Context, request: Publish) -> None:
     tally = epochs.load_tally(ctx, request.epoch)
     roots = [tree.root for tree in request.trees]
     # CHECK
+    # (1) The epoch has enough signers, and is not over.
     _check_open(ctx, epoch)
+    # (2) Each root is new.
     if any(first >= second for first, second in pairwise(roots)):
         raise InvalidArgument(reason="trees must be sorted by root, without duplicates")
     for key in (keys.tree(epoch.number, root) for root in roots):
         if ctx.state.exists(key):
             raise AlreadyExists(key=f"existence:{key}")
+    # (3) There are no more trees than certified meters have requested.
     if tally.published + len(roots) > (requested := sum(tally.requested.values())):
         raise TooManyTrees(epoch=epoch.number, limit=requested)
+    # (4) Every signer has signed every root: the paper's check (i).
     for tree in request.trees:
         _check_signatures(ctx, epoch, tree)
     # WRITE
@@ -244,6 +253,7 @@ def spend(ctx: Context, request: Spend) -> None:
     key_hash = sha256(request.public_key).hexdigest()
     spent_key = keys.spent(epoch.number, key_hash)
     # CHECK
+    # (1) The epoch is running, or in its grace period.
     if not epoch.counts(ctx.block_time_s):
         raise EpochNotRunning(
             epoch=epoch.number,
@@ -251,12 +261,16 @@ def spend(ctx: Context, request: Spend) -> None:
             until_s=epoch.ends_at_s + epoch.grace_s,
             block_time_s=ctx.block_time_s,
         )
+    # (2) The root is published, so its signatures were verified, and at least one signer is not revoked.
     tree = own.state.get(keys.tree(epoch.number, request.root), VouchedTree)
     signers = (epoch.witnesses[position] for position in epoch.signers)
-    if all(is_revoked(own, each.organisation, each.lfdi) for each in signers):
+    if all(is_revoked(own, signer.organisation, signer.lfdi) for signer in signers):
         raise TreeNotVouched(epoch=epoch.number)
+    # (3) The one-time key is unused, so that a receipt cannot be replayed.
     if own.state.exists(spent_key):
         raise KeySpent(epoch=epoch.number, key_hash=key_hash)
+    # (4) The Merkle path leads from the key to the root, which is the paper's check (ii), and the key has
+    # signed this receipt.
     with rejections_as(ProofRefused):
         verify_receipt(
             request.receipt(),

@@ -54,20 +54,25 @@ class ExchangeUpdate:
 def update_exchange(
     decisions: Sequence[Numbers], anchors: Sequence[Numbers], mu: Numbers, *, rho_nano: int, fifths: int
 ) -> ExchangeUpdate:
-    """Return the next prices and anchors from everybody's decisions and anchors, (N, T) each."""
+    """Return the next prices and anchors from everybody's decisions and anchors, (N, T) each.
+
+    A home's anchor is its auxiliary variable p_hat_i, and the prices mu are the dual variables. Steps 2 and 3
+    are the exchange form's counterparts of eqs (14) and (15) in Yang and Wang (2020), section IV.
+    """
     homes = len(decisions)
+    # (1) Over-relax each home's decision x_i to r_i, which speeds up convergence.
     relaxed = [
         relax_trades(trades, anchor, fifths) for trades, anchor in zip(decisions, anchors, strict=True)
     ]
+    # (2) Project onto balanced trades: each home gives up an even share of the slot's imbalance R.
     pooled = [sum(slot) for slot in zip(*relaxed, strict=True)]
-    following = [next_p_hat(row, pooled, index=index, homes=homes) for index, row in enumerate(relaxed)]
-    return ExchangeUpdate(
-        mu=next_exchange_prices(mu, pooled, rho_nano=rho_nano, homes=homes),
-        pooled=pooled,
-        anchors=following,
-        primal_squared=sum(sum(slot) ** 2 for slot in zip(*decisions, strict=True)),
-        moves_squared=sum(_distance_squared(new, old) for new, old in zip(following, anchors, strict=True)),
-    )
+    new_anchors = [next_p_hat(row, pooled, index=index, homes=homes) for index, row in enumerate(relaxed)]
+    # (3) Dual update: move each slot's price in proportion to its imbalance.
+    new_mu = next_exchange_prices(mu, pooled, rho_nano=rho_nano, homes=homes)
+    # (4) Measure the decisions' imbalance for the primal residual, and the anchors' moves for the dual one.
+    primal_squared = sum(sum(slot) ** 2 for slot in zip(*decisions, strict=True))
+    moves_squared = sum(_distance_squared(new, old) for new, old in zip(new_anchors, anchors, strict=True))
+    return ExchangeUpdate(new_mu, pooled, new_anchors, primal_squared, moves_squared)
 
 
 def next_exchange_prices(mu: Numbers, pooled: Numbers, *, rho_nano: int, homes: int) -> list[int]:
@@ -121,22 +126,29 @@ class PairwiseUpdate:
 def update_pairwise(
     rows: Sequence[Numbers], p_hat: Numbers, multipliers: Numbers, *, slots: int, rho_nano: int, fifths: int
 ) -> PairwiseUpdate:
-    """Return the next p_hat and multipliers from all homes' decisions, given as N rows of (N-1) T values."""
+    """Return the next p_hat and multipliers from all homes' decisions, given as N rows of (N-1) T values.
+
+    Source: Yang and Wang (2020), section IV, Algorithm 1. The over-relaxation is our addition.
+    """
     over = fifths - 5
     new_p_hat: list[int] = []
     new_multipliers: list[int] = []
     primal_squared = moves_squared = 0
-    for at, (ours, theirs) in zip(range(0, len(p_hat), slots), _facing(rows, slots), strict=True):
-        old = zip(p_hat[at : at + slots], multipliers[at : at + slots], strict=True)
-        for mine, other, (before, multiplier) in zip(ours, theirs, old, strict=True):
-            relaxed = (fifths * mine - over * before) // 5
-            facing = (fifths * other + over * before) // 5
-            after = (relaxed - facing) // 2
-            new_p_hat.append(after)
-            step = round_half_up(rho_nano * (relaxed + facing), 2 * PRODUCT_IN_PICO_PER_KWH)
-            new_multipliers.append(multiplier - step)
-            primal_squared += (after - mine) ** 2 + (after + other) ** 2
-            moves_squared += 2 * (after - before) ** 2
+    for start, (trades_ij, trades_ji) in zip(range(0, len(p_hat), slots), _facing(rows, slots), strict=True):
+        old = zip(p_hat[start : start + slots], multipliers[start : start + slots], strict=True)
+        for p_ij, p_ji, (p_hat_ij, lambda_ij) in zip(trades_ij, trades_ji, old, strict=True):
+            # (1) Over-relax both proposals. By eq (13), p_hat_ji is -p_hat_ij.
+            r_ij = (fifths * p_ij - over * p_hat_ij) // 5
+            r_ji = (fifths * p_ji + over * p_hat_ij) // 5
+            # (2) Auxiliary update, eq (14). Its multipliers cancel, because lambda_ij = lambda_ji.
+            new_p_hat_ij = (r_ij - r_ji) // 2
+            new_p_hat.append(new_p_hat_ij)
+            # (3) Dual update, eq (15), with the result of step 2 substituted for p_hat_ij.
+            dual_step = round_half_up(rho_nano * (r_ij + r_ji), 2 * PRODUCT_IN_PICO_PER_KWH)
+            new_multipliers.append(lambda_ij - dual_step)
+            # (4) Add both directions of the pair to the residuals.
+            primal_squared += (new_p_hat_ij - p_ij) ** 2 + (new_p_hat_ij + p_ji) ** 2
+            moves_squared += 2 * (new_p_hat_ij - p_hat_ij) ** 2
     return PairwiseUpdate(new_p_hat, new_multipliers, primal_squared, moves_squared)
 
 

@@ -390,34 +390,45 @@ def update(ctx: Context, session: Session, progress: Progress, masking: Masking,
     """Update the prices by a round's sum, and open the next round or end the session."""
     # READ
     session_id, terms, iteration = session.session_id, session.terms, progress.iteration
-    *rows, moved, bought_wh, _ = tally.total.values
+    *rows, distances_squared, bought_wh, _ = tally.total.values
     trades = rows[: terms.slots]
     mu = ctx.state.get(keys.prices(session_id), Prices).mu_pico_per_kwh
     # CHECK
     homes = progress.participants
     rho_nano = terms.rho_at(iteration)
     fifths = terms.relaxation_fifths
-    imbalance = sum(trade**2 for trade in trades)
-    moves = fifths**2 * max(moved * NANO_KWH_PER_MWH**2 - imbalance // homes, 0) // 25
-    before = _congestion_after(ctx, session, masking, rows[terms.slots :]) if masking.groups else None
-    congested = Int64Array(())
-    excess = 0
-    if before is not None:
-        congested, excess = congestion.step(before, rows[terms.slots :], masking, terms, rho_nano)
-    residuals = Residuals.of(primal_squared=imbalance + excess, moves_squared=moves, rho_nano=rho_nano)
+    # (1) Find ||S||^2 and the anchors' moves from sums alone, by the identity in this module's docstring.
+    imbalance_squared = sum(trade**2 for trade in trades)
+    spread_squared = distances_squared * NANO_KWH_PER_MWH**2 - imbalance_squared // homes
+    moves_squared = fifths**2 * max(spread_squared, 0) // 25
+    # (2) Update the congestion prices, which are the dual variables of the grid's limits.
+    old_congestion = _congestion_after(ctx, session, masking, rows[terms.slots :]) if masking.groups else None
+    congestion_prices = Int64Array(())
+    excess_squared = 0
+    if old_congestion is not None:
+        congestion_prices, excess_squared = congestion.step(
+            old_congestion, rows[terms.slots :], masking, terms, rho_nano
+        )
+    # (3) Stop if both residuals are within their tolerances, or if iterations or time have run out.
+    residuals = Residuals.of(
+        primal_squared=imbalance_squared + excess_squared, moves_squared=moves_squared, rho_nano=rho_nano
+    )
     converged = residuals.within(
         primal_nano_kwh=terms.primal_tolerance_nano_kwh, dual_nano_per_kwh=terms.dual_tolerance_nano_per_kwh
     )
     is_late = masking.ends_s <= ctx.block_time_s or sessions.is_time_to_agree(ctx, terms)
     is_last = converged or iteration == terms.max_iterations or is_late
+    # (4) Dual update, as in step 3 of `admm.update_exchange`. The homes update their own anchors.
     pooled = Int64Array(fifths * trade // 5 for trade in trades)
     if not is_last:
         mu = _next_prices(mu, pooled, terms, rho_nano=rho_nano, homes=homes)
     # WRITE
     ctx.state.put(keys.prices(session_id), Prices(mu_pico_per_kwh=mu, pooled_nano_kwh=pooled))
-    if before is not None:
-        after = before if is_last else replace(before, price_pico_per_kwh=congested)
-        ctx.state.put(keys.congestion(session_id), after)
+    if old_congestion is not None:
+        new_congestion = (
+            old_congestion if is_last else replace(old_congestion, price_pico_per_kwh=congestion_prices)
+        )
+        ctx.state.put(keys.congestion(session_id), new_congestion)
     residual = rounds.log_residuals(ctx, session, iteration, residuals, [])
     if is_last:
         progress = hand_over_price(ctx, session, replace(progress, converged=converged), traded_wh=bought_wh)

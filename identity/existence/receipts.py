@@ -133,17 +133,17 @@ class Tree:
 
 def check_path(public_key: bytes, index: int, path: Sequence[bytes], *, root: bytes, depth: int) -> None:
     """Raise `IdentityRejected` unless the path proves the key at `index`. Source: RFC 9162, 2.1.3.2."""
-    # (1) the one depth of the tree, and a place in it
-    if len(path) != depth or any(len(beside) != HASH_BYTES for beside in path):
+    # (1) The path has the tree's depth, and the index names one of its leaves.
+    if len(path) != depth or any(len(sibling) != HASH_BYTES for sibling in path):
         raise IdentityRejected(Code.EXISTENCE_PATH, f"path: must be {depth} hashes of {HASH_BYTES} bytes")
     if not 0 <= index < 1 << depth:
         raise IdentityRejected(Code.EXISTENCE_PATH, f"index: {index}, must be 0 to {(1 << depth) - 1}")
-    # (2) leads from the key to the root, left and right as the index says
-    reached = leaf_hash(public_key)
-    for height, beside in enumerate(path):
-        right = index >> height & 1
-        reached = node_hash(beside, reached) if right else node_hash(reached, beside)
-    if reached != root:
+    # (2) Hashing upwards from the leaf gives the root. Each bit of the index gives the side at one level.
+    node = leaf_hash(public_key)
+    for height, sibling in enumerate(path):
+        is_right_child = index >> height & 1
+        node = node_hash(sibling, node) if is_right_child else node_hash(node, sibling)
+    if node != root:
         raise IdentityRejected(Code.EXISTENCE_ROOT, "path: does not lead from the key to the tree's root")
 
 
