@@ -14,6 +14,7 @@ from chaincode.auction.records import Exposure, Order, Side, Slot
 from market.agents.forecast.sharing_prices import STEP_NANO_PER_WH, SharingEstimate
 from market.households.household import Household
 from market.portal.context import Portal
+from market.portal.market_kind import is_peer_to_peer_on
 from market.portal.signing import reader_of
 from market.portal.trading.depth import BookState, cleared_books, slot_book
 from market.portal.trading.expected_price import leading_limits, same_time_books, stated_prices
@@ -155,12 +156,35 @@ def ledger_now_s(portal: Portal, client: Client) -> int:
 
 def open_slots(portal: Portal, household: Household, now_s: int) -> list[int]:
     """Return the start times of the next slots that take the home's orders; it must be billed for them."""
+    return _unclosed_slots(portal, household, now_s)[:SLOTS]
+
+
+def order_slots(portal: Portal, household: Household, now_s: int) -> list[int]:
+    """Return the `open_slots`. A simulation adds the next lively ones, so that visitors can order at night.
+
+    A real market does not, because an agent's private sales allow only for the orders of the next hours.
+    """
+    starts = _unclosed_slots(portal, household, now_s)
+    later = lively_slots(portal, starts) if portal.town.is_simulated else []
+    return sorted({*starts[:SLOTS], *later[:SLOTS]})
+
+
+def lively_slots(portal: Portal, starts: list[int]) -> list[int]:
+    """Return those of a peer-to-peer market's ascending slots at whose time it traded a day earlier."""
+    if not starts or not is_peer_to_peer_on(portal, portal.local(starts[0]).date()):
+        return []
+    books = cleared_books(portal, starts[0] - DAY_S, starts[-1] - DAY_S + 1)
+    lively = {book.slot_start_s + DAY_S for book in books if book.volume_wh}
+    return [start_s for start_s in starts if start_s in lively]
+
+
+def _unclosed_slots(portal: Portal, household: Household, now_s: int) -> list[int]:
     settings = portal.town.settings
     today = portal.local(now_s).date()
     days = takewhile(household.takes_part, (today, today + timedelta(days=1)))
     both = [start_s for day in days for start_s in portal.slots_of(day)]
     wait_s = 60 * settings.trading.gate_closure_minutes + MARGIN_S
-    return [start_s for start_s in both if start_s - wait_s > now_s][:SLOTS]
+    return [start_s for start_s in both if start_s - wait_s > now_s]
 
 
 def open_books(portal: Portal, household: Household, *, with_prices: bool = True) -> OpenBooks:
@@ -170,7 +194,7 @@ def open_books(portal: Portal, household: Household, *, with_prices: bool = True
     by_people = {each.order_id for each in placed}
     try:
         with reader_of("auditor") as client:  # the home's key may be in a browser
-            starts = open_slots(portal, household, ledger_now_s(portal, client))
+            starts = order_slots(portal, household, ledger_now_s(portal, client))
             misfit = find_misfit(client, portal.town.settings, starts[0]) if starts else ""
             sharing = sharing_estimates(portal, starts, household) if with_prices else {}
             books = [

@@ -7,12 +7,13 @@ from flask import request
 
 from chaincode.auction.records import Side
 from market.agents.forecast.sharing_prices import SharingEstimate
+from market.agents.private.surplus import expected_net_wh
 from market.households.household import Household
 from market.portal.context import Portal
 from market.portal.form_fields import CENTS, read_number
 from market.portal.signing import FormRefused, reader_of
 from market.portal.trading import order_forms, ways
-from market.portal.trading.books import SuggestedPrice, ledger_now_s, open_slots, suggest
+from market.portal.trading.books import SuggestedPrice, ledger_now_s, lively_slots, order_slots, suggest
 from market.portal.trading.coming import with_exposures
 from market.portal.trading.depth import SlotBook, slot_book
 from market.portal.trading.desk_figures import DeskSite, the_site
@@ -35,7 +36,8 @@ be matched, and each Wh that the home misses costs more than a traded one gains.
 class WayComparison(msgspec.Struct, frozen=True, kw_only=True):
     """The ways to make the trade of `?side=`, `?slot=`, `?energy_kwh=` and an optional `?price_ct=`.
 
-    Without them, it is the first slot that takes every way, and the home's expected demand or surplus.
+    Without them, it is the first slot that takes every way, and the home's expected demand or surplus. A
+    peer-to-peer market prefers a slot in which the home has energy to trade, and is likely to find a partner.
 
     Fields
     ------
@@ -89,12 +91,14 @@ def _compare(portal: Portal, household: Household, board: RequestBoard) -> WayCo
     requests = [each for each in board.neighbours if each.is_open]
     request_starts = [each.start_s for each in board.slots]
     with reader_of("auditor") as client:  # the home's key may be in a browser
-        order_starts = open_slots(portal, household, ledger_now_s(portal, client))
+        order_starts = order_slots(portal, household, ledger_now_s(portal, client))
         starts = sorted({*order_starts, *request_starts, *(each.request.slot_start_s for each in requests)})
         if not starts:
             return WayComparison(is_reached=True)
         # The first slot is about to close, and is too near for a request.
         usual_s = (request_starts or starts[1:] or starts)[0]
+        if "slot" not in request.values:
+            usual_s = _promising_slot(site, lively_slots(portal, order_starts[1:]), usual_s)
         asked_s = request.values.get("slot", usual_s, type=int)
         start_s = asked_s if asked_s in starts else usual_s
         site = with_exposures(site, portal, client, start_s)
@@ -135,6 +139,20 @@ def _compare(portal: Portal, household: Household, board: RequestBoard) -> WayCo
     return msgspec.structs.replace(
         found, energy_wh=wish.energy_wh, ways=listed, verdict=verdict, promising=promising, best=best
     )
+
+
+def _promising_slot(site: DeskSite, lively: list[int], usual_s: int) -> int:
+    """Return the first lively slot from the usual one on in which the home has energy for the asked side."""
+    starts = [start_s for start_s in lively if start_s >= usual_s]
+    if not starts:
+        return usual_s
+    slots = range(starts[0], starts[-1] + 1, site.calendar.slot_s)
+    net_wh = expected_net_wh(site.household, site.store, site.calendar, slots, site.now_s)
+    signs = {"buy": [1], "sell": [-1]}.get(request.values.get("side", ""), [1, -1])
+    for start_s in starts:
+        if any(sign * net_wh.get(start_s, 0) >= USUAL_WH for sign in signs):
+            return start_s
+    return starts[0]
 
 
 def _asked_outlook(site: DeskSite, start_s: int) -> SlotOutlook:

@@ -25,7 +25,7 @@ from market.portal.trading.books import (
     UntradedReason,
     ledger_now_s,
     open_books,
-    open_slots,
+    order_slots,
     suggest,
 )
 from market.portal.trading.order_forms import Draft
@@ -147,7 +147,7 @@ def _read_draft(portal: Portal, household: Household) -> Draft:
     settings = portal.town.settings
     price = read_price("price")
     with signing.client_of(portal.town.member("auditor")) as client:
-        starts = open_slots(portal, household, ledger_now_s(portal, client))
+        starts = order_slots(portal, household, ledger_now_s(portal, client))
         if side not in list(Side) or slot not in map(str, starts):
             raise FormRefused(order_forms.reason("BOOK_CLOSED"))
         if find_misfit(client, settings, int(slot)):

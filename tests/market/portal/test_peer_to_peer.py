@@ -1,15 +1,22 @@
 """A family's pages in a peer-to-peer market, its choice when it joins, and the notice of a change of kind."""
 
 import asyncio
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 
 import pytest
+from msgspec import structs
 
+from market.agents.private.facts import TradingFacts
+from market.portal.money.home_bills import slot_figures
 from market.portal.people.accounts import Role
+from market.portal.tour import Demo, DemoState, Phase
+from market.portal.trading.books import order_slots
 from market.replay.run import replay
 from market.replay.town import open_town
+from market.service.private_trading import desk_of
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, copy_of
 from tests.market.portal.order_forms import portal  # noqa: F401 - a fixture
 from tests.market.portal.support import signed_in
@@ -128,3 +135,96 @@ def test_the_family_and_staff_see_why_an_agent_places_no_orders(app, portal, sig
     assert "has not agreed" in text_of(staff.get("/office/homes/home0003"))
     exported = staff.get("/office/homes.csv").text.splitlines()
     assert [row.rpartition(",")[2] for row in exported] == ["agent_orders", "yes", "yes", "no"]
+
+
+def plan_surplus_at_noon(market):
+    """Let the first home expect to feed in 2 kWh from 12:00 to 13:00 today, and nothing else."""
+    midnight_s = market.slots_of(market.today()).start
+    plan = market.records.plans()["home0001"]
+    plan = structs.replace(plan, from_s=midnight_s, net_wh=[0] * 12 + [-2_000] + [0] * 11)
+    market.records.put_plans({"home0001": plan})
+
+
+def bills_by_home(market):
+    """Return the billed day, and each home's bill as the contract's code computes it."""
+    [start_s] = market.records.community_days()
+    bills = {}
+    for household in market.records.households():
+        [bill] = market.views.bills(market.town.party(household.home), start_s, start_s + 1)
+        bills[household.home] = slot_figures(market, household.home, bill)
+    return market.local(start_s).date(), bills
+
+
+def test_the_console_leads_with_totals_that_match_the_single_bills(sign_in, portal):  # noqa: F811
+    day, by_home = bills_by_home(portal)
+    bills = by_home.values()
+    staff = sign_in("", Role.STAFF)
+    portal.records.choose_orders("home0003", allowed=False)
+    trading = staff.get(f"/console.json?day={day}").json["market"]["trading"]
+    billed = trading["billed"]
+    assert trading["volume_wh"] == sum(bill.traded_wh.clip(min=0) for bill in bills).tolist()
+    delivered_wh = sum(bill.agreed_wh.clip(min=0).sum() for bill in bills)
+    assert billed["delivered_wh"] == pytest.approx(delivered_wh, abs=10)
+    assert 0 < billed["delivered_wh"] < billed["traded_wh"] == sum(trading["volume_wh"])
+    assert billed["gain_nano"] == sum((bill.tariff_nano - bill.total_nano).sum() for bill in bills)
+    assert trading["trading_homes"] == sum(bill.traded_wh.any() for bill in bills)
+    assert trading["ordering_homes"] == len(bills) - 1
+    assert staff.get("/console.json").json["market"]["trading"]["billed"] == billed
+    assert staff.get("/console.json?day=2024-06-08").json["market"]["trading"]["trading_homes"] == 0
+    page = staff.get(f"/console?day={day}").text
+    assert page.index('id="delivery"') < page.index("clearing price") < page.index('id="totals"')
+    assert "residual" not in page
+
+
+def test_the_demo_begins_with_the_gains_that_the_families_see(app, browser, sign_in, portal):  # noqa: F811
+    Demo(DemoState(speed=60, past_days=1), "127.0.0.1:8470", []).attach(app)
+    _, bills = bills_by_home(portal)
+    with patch.object(portal.records, "community_days", return_value={}):
+        assert "traded so far" in browser.get("/demo").text
+    result = browser.get("/demo.json").json["neighbourhood"]["result"]
+    gains = {home: sign_in(home).get("/today.json").json["saving"]["gain"]["total_nano"] for home in bills}
+    assert result["gain"]["total_nano"] == sum(gains.values())
+    assert result["seller"]["home"] == "home0001"
+    assert result["energy_wh"] == pytest.approx(result["seller"]["sold_wh"], abs=10)
+    page = browser.get("/demo").text
+    for side in ("seller", "buyer"):
+        assert f"€{abs(gains[result[side]['home']]) / 1e9:.2f} <small>" in page
+
+
+def test_the_offer_to_the_demo_neighbour_can_be_sent_as_it_opens(app, sign_in, portal, monkeypatch):  # noqa: F811
+    facts = TradingFacts(servers={"unused": "localhost:1"})  # only the agent would connect to it
+    monkeypatch.setattr("market.portal.trading.private_trades.trading_facts", lambda _: facts)
+    plan_surplus_at_noon(portal)
+    code = desk_of(portal.town, "home0002").new_code()
+    state = DemoState(speed=60, past_days=1, phase=Phase.RUNNING, neighbour_code=code)
+    Demo(state, "127.0.0.1:8470", []).attach(app)
+    assert app.test_client().get(state.offer_path).status_code == 303
+    family = sign_in("home0001")
+    page = family.get(state.offer_path).text
+    fields = dict(re.findall(r'name="(energy_kwh|price_ct|code|check_surplus)"[^>]* value="([^"]+)"', page))
+    fields["start"], fields["minutes"] = re.findall(r'value="(\d+)" selected', page)
+    assert int(fields["start"]) == portal.slots_of(portal.today())[12]
+    sent = family.post("/market/private/new", data=fields | {"side": "sell"})
+    assert sent.status_code == 303, text_of(sent)
+
+
+def test_one_address_opens_the_last_book_that_has_traded(sign_in, portal):  # noqa: F811
+    last = [book for book in portal.views.books(0, 2**40) if book.volume_wh][-1]
+    book = sign_in("home0001").get("/market/book.json?slot=traded").json["book"]
+    assert (book["slot_start_s"], book["clearing"]["volume_wh"]) == (last.slot_start_s, last.volume_wh)
+
+
+def test_the_order_form_opens_at_a_time_with_surplus_and_partners(sign_in, portal):  # noqa: F811
+    plan_surplus_at_noon(portal)
+    asked = sign_in("home0001").get("/market.json").json["comparison"]
+    assert (asked["side"], asked["slot_start_s"]) == ("sell", portal.slots_of(portal.today())[12])
+    assert asked["ways"][0]["is_likely"]
+
+
+def test_only_a_simulation_takes_orders_for_tomorrow_in_the_evening(portal, monkeypatch):  # noqa: F811
+    slots = portal.slots_of(portal.today())
+    home = portal.records.household("home0001")
+    evening_s = slots.start - 2 * slots.step
+    assert slots[12] in order_slots(portal, home, evening_s)
+    monkeypatch.setattr(type(portal.town), "is_simulated", False)
+    assert slots[12] not in order_slots(portal, home, evening_s)

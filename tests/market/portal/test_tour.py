@@ -15,6 +15,7 @@ from market.portal.console.block_list import BlockRow
 from market.portal.people.accounts import Role
 from market.portal.tour import Demo, DemoSignIn, DemoState, Phase
 from market.portal.tour_picture import NewestBlocks
+from market.portal.tour_result import street_result
 from market.town.agenda import Duty
 from market.town.folder import Town
 from tests.market.portal.conftest import PASSWORD
@@ -260,3 +261,14 @@ def test_a_visitor_skips_to_the_bill_of_their_last_order_which_then_opens(app, p
     state.skips_to = None
     assert family.get(waiting).location == f"/money/day/{tomorrow}"
     assert family.get("/demo?bill=soon").status_code == 200
+
+
+def test_a_sharing_street_shows_the_same_energy_before_and_after_its_bills(portal, monkeypatch):
+    [totals] = [day for day in portal.views.totals(0, 2**40) if day.billed_homes]
+    with monkeypatch.context() as patch:
+        patch.setattr(portal.records, "community_days", lambda _first_s: {})
+        early = street_result([portal], totals.end_s)
+    billed = street_result([portal], totals.end_s)
+    assert early.gain is None
+    assert billed.buyer.gain.total_nano > 0
+    assert [early.energy_wh, billed.energy_wh] == pytest.approx([totals.shared_wh] * 2, abs=10)
