@@ -17,13 +17,13 @@ from market.replay.assessment import plots
 from market.replay.assessment.cases import TODAY, simulate_cases
 from market.replay.assessment.figures import CaseFigures, figures_of
 from market.replay.assessment.months import Selection, select_months
-from market.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 from market.tariffs.mistakes import no_prices
 from market.tariffs.tariff import Tariff
 from market.units import WH_PER_KWH
 
 TEMPLATE: Final = Path(__file__).parent / "templates" / "assessment.html"
+ITEMISED_EXAMPLE: Final = Path(__file__).with_name("example_tariff.yaml")
 
 
 class DaysLeftOut(msgspec.Struct):
@@ -75,18 +75,25 @@ def assess_file(
     show: Callable[[str], None],
 ) -> Assessment:
     """Compare today's bills with both kinds of market. Without a tariff, the example applies."""
-    source = tariff_name or str(EXAMPLE_TARIFF)
+    source = tariff_name or str(ITEMISED_EXAMPLE)
     tariff = read_tariff(source)
     zone = tariff.zone if tariff_name else found.zone
     selection = select_months(found, zone)
     months = selection.months
     outcomes = simulate_cases(months, source, battery_kwh=battery_kwh, jobs=jobs, show=show)
+    cases = {case: figures_of(own, outcomes[TODAY], zone) for case, own in outcomes.items()}
     days_by_home = Counter[str]()
     for month in months:
         days_by_home.update(dict.fromkeys(month.meters, len(month.days)))
     cautions = ["The prices are an example. Name your own tariff with --tariff."]
     if tariff_name:
         cautions = list(_tariff_cautions(tariff, found, selection))
+    if cases["sharing"].grid_loss < 0:
+        cautions.append(
+            "The grid gains because the tariff lists more grid fees on neighbours' energy than on the "
+            "utility's. If the energy price includes a grid fee, the utility's loss is overstated; "
+            "list that fee as a charge of its own, with 'part: grid'."
+        )
     if selection.homes_left_out:
         all_meters = days_by_home.keys() | selection.homes_left_out.keys()
         cautions.append(
@@ -113,7 +120,7 @@ def assess_file(
         homes_left_out=selection.homes_left_out,
         days_by_month={f"{month.days[0]:%Y-%m}": len(month.days) for month in months},
         days_by_home=dict(sorted(days_by_home.items())),
-        cases={case: figures_of(own, outcomes[TODAY], zone) for case, own in outcomes.items()},
+        cases=cases,
     )
 
 

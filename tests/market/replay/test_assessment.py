@@ -15,7 +15,7 @@ from market.data.meter_file import read_meter_file
 from market.data.tables.table import DataError
 from market.replay.assessment.months import select_months
 from market.replay.run import replay
-from market.replay.town import open_town
+from market.replay.town import EXAMPLE_TARIFF, open_town
 from wattloom.errors import WattloomError
 
 VIENNA = ZoneInfo("Europe/Vienna")
@@ -88,6 +88,19 @@ def test_todays_bills_and_the_saving_by_sharing_follow_from_the_meters(tmp_path,
     losses = [sharing[name] for name in ("utility_loss", "grid_loss", "tax_loss")]
     assert losses == pytest.approx(shared_kwh * np.array([0.12, 0.04, 0.02]), abs=0.01)
     assert sum(losses) == pytest.approx(sharing["total"]["saving"])
+
+
+def test_the_example_lists_its_grid_fee_and_a_tariff_that_hides_it_gets_a_caution(tmp_path):
+    write_meters(tmp_path)
+    bundled = assessed(tmp_path, EXAMPLE_TARIFF.read_text().replace("+02:00", "Europe/Vienna"), jobs=1)
+    assess(tmp_path / "meters.csv", to=tmp_path, jobs=1, time_zone="Europe/Vienna")
+    example = json.loads((tmp_path / "assessment.json").read_text("utf-8"))
+
+    sharing = example["cases"]["sharing"]
+    assert sharing["grid_loss"] == pytest.approx((0.08 - 0.045) * sharing["local_kwh"], abs=0.01)
+    assert sharing["total"]["bill"] == bundled["cases"]["sharing"]["total"]["bill"]
+    assert "The grid gains" in " ".join(bundled["cautions"])
+    assert "The grid gains" not in " ".join(example["cautions"])
 
 
 def test_the_report_names_what_it_left_out_and_keeps_meter_ids_as_text(tmp_path):
