@@ -63,7 +63,7 @@ def headlines_by_paper(results: Results) -> dict[str, list[Headline]]:
     """Return the headline figures of each paper, including those that were not measured."""
     return {
         HVAC: _of_hvac(_by_community(results.sessions, "hvac-2020")),
-        VALIDATORS: _of_validators(results.transfers),
+        VALIDATORS: _of_validators(results.transfers, results.compacted_block_bytes),
         DEVICES: _of_devices(_by_community(results.sessions, "der-2021")),
         AUCTION: _of_auction(results.auction),
         TRADES: _of_trades(results.trades),
@@ -77,6 +77,19 @@ def _by_community(sessions: Sequence[Findings], model: str) -> dict[str, Finding
         for found in sessions
         if found.model == model
     }
+
+
+def _second_order_rounds(found: Findings, tolerance_kwh: float) -> int | None:
+    """Return the round from which the primal residual stays within the tolerance.
+
+    An early round can balance the trades at prices that are still wrong, and must not count.
+    """
+    planned = found.second_order.planned
+    residuals_kwh = planned.imbalance_kwh if planned else []
+    for index in range(len(residuals_kwh)):
+        if max(residuals_kwh[index:]) <= tolerance_kwh:
+            return index + 1
+    return None
 
 
 def _of_hvac(communities: Mapping[str, Findings]) -> list[Headline]:
@@ -94,6 +107,13 @@ def _of_hvac(communities: Mapping[str, Findings]) -> list[Headline]:
             published=paper.iterations,
             better="lower",
             ours={name: found.ours.reached["1e-6"] for name, found in communities.items()},
+            why_not="The paper does not publish its homes, prices and weights.",
+        ),
+        Headline(
+            what="rounds to 1e-6 kWh (ours by second-order coordination off the ledger, not by ADMM)",
+            published=paper.iterations,
+            better="lower",
+            ours={name: _second_order_rounds(found, 1e-6) for name, found in communities.items()},
             why_not="The paper does not publish its homes, prices and weights.",
         ),
         Headline(
@@ -130,11 +150,18 @@ def _of_devices(communities: Mapping[str, Findings]) -> list[Headline]:
             better="lower",
             ours={name: found.ours.reached["0.1"] for name, found in communities.items()},
             why_not="The paper states neither its tolerance nor its step size.",
-        )
+        ),
+        Headline(
+            what="rounds to 0.1 kWh (ours by second-order coordination off the ledger, not by ADMM)",
+            published=iterations,
+            better="lower",
+            ours={name: _second_order_rounds(found, 0.1) for name, found in communities.items()},
+            why_not="The paper states neither its tolerance nor its step size.",
+        ),
     ]
 
 
-def _of_validators(runs: Sequence[Run]) -> list[Headline]:
+def _of_validators(runs: Sequence[Run], compacted_block_bytes: Mapping[str, int]) -> list[Headline]:
     def by_ledger(read: Callable[[Run], float]) -> dict[str, float | None]:
         return {run.setup.ledger: read(run) for run in runs}
 
@@ -175,6 +202,13 @@ def _of_validators(runs: Sequence[Run]) -> list[Headline]:
             ours=by_ledger(lambda run: run.lone.usage.disk_bytes / max(run.lone.usage.blocks, 1)),
             why_not="CometBFT also stores each block's votes and results, and we keep indexes.",
         ),
+        Headline(
+            what="disk use for each block, bytes (ours after compacting the stores)",
+            published=PAPER_BLOCK_BYTES,
+            better="lower",
+            ours=dict(compacted_block_bytes),
+            why_not="Each block stores the validators' signatures.",
+        ),
     ]
 
 
@@ -201,7 +235,7 @@ def _of_auction(runs: Sequence[RunResult]) -> list[Headline]:
 
 
 def _of_trades(rows_by_ledger: Mapping[str, Sequence[Mapping[str, Any]]]) -> list[Headline]:
-    """Return each figure of SPB in percent of the baseline's, because the paper's ledger is far slower."""
+    """Return SPB's figures, most in percent of the baseline's, because the paper's ledger is far slower."""
 
     def by_ledger(read: Callable[[Mapping[str, Any]], float], *, prepared: bool) -> dict[str, float | None]:
         percents: dict[str, float | None] = {}
@@ -242,4 +276,16 @@ def _of_trades(rows_by_ledger: Mapping[str, Sequence[Mapping[str, Any]]]) -> lis
             ours=by_ledger(lambda row: row["chain_bytes"], prepared=True),
             why_not="A private trade carries six signatures and a Merkle path.",
         ),
+        Headline(
+            what="bytes in blocks for a private trade (ours with its purses and receipts)",
+            published=520_000 / 100,
+            better="lower",
+            ours={ledger: _private_trade_bytes(rows) for ledger, rows in rows_by_ledger.items()},
+            why_not="A private trade carries six signatures and a Merkle path.",
+        ),
     ]
+
+
+def _private_trade_bytes(rows: Sequence[Mapping[str, Any]]) -> float:
+    bytes_by_way: dict[str, float] = {row["way"]: row["chain_bytes"] for row in rows}
+    return bytes_by_way["SPB"] + bytes_by_way["SPB, purses and receipts"]

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from benchmarks.compaction import measure_compaction
 from loadtest.generator.arrivals import Arrivals
 from loadtest.report.checks import check_targets
 from loadtest.report.page import write_report
@@ -56,6 +57,7 @@ class Results(msgspec.Struct, kw_only=True):
     ----------
     auction : a run for each share of generating users
     trades : the rows of `compare_trades`, by ledger
+    compacted_block_bytes : a validator's disk use for each block after compaction, by ledger
     notes : what was left out or replaced, and reasons to read a figure with care
     failures : the measurements that broke off, or in which requests failed
     """
@@ -65,6 +67,7 @@ class Results(msgspec.Struct, kw_only=True):
     auction_users: str = ""
     trades: dict[str, list[dict[str, Any]]] = {}
     transfers: list[Run] = []
+    compacted_block_bytes: dict[str, int] = {}
     notes: list[str] = []
     failures: list[str] = []
 
@@ -162,6 +165,9 @@ def _measure_transfers(folder: Path, size: Size, results: Results) -> None:
             checks += check_targets(run)
             if run.doubts:
                 _note(results, f"During the {setup}, {'; '.join(run.doubts)}.")
+            report_step("disk use after compaction")
+            disk_use = measure_compaction(validators)
+            results.compacted_block_bytes[setup.ledger] = disk_use["compacted_bytes_per_block"]
     results.failures += [f"{check.name}: {check.detail}" for check in checks if not check.holds]
     if results.transfers:
         write_report(make_report(began_s, results.transfers, checks), folder / VALIDATORS_PAGE)

@@ -35,7 +35,7 @@ class UsageMeter:
         if has_agents:
             self._processes["load", Kind.AGENTS] = psutil.Process()
         self._peer_bytes = _peer_bytes(servers)
-        self._disk_bytes = _disk_bytes(servers)
+        self._disk_bytes = permanent_bytes(servers)
         self._height = self._read_height()
         self._before = self._read_processes()
         self._machine_s = _machine_s()
@@ -56,7 +56,7 @@ class UsageMeter:
         height = self._read_height()
         servers = self._servers
         peer_bytes = _peer_bytes(servers)
-        disk_bytes = _disk_bytes(servers)
+        disk_bytes = permanent_bytes(servers)
         transactions = transaction_bytes = chain_bytes = 0
         if height > self._height:
             for block in servers.gateways[0].blocks(self._height + 1, to_height=height):
@@ -113,7 +113,7 @@ def _peer_bytes(servers: Servers | Staging) -> int:
     return round(sum(float(line.split()[-1]) for line in lines if line.startswith(SENT)))
 
 
-def _disk_bytes(servers: Servers | Staging) -> int:
+def permanent_bytes(servers: Servers | Staging) -> int:
     """Return the size of the first validator's permanent data: blocks, results and their indexes.
 
     The state and the engine's log stay bounded; in a short run they would be most of the growth.

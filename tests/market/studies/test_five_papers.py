@@ -22,7 +22,7 @@ from network.engine_binary import EngineMissing
 from tests.docs.pages import ROOT
 from tests.loadtest.results import run
 from tests.market.studies.auction.samples import outcome
-from tests.market.studies.papers.samples import findings
+from tests.market.studies.papers.samples import findings, planned_run
 
 TRADES = [
     {"way": "baseline", "trades": 100, "paid_ms": 200, "per_minute": 9, "txs": 9, "chain_bytes": 9},
@@ -53,8 +53,17 @@ def test_a_figure_is_met_only_if_every_result_is_at_least_as_good(figure, cells)
 
 def test_private_trades_count_their_preparation_in_fees_and_bytes_but_not_in_time():
     figures = headlines_by_paper(Results(trades={"solo": TRADES}))[headlines.TRADES]
-    assert [figure.ours["solo"] for figure in figures] == pytest.approx([50, 200, 40, 400])
-    assert [figure.verdict for figure in figures] == ["yes", "no", "no", "no"]
+    assert [figure.ours["solo"] for figure in figures] == pytest.approx([50, 200, 40, 400, 3_200])
+    assert [figure.verdict for figure in figures] == ["yes", "no", "no", "no", "yes"]
+
+
+def test_second_order_rounds_count_until_the_residual_stays_within_each_papers_tolerance():
+    session = planned_run()
+    session = replace(session, planned=replace(session.planned, imbalance_kwh=[8, 0, 1, 1e-4, 1e-7, 1e-9]))
+    sessions = [replace(findings(model), second_order=session) for model in ("hvac-2020", "der-2021")]
+    by_paper = headlines_by_paper(Results(sessions=sessions))
+    assert list(by_paper[headlines.HVAC][1].ours.values()) == [5]
+    assert list(by_paper[headlines.DEVICES][1].ours.values()) == [4]
 
 
 def test_each_cost_of_the_auction_comes_from_the_run_with_the_papers_share():
@@ -106,6 +115,7 @@ def reproduce(folder, monkeypatch):
     monkeypatch.setattr(measuring, "reproduce", SESSIONS)
     monkeypatch.setattr(measuring, "auction", small_auction)
     monkeypatch.setattr(measuring, "find_engine", lambda: None)
+    monkeypatch.setattr(measuring, "measure_compaction", lambda _: {"compacted_bytes_per_block": 4_000})
     for name, effect in (("compare_trades", trades), ("run_scenario", transfers)):
         monkeypatch.setattr(measuring, name, create_autospec(getattr(measuring, name), side_effect=effect))
 
