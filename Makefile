@@ -1,6 +1,5 @@
 # Every target works on a fresh clone with Python 3.11-3.14 and make, and installs what it needs into .venv. See docs/install.md.
 PYTHON ?= python3
-PAST_DAYS ?= 2
 MARKET ?= peer-to-peer
 VENV := .venv
 BIN := $(VENV)/bin
@@ -39,7 +38,7 @@ demo: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## one market d
 	$(BIN)/wattloom demo $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--keep "$(KEEP)")
 
 serve: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## start here: ten simulated homes trade, and you see one in the portal (MARKET=sharing a sharing community, DATA=FILE measured days, KEEP=FOLDER keeps them, PAST_DAYS=7 a longer past, ADDRESS=HOST:PORT another port, ENGINE=cometbft two utilities on four validators)
-	$(BIN)/wattloom market demo --kind $(MARKET) --batch-orders --past-days $(PAST_DAYS) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
+	$(BIN)/wattloom market demo --kind $(MARKET) --batch-orders --quick $(if $(PAST_DAYS),--past-days $(PAST_DAYS)) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
 
 assess: $(RUN_PACKAGES)  ## a report on what a market would bring, in build/assessment (DATA=FILE your meter file, TARIFF=FILE your tariff)
 	$(BIN)/wattloom market assess $(if $(DATA),"$(DATA)") $(if $(TARIFF),--tariff "$(TARIFF)") --to build/assessment

@@ -1,16 +1,17 @@
-"""How long `make serve` takes until its picture moves, and until its tour is open.
+"""How long a visitor of `make serve` waits for its address, its first trades and its whole tour.
 
     python -m benchmarks.demo_start
-    python -m benchmarks.demo_start --checkout ../release --kind sharing --homes 4 --engine cometbft
+    python -m benchmarks.demo_start --commit 8be2667 --kind sharing --engine cometbft
 
-It measures a first start, with an empty cache, no compiled solver and no bytecode, and then a later one. Both
-are watched as a browser does, by one request for `/demo.json` a second. CPU time includes child processes.
+It clones a commit and installs its packages. It then measures a first start with an empty cache, and a later
+one. Both are watched as a browser does, by one request for `/demo.json` a second.
 """
 
 import json
 import os
+import signal
 import subprocess
-import sysconfig
+import sys
 import tempfile
 import time
 from contextlib import suppress
@@ -18,63 +19,47 @@ from pathlib import Path
 from typing import Annotated, Any, Final, NamedTuple
 from urllib.request import ProxyHandler, build_opener
 
-import psutil
 import typer
 
 from wattloom.ports import free_address
 from wattloom.processes import cache_folder
-from wattloom.terminal import show_table
+from wattloom.terminal import show_table, tell
 
 POLL_S: Final = 1.0
 TIMEOUT_S: Final = 60
 
 
-class Elapsed(NamedTuple):
-    """The wall-clock time and the CPU time since a demo was started, s."""
+class Waits(NamedTuple):
+    """The time until the address answers, a stop is open, and all are open, s."""
 
-    wall_s: float
-    cpu_s: float
-
-
-class _Picture:
-    """Notices when the homes' power has changed and a new block has appeared in `/demo.json`."""
-
-    def __init__(self) -> None:
-        self._powers: set[tuple[int, ...]] = set()
-        self._heights: set[int] = set()
-
-    def has_moved(self, page: dict[str, Any]) -> bool:
-        powers_w = tuple(home["net_w"] for home in page["neighbourhood"]["homes"])
-        if page["phase"] == "replaying" and any(powers_w):  # all are zero before the first slot
-            self._powers.add(powers_w)
-        if page["ledger"] and page["ledger"]["blocks"]:
-            self._heights.add(page["ledger"]["blocks"][-1]["height"])
-        return len(self._powers) > 1 and len(self._heights) > 1
+    address_s: float
+    first_stop_s: float
+    tour_s: float
 
 
-def measure(checkout: Path, options: list[str], address: str, cache: Path) -> tuple[Elapsed, Elapsed]:
-    """Start a checkout's demo; return the times until its picture moves, and until its tour is open.
-
-    An open tour counts as moving, because the clock then runs at the visitor's speed.
-    """
-    command = [str(checkout / ".venv/bin/python"), "-m", "wattloom", "market", "demo", "--address", address]
-    ignored = ("NUMBA_CACHE_DIR", "WATTLOOM_DEMO_CACHE", "PYTHONDONTWRITEBYTECODE", "PYTHONPATH")
+def measure(clone: Path, variables: list[str], address: str, cache: Path) -> Waits:
+    """Run `make serve` in a clone until its tour is open."""
+    ignored = ("NUMBA_CACHE_DIR", "WATTLOOM_DEMO_CACHE", "PYTHONPYCACHEPREFIX", "PYTHONPATH")
     environment = {name: value for name, value in os.environ.items() if name not in ignored}
-    environment |= {"XDG_CACHE_HOME": str(cache), "PYTHONPYCACHEPREFIX": str(cache / "bytecode")}
-    picture, moved = _Picture(), None
+    environment["XDG_CACHE_HOME"] = str(cache)
+    command = ["make", "serve", f"ADDRESS={address}", *variables]
+    address_s = first_stop_s = 0.0
     began_s = time.monotonic()
-    with subprocess.Popen([*command, *options], cwd=checkout, env=environment) as demo:
+    with subprocess.Popen(command, cwd=clone, env=environment, process_group=0) as demo:
         try:
             while demo.poll() is None:
                 page = _read_page(address)
-                elapsed = Elapsed(time.monotonic() - began_s, _cpu_s(demo.pid))
-                if page and page["phase"] == "running":
-                    return moved or elapsed, elapsed
-                if page and picture.has_moved(page):
-                    moved = moved or elapsed
+                elapsed_s = time.monotonic() - began_s
+                if page is not None:
+                    address_s = address_s or elapsed_s
+                    if page["phase"] == "running":
+                        return Waits(address_s, first_stop_s or elapsed_s, elapsed_s)
+                    if page.get("open_paths"):
+                        first_stop_s = first_stop_s or elapsed_s
                 time.sleep(POLL_S)
         finally:
-            demo.terminate()
+            with suppress(ProcessLookupError):
+                os.killpg(demo.pid, signal.SIGINT)
     raise RuntimeError(f"the demo has ended with exit code {demo.returncode} before its tour was open")
 
 
@@ -87,47 +72,32 @@ def _read_page(address: str) -> dict[str, Any] | None:
         return None
 
 
-def _cpu_s(pid: int) -> float:
-    """Return the CPU time of a process and of its descendants, including those that have ended."""
-    demo = psutil.Process(pid)
-    total_s = 0.0
-    for process in (demo, *demo.children(recursive=True)):
-        with suppress(psutil.NoSuchProcess):
-            times = process.cpu_times()
-            total_s += times.user + times.system + times.children_user + times.children_system
-    return total_s
-
-
-def _link_installed(cache: Path) -> None:
-    """Link what a first start finds installed: CometBFT, and the bytecode of Python's standard library."""
-    (cache / "wattloom").mkdir()
-    (cache / "wattloom/engine").symlink_to(cache_folder() / "engine")
-    for compiled in Path(sysconfig.get_path("stdlib")).rglob("__pycache__/*.pyc"):
-        if "site-packages" not in compiled.parts:
-            folder = cache / "bytecode" / compiled.parent.parent.relative_to("/")
-            folder.mkdir(parents=True, exist_ok=True)
-            (folder / compiled.name).symlink_to(compiled)
-
-
 def main(
-    checkout: Annotated[Path, typer.Option(help="Checkout with a .venv, whose demo is measured.")] = Path(),
-    homes: Annotated[int, typer.Option(help="Number of homes.")] = 10,
-    past_days: Annotated[int, typer.Option(help="Number of days in the past.")] = 2,
+    commit: Annotated[str, typer.Option(help="Commit whose demo is measured.")] = "HEAD",
     engine: Annotated[str, typer.Option(help="Ledger engine: solo or cometbft.")] = "solo",
     kind: Annotated[str, typer.Option(help="Kind of market: peer-to-peer or sharing.")] = "peer-to-peer",
 ) -> None:
-    """Measure a first and a later start of the demo, and print their times."""
-    options = ["--homes", str(homes), "--past-days", str(past_days), "--engine", engine]
-    if kind != "sharing":  # release 0.6.0 has only this kind, and lacks the option
-        options += ["--kind", kind]
+    """Measure the demo's starts, and print their times. A network has no cache, so it starts only once."""
     address = free_address()
     rows = []
-    with tempfile.TemporaryDirectory(prefix="wattloom-bench-") as cache:
-        _link_installed(Path(cache))
-        for start in ("first", "later"):
-            moved, opened = measure(checkout.resolve(), options, address, Path(cache))
-            rows.append([start, *(f"{seconds:.1f}" for seconds in (*moved, *opened))])
-    show_table(["start", "picture moves, s", "its CPU time, s", "tour is open, s", "its CPU time, s"], rows)
+    with tempfile.TemporaryDirectory(prefix="wattloom-bench-") as scratch:
+        clone = Path(scratch, "clone")
+        cache = Path(scratch, "cache")
+        (cache / "wattloom").mkdir(parents=True)
+        (cache / "wattloom/engine").symlink_to(cache_folder() / "engine")
+        for command in (
+            ["git", "clone", "--quiet", "--no-checkout", ".", str(clone)],
+            ["git", "-C", str(clone), "checkout", "--quiet", "--detach", commit],
+        ):
+            subprocess.run(command, check=True)
+        install = ["make", "-C", str(clone), f"PYTHON={sys.executable}", ".venv/.run"]
+        began_s = time.monotonic()
+        subprocess.run(install, check=True)
+        tell(f"the installation has taken {time.monotonic() - began_s:.0f} s")
+        for start in ("first", "later") if engine == "solo" else ("first",):
+            waits = measure(clone, [f"ENGINE={engine}", f"MARKET={kind}"], address, cache)
+            rows.append([start, *(f"{seconds:.1f}" for seconds in waits)])
+    show_table(["start", "address answers, s", "first stop is open, s", "whole tour is open, s"], rows)
 
 
 if __name__ == "__main__":

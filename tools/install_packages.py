@@ -22,6 +22,7 @@ ROOT = Path(__file__).parent.parent
 OLDEST_PYTHON = (3, 11)
 NEWEST_PYTHON = (3, 14)
 PROGRESS_INTERVAL_S = 15
+PACKAGES = ("chaincode", "identity", "market", "network", "wattloom")
 
 UV_VARIABLES = {
     "cert": "SSL_CERT_FILE",
@@ -168,12 +169,15 @@ def main(folder: Path, parts: Sequence[str]) -> None:
     if Path(sys.prefix).resolve() != folder.resolve():  # an earlier run may have chosen another Python
         os.execv(python, [python, *sys.argv])  # noqa: S606 - this script again
     uv = translate_for_uv(read_pip_settings(python))
-    if not (folder / "bin" / "uv").exists():
-        install_locked(folder, "Installing uv", select_packages({"uv"}), None)
-    if parts:
-        packages = select_packages(direct_dependencies(parts))
-        install_locked(folder, f"Installing the packages for: {', '.join(parts)}", packages, uv)
-        install(folder, "Installing Wattloom", ["--no-build-isolation", "--editable", ROOT], uv)
+    # The downloads leave a core idle, and the first command would otherwise compile these modules itself.
+    sources = [ROOT / package for package in PACKAGES]
+    with subprocess.Popen([python, "-m", "compileall", "-qq", *sources]):
+        if not (folder / "bin" / "uv").exists():
+            install_locked(folder, "Installing uv", select_packages({"uv"}), None)
+        if parts:
+            packages = select_packages(direct_dependencies(parts))
+            install_locked(folder, f"Installing the packages for: {', '.join(parts)}", packages, uv)
+            install(folder, "Installing Wattloom", ["--no-build-isolation", "--editable", ROOT], uv)
 
 
 def create_environment(folder: Path) -> None:

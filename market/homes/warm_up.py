@@ -4,6 +4,9 @@ import os
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import Final
+
+LOWEST_PRIORITY: Final = 19
 
 _readiness_checks: list[Callable[[], bool]] = []
 
@@ -25,6 +28,8 @@ def warming_up() -> Iterator[subprocess.Popen[bytes] | None]:
     from market.homes.batch.compiled import cache_of_sources
 
     with compiling_in_background(is_admm_only=True) as compiler:
+        if compiler is not None:  # nobody waits for it, so it should not slow those that are waited for
+            os.setpriority(os.PRIO_PROCESS, compiler.pid, LOWEST_PRIORITY)
         can_cache = os.access(cache_of_sources(), os.W_OK)
 
         def is_ready() -> bool:

@@ -1,5 +1,7 @@
 """The start page of a demo, with its picture, its tour and its sign-ins. No other portal has this page."""
 
+import threading
+import time
 from dataclasses import dataclass, field
 from datetime import date
 from enum import StrEnum
@@ -35,7 +37,7 @@ from market.portal.tour_picture import (
     newest_blocks,
 )
 from market.portal.tour_skips import bill_of_last_trade, next_session_or_bill
-from market.portal.tour_steps import TourLink, TourStep, tour_steps
+from market.portal.tour_steps import EARLY_PAGES, Milestone, TourLink, TourStep, tour_steps
 from market.portal.tour_takeover import take_over_on_first_trade
 from market.town.agenda import Event
 from wattloom.ports import is_loopback
@@ -57,6 +59,9 @@ PROXY_HEADERS: Final = (
     "true-client-ip",
 )
 """The beginnings of the header names that proxies and tunnels add to a request."""
+
+TRADING_S: Final = 15
+"""A visitor counts as trading for this real time after a trading form was last on the screen, s."""
 
 
 class Phase(StrEnum):
@@ -83,6 +88,11 @@ class DemoState:
     portals : one for each utility, so that each can draw the whole neighbourhood
     is_untouched : False once a visitor has sent a request that may change the market
     blocks : the newest blocks that the picture has shown during the replay
+    has_short_past : see `example.Past`
+    has_request, has_invoices : whether the past gives the tour a request, and invoices
+    passes_nights, is_passing_night : whether nights run at full speed, and whether one does now
+    trading_until_s : until this `time.monotonic`, a night keeps the usual speed for a visitor who trades
+    page_threads : the threads that are making a page, for which a clock at full speed waits
     """
 
     speed: float
@@ -98,6 +108,20 @@ class DemoState:
     portals: list[Portal] = field(default_factory=list)
     is_untouched: bool = True
     blocks: NewestBlocks | None = None
+    milestone: Milestone = Milestone.NOTHING
+    has_short_past: bool = False
+    has_request: bool = False
+    has_invoices: bool = True
+    passes_nights: bool = False
+    is_passing_night: bool = False
+    trading_until_s: float = 0.0
+    page_threads: set[int] = field(default_factory=set)
+
+    def is_open(self, path: str) -> bool:
+        """Tell whether a page behind the sign-in has its data already."""
+        return self.phase is Phase.RUNNING or any(
+            path.startswith(paths) for milestone, paths in EARLY_PAGES.items() if milestone <= self.milestone
+        )
 
     @property
     def offer_path(self) -> str:
@@ -107,12 +131,13 @@ class DemoState:
 
 
 class DemoSignIn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """An account that the demo has made; `is_cooled` marks that of the neighbour whose house is cooled."""
+    """An account that the demo has made; `is_cooled` tells whether the neighbour's house is cooled."""
 
     role: Role
     name: str
     password: str
     is_cooled: bool = False
+    is_neighbour: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +166,8 @@ class Demo:
         app.before_request_funcs[None].insert(0, _lead_to_tour)  # before the redirect to the sign-in form
         app.before_request_funcs[None].insert(0, _note_changes)
         app.before_request(_wait_until_ready)
+        app.before_request(_slow_clock_for_visitor)
+        app.teardown_request(lambda _: self.state.page_threads.discard(threading.get_ident()))
         app.before_request(take_over_on_first_trade)
         app.before_request(lambda: prefill_offer(self.state.portals, self.state.neighbour_code))
         app.register_blueprint(bp)
@@ -155,6 +182,7 @@ class TourPage(msgspec.Struct, frozen=True, kw_only=True):
     now_s : the simulated time of the market's last duty, or else of its opening
     speed : the multiple of real time at which the clock runs once the past is replayed
     sign_ins, other_portal : empty unless the request comes directly from the demo's own machine
+    open_paths : those of the stops that have their data already
     ledger : None until the ledger has started, or if no gateway answers
     """
 
@@ -168,6 +196,7 @@ class TourPage(msgspec.Struct, frozen=True, kw_only=True):
     steps: list[TourStep]
     neighbourhood: Neighbourhood
     ledger: NewestBlocks | None
+    open_paths: list[str] = []
 
 
 @bp.get("/demo", endpoint="show")
@@ -193,6 +222,7 @@ def tour() -> PageResponse[TourPage]:
         steps=_steps(),
         neighbourhood=neighbourhood_of(state.portals, _accounts_by_party() if is_local else {}, at_s=now_s),
         ledger=_blocks(state),
+        open_paths=[path for path in _stops() if state.is_open(path)],
     )
     return show("tour.html", figures)
 
@@ -294,9 +324,9 @@ def _the_demo() -> Demo:
 
 def _blocks(state: DemoState) -> NewestBlocks | None:
     """Return the blocks for the picture. If a jump of the replay's clock spoils a query, they stay."""
-    if state.phase is Phase.RUNNING:
+    if state.phase is Phase.RUNNING and not state.is_passing_night:
         return newest_blocks()
-    if state.phase is Phase.REPLAYING:
+    if state.phase is not Phase.STARTING:
         state.blocks = newest_blocks(among=SHOWN_BLOCKS) or state.blocks  # reading more would slow the replay
     return state.blocks
 
@@ -310,6 +340,8 @@ def _steps() -> list[TourStep]:
         statement_month=state.statement_month,
         offer_path=state.offer_path if is_trusted else "",
         has_cooling=any(each.is_cooled for each in _the_demo().sign_ins),
+        has_request=state.has_request,
+        has_invoices=state.has_invoices,
     )
 
 
@@ -323,14 +355,14 @@ def _can_open(stop: TourLink) -> bool:
     account = g.get("account")
     if account is None or account.role is not stop.role:
         return False
-    cooled_names = [each.name for each in _the_demo().sign_ins if each.is_cooled]
-    return stop.is_cooled == (account.name in cooled_names)
+    neighbours = [known.name for known in _the_demo().sign_ins if known.is_neighbour]
+    return stop.is_neighbour == (account.name in neighbours)
 
 
 def _sign_in_for(stop: TourLink) -> bool:
     """Sign in with the demo's account for a stop; return False if the visitor has changed its sign-in."""
     for known in _the_demo().sign_ins:
-        if known.role is stop.role and known.is_cooled == stop.is_cooled:
+        if known.role is stop.role and known.is_neighbour == stop.is_neighbour:
             account = the_portal().accounts.sign_in(known.name, known.password)
             if account is not None and not account.needs_code:
                 start_session(account)
@@ -379,14 +411,31 @@ def _note_changes() -> None:
         _the_demo().state.is_untouched = False
 
 
+def _slow_clock_for_visitor() -> None:
+    """Hold a clock at full speed while a page is made, and keep the night slow while the visitor trades."""
+    if g.get("account") is None:
+        return
+    state = _the_demo().state
+    if request.blueprint != bp.name:
+        state.page_threads.add(threading.get_ident())
+    path = request.path
+    if request.endpoint == "tour.banner":  # each visible page keeps asking for its banner
+        path = urlsplit(wanted_page() or "").path
+    is_form = path == "/market" or path.startswith(
+        ("/market/orders", "/market/private/", "/market/requests/")
+    )
+    if is_form or (request.method == "POST" and path.startswith("/market")):
+        state.trading_until_s = time.monotonic() + TRADING_S
+
+
 def _wait_until_ready() -> ResponseReturnValue | None:
-    """Replace the pages with a notice until the demo is ready, because they would show faults.
+    """Replace a page with a notice until it has its data, because it would show faults.
 
     During the replay, readings look overdue and some servers do not run yet. Public pages, the API, and
     routes with a file extension, such as JSON, answer as usual.
     """
     route = request.url_rule
-    if _the_demo().state.phase is Phase.RUNNING or route is None or request.method != "GET":
+    if _the_demo().state.is_open(request.path) or route is None or request.method != "GET":
         return None
     is_public = getattr(current_app.view_functions[route.endpoint], "is_public", False)
     if is_public or route.endpoint in ("static", "today.start") or "." in route.rule:

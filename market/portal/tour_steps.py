@@ -1,6 +1,7 @@
 """The steps of a demo's tour, in the language of the request."""
 
 from datetime import date
+from enum import IntEnum
 from typing import Final
 
 import msgspec
@@ -11,12 +12,39 @@ from market.portal.people.accounts import Role
 LOAD_TEST: Final = "wattloom loadtest run orders"
 
 
+class Milestone(IntEnum):
+    """What the replay of a demo's past has produced so far."""
+
+    NOTHING = 0
+    TRADES = 1
+    SESSION = 2
+    SALE = 3
+
+
+EARLY_PAGES: Final = {
+    Milestone.TRADES: (
+        "/today",
+        "/market/book",
+        "/market/trades",
+        "/market/requests",
+        "/home/meter",
+        "/console/contracts",
+        "/console/blocks",
+        "/console/network",
+    ),
+    Milestone.SESSION: ("/console/session",),
+    Milestone.SALE: ("/console/escrow",),
+}
+"""The beginnings of the paths that open during the replay. Trading forms and bills wait for its end."""
+
+
 class TourLink(msgspec.Struct, frozen=True, kw_only=True):
     """A stop of the tour.
 
     Fields
     ------
-    role, is_cooled : the account that can open its page: any of that role, or that of the cooled home
+    role, is_neighbour : the account that can open its page: any of that role, or that of the neighbour
+    is_cooled : whether the page shows the neighbour's cooled home
     text : one sentence about what the page shows
     """
 
@@ -24,6 +52,7 @@ class TourLink(msgspec.Struct, frozen=True, kw_only=True):
     path: str
     role: Role
     is_cooled: bool = False
+    is_neighbour: bool = False
     text: str = ""
 
 
@@ -44,12 +73,14 @@ def tour_steps(
     statement_month: date | None,
     offer_path: str,
     has_cooling: bool,
+    has_request: bool = False,
+    has_invoices: bool = True,
 ) -> list[TourStep]:
     """Return the tour. A link or step is left out if the argument that it needs is empty."""
     return [
         *_home_steps(has_cooling=has_cooling),
-        *_market_steps(offer_path),
-        *_billing_steps(signed_day),
+        *_market_steps(offer_path, has_request=has_request),
+        *_billing_steps(signed_day, has_invoices=has_invoices),
         *([_utilities_step(statement_month, shared_day)] if statement_month else []),
         *_ledger_steps(),
     ]
@@ -69,6 +100,7 @@ def _home_steps(*, has_cooling: bool) -> list[TourStep]:
         path="/today#devices",
         role=Role.HOME,
         is_cooled=True,
+        is_neighbour=True,
         text=gettext("Robin's agent cools the house while energy is cheap."),
     )
     appliances = _family(
@@ -92,7 +124,7 @@ def _home_steps(*, has_cooling: bool) -> list[TourStep]:
     ]
 
 
-def _market_steps(offer_path: str) -> list[TourStep]:
+def _market_steps(offer_path: str, *, has_request: bool) -> list[TourStep]:
     session = _staff(
         gettext("Iterations"), "/console/session", gettext("Move the slider to watch the prices converge.")
     )
@@ -102,6 +134,14 @@ def _market_steps(offer_path: str) -> list[TourStep]:
         "/market/book?slot=traded",
         gettext("Bids and asks meet here for each time slot."),
     )
+    request = TourLink(
+        label=gettext("Robin's request"),
+        path="/market/requests",
+        role=Role.HOME,
+        is_neighbour=True,
+        text=gettext("Its limit is the ledger's suggested price, and the cheapest answers win."),
+    )
+    auction = [market, book] if lacks_sharing() else [market]
     trades = _family(
         gettext("Your trades"), "/market/trades", gettext("Each trade shows its state and its result.")
     )
@@ -119,7 +159,7 @@ def _market_steps(offer_path: str) -> list[TourStep]:
             name="auction",
             title=gettext("The CE-SDT auction"),
             text=gettext("Make a trade, then skip ahead to its bill."),
-            links=[market, book] if lacks_sharing() else [market],
+            links=[*auction, request] if has_request else auction,
         ),
         TourStep(
             name="escrow",
@@ -130,7 +170,7 @@ def _market_steps(offer_path: str) -> list[TourStep]:
     ]
 
 
-def _billing_steps(signed_day: date | None) -> list[TourStep]:
+def _billing_steps(signed_day: date | None, *, has_invoices: bool) -> list[TourStep]:
     certificates = _family(
         gettext("Certificates"),
         "/home/meter",
@@ -168,7 +208,7 @@ def _billing_steps(signed_day: date | None) -> list[TourStep]:
             name="invoices",
             title=gettext("Invoices and the bank"),
             text=gettext("Daily bills become monthly invoices."),
-            links=[money, invoices, payments],
+            links=[money, invoices, payments] if has_invoices else [money],
         ),
     ]
 

@@ -1,7 +1,7 @@
-"""The simulated families of a demo, who place orders and make a private sale as people do in the portal."""
+"""The simulated families of a demo, who place orders and publish requests as people do in the portal."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final, NoReturn
 
@@ -11,15 +11,11 @@ from chaincode.metering.billing import prices_of
 from chaincode.metering.prices import Prices
 from market.agents.answers import SMALLEST_ORDER_WH
 from market.agents.forecast.sharing_prices import SharingEstimate, fair_prices
-from market.agents.private.desk import PrivateTradeStore
-from market.agents.private.trade import StoredTrade
 from market.agents.store import Plan
 from market.households.household import Household
-from market.negotiation import terms as negotiation
 from market.portal.tour_takeover import is_taken_over
-from market.replay.holds import NEIGHBOUR_PRICE_NANO_PER_WH
+from market.replay.prepared_trades import Family
 from market.service.market import Market
-from market.service.private_trading import HostedHome, desk_of
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -33,9 +29,8 @@ PLAN_DIVISOR: Final = 3
 PRICE_STEP_NANO_PER_WH: Final = 5_000
 """The families' prices are multiples of half a cent per kWh."""
 
-SALE_ID: Final = "demo"
 SALE_FROM_S, SALE_UNTIL_S = 2 * 3_600, 6 * 3_600
-"""A sale is delivered between these times after the morning's offer, while the sun is high, s."""
+"""Matching orders are delivered between these times after their morning, while the sun is high, s."""
 
 MATCHING_ORDER_WH: Final = 250
 
@@ -43,8 +38,6 @@ REQUEST_EVERY_S, REQUEST_AHEAD_S = 3_600, 2 * 3_600
 """A family's request takes offers until the next one is published, and is for this much later, s."""
 
 LOOK_S: Final = 0.5
-TIMEOUT_S: Final = 180
-"""Real time that the agents get for a step of the private sale before the demo goes on without it, s."""
 
 
 def scripted_homes(market: Market, visitor: str) -> list[Household]:
@@ -134,12 +127,16 @@ class OrderingFamilies:
             await _order(market, home.home, start_s, energy_wh, eagerness, self._sharing.get(start_s))
 
 
-async def trade_by_orders(seller: tuple[Market, str], buyer: tuple[Market, str], *, at_s: int) -> None:
-    """Let two homes, each given with its market, place matching orders for the sunny hours after `at_s`."""
-    starts = range(at_s + SALE_FROM_S, at_s + SALE_UNTIL_S, seller[0].settings.slot_s)
+async def trade_by_orders(seller: Family, buyer: Family, *, at_s: int) -> None:
+    """Let two families place matching orders for the sunny hours after `at_s`."""
+    starts = range(at_s + SALE_FROM_S, at_s + SALE_UNTIL_S, seller.market.settings.slot_s)
     sides = (seller, -MATCHING_ORDER_WH), (buyer, MATCHING_ORDER_WH)
     await asyncio.gather(
-        *(_order(*home, start_s, energy_wh, 0.5) for home, energy_wh in sides for start_s in starts)
+        *(
+            _order(family.market, family.home, start_s, energy_wh, 0.5)
+            for family, energy_wh in sides
+            for start_s in starts
+        )
     )
 
 
@@ -179,65 +176,9 @@ def _terms(energy_wh: int, prices: Prices, eagerness: float, sharing: SharingEst
     )
 
 
-async def sell_in_private(
-    seller: tuple[Market, str],
-    buyer: tuple[Market, str],
-    *,
-    buyer_name: str,
-    at_s: int,
-    run_until: Callable[[int], Awaitable[None]],
-) -> None:
-    """Take a sale between two homes, each given with its market, from the offer to the declared payment.
-
-    The markets must have run until `at_s`, and the buyer must answer offers. `run_until` lets them go on to
-    the end of the delivery. After a restart, this continues the same sale.
-    """
-    market = seller[0]
-    desk = desk_of(seller[0].town, seller[1])
-    slot_s = market.settings.slot_s
-    last = market.records.last_entry()
-    # With too few certified meters to witness, the buyer's meter has no key for a receipt.
-    if last is not None and last.at_s <= at_s and await HostedHome(*buyer).has_meter():
-        starts = range(at_s + SALE_FROM_S, at_s + SALE_UNTIL_S, slot_s)
-        matched_wh, start_s = max(zip(_matched_wh(seller, buyer, starts), starts, strict=True))
-        if (code := desk_of(buyer[0].town, buyer[1]).code()) is not None:
-            desk.offer(
-                code,
-                negotiation.Side.SELLER,
-                energy_wh=max(round(matched_wh // PLAN_DIVISOR, -1), SMALLEST_ORDER_WH),
-                price_nano_per_wh=NEIGHBOUR_PRICE_NANO_PER_WH,
-                delivery=range(start_s, start_s + slot_s),
-                at_s=at_s,
-                trade_id=SALE_ID,
-                their_name=buyer_name,
-            )
-    if (sale := desk.trade(SALE_ID)) is not None and await _reached(desk, lambda each: each.is_checked):
-        await run_until(sale.delivery.stop + slot_s)
-        await _reached(desk, lambda each: each.is_declared)
-
-
-def _matched_wh(seller: tuple[Market, str], buyer: tuple[Market, str], starts: Sequence[int]) -> list[int]:
-    """Return for each slot the energy that the seller plans to feed in while the buyer plans to draw it."""
-    (market, selling), (other, buying) = seller, buyer
-    sells = market.records.plans().get(selling)
-    buys = other.records.plans().get(buying)
-    return [min(-planned_wh(market, sells, each), planned_wh(other, buys, each)) for each in starts]
-
-
 def planned_wh(market: Market, plan: Plan | None, start_s: int) -> int:
     """Return a plan's import less export in a slot; 0 outside the plan."""
     if plan is None:
         return 0
     place = (start_s - plan.from_s) // market.settings.slot_s
     return plan.net_wh[place] if 0 <= place < len(plan.net_wh) else 0
-
-
-async def _reached(desk: PrivateTradeStore, is_done: Callable[[StoredTrade], bool]) -> bool:
-    """Wait for the agents to take the sale a step further; tell whether they have."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(TIMEOUT_S):
-            while (sale := desk.trade(SALE_ID)) is not None and not sale.is_closed and not is_done(sale):
-                await asyncio.sleep(LOOK_S)
-            return sale is not None and is_done(sale)
-    log.warning("the demo goes on without its private sale, because the agents take too long")
-    return False

@@ -7,13 +7,28 @@ from typing import Final
 
 from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.trade import StoredTrade, TradeStage
+from market.local_time import local_time
 from market.replay.network import JumpingClock
 from market.service.market import Market
-from market.town.agenda import Duty, Event
+from market.town.agenda import Duty, Event, agenda
 from market.town.clock import NOTICE_SKIP_S, ReplayClock
 
 TIMEOUT_S: Final = 10
 """Real time in each slot that the agents get for the next step of a private trade, s."""
+
+NIGHT_FROM_H, NIGHT_UNTIL_H = 22, 8
+
+
+def is_night(market: Market) -> bool:
+    """Tell whether a market's clock is in the hours in which little is traded."""
+    hour = local_time(int(market.clock.seconds()), market.settings.zone).hour
+    return not NIGHT_UNTIL_H <= hour < NIGHT_FROM_H
+
+
+async def skip_slot(market: Market, desks: Sequence[PrivateTradeStore]) -> None:
+    """Skip to the end of the slot under way; see `skip_to`."""
+    coming = agenda(market.settings, after=(int(market.clock.seconds()), max(Duty)))
+    await skip_to(next(event for event in coming if event.duty is Duty.SLOT), market, desks)
 
 
 async def skip_to(duty: Event, market: Market, desks: Sequence[PrivateTradeStore]) -> None:

@@ -59,6 +59,7 @@ def open_utilities(
     is_lopsided: bool = False,
     kind: MarketKind = "sharing",
     batch_orders: bool = False,
+    settings: Mapping[str, object] | None = None,
 ) -> list[Replayed]:
     """Make a network and two towns in a new folder; the homes of `data` go to them by turns.
 
@@ -93,6 +94,7 @@ def open_utilities(
             pick=partial(pick, number),
             kind=kind,
             batch_orders=batch_orders,
+            settings=settings,
         )
         for number, (name, tariff) in enumerate(tariffs.items())
     ]

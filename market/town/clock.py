@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from collections.abc import Callable
 from typing import Protocol
 
 from chaincode.api.context import MarketClock
@@ -13,6 +14,9 @@ POLL_S, ASK_AGAIN_S = 0.002, 0.1
 
 NOTICE_SKIP_S = 0.1
 """A simulated clock that waits notices a request to skip within this real time, s."""
+
+LONGEST_HOLD_S = 3.0
+"""A replay's jump waits at most this real time for `ReplayClock.is_held`, s."""
 
 
 class Clock(Protocol):
@@ -95,6 +99,10 @@ class ReplayClock:
     slow_from_s : before this time it runs as fast as possible in any case
     rest_s : a jump makes no block unless a timer is due, or the newest block would be older than this.
         At a speed each jump makes one: agents at home may follow, and they take their time from the blocks
+
+    Attributes
+    ----------
+    is_held : tells whether a jump at full speed should wait, because it would expire queries on their way
     """
 
     pace = 1
@@ -105,6 +113,7 @@ class ReplayClock:
         self._speed = speed
         self._rest_s = rest_s
         self._engine: SoloEngine | None = None
+        self.is_held: Callable[[], bool] = lambda: False
 
     async def drive(self, engine: SoloEngine) -> None:
         """Attach a solo ledger that follows each jump; after a restart, skip ahead to its time."""
@@ -139,6 +148,9 @@ class ReplayClock:
             due_s = time.monotonic() + (ahead_s / self._speed if self._speed else 0)
             while time_s > self._slow_from_s and (left_s := due_s - time.monotonic()) > 0:
                 await asyncio.sleep(min(left_s, NOTICE_SKIP_S))
+            held_until_s = time.monotonic() + LONGEST_HOLD_S
+            while time_s <= self._slow_from_s and self.is_held() and time.monotonic() < held_until_s:
+                await asyncio.sleep(NOTICE_SKIP_S)
             self._now_ns = time_s * NS
         engine, again_s = self._engine, 0.0
         rest_s = 0 if self._speed and time_s >= self._followed_from_s else self._rest_s

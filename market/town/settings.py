@@ -477,7 +477,7 @@ $ledger
 
 [day]                         # times of day, in the market's time zone
 session = "12:00"             # homes plan tomorrow together
-bills = "08:00"               # yesterday is shared among neighbours and billed
+$bills # yesterday is shared among neighbours and billed
 $invoices_on # day of the month on which the last month's invoices are written
 correct_spot_prices = true    # spot prices that come too late for a day's bills still count on the invoice
 invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/invoices.md

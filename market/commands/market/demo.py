@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, Literal
@@ -17,6 +18,7 @@ import typer
 
 from market.commands.market.options import BatchOrders
 from market.commands.market.portal import ADDRESS, Address, can_listen, portal_beside
+from wattloom.bytecode import compiling_bytecode
 from wattloom.logs import logging_each_sentence_once
 from wattloom.ports import free_ports, is_loopback
 from wattloom.processes import (
@@ -44,6 +46,9 @@ REPEAT_S: Final = 5
 """Interval at which the start reports its progress if the output is not a terminal, s."""
 
 LISTENS_WITHIN_S: Final = 60
+
+LATER_MODULES: Final = ("cvxpy", "alembic.command", "market.portal.server", "fpdf", "xmlschema")
+"""The largest modules that the start does not need at once, in the order in which it needs them."""
 
 
 def demo(
@@ -96,6 +101,14 @@ def demo(
         ),
     ] = None,
     batch_orders: BatchOrders = False,
+    quick: Annotated[
+        bool,
+        typer.Option(
+            "--quick",
+            help="Pass through each night quickly, unless a visitor is trading. Without --past-days, also "
+            "replay only the shortest past that the tour needs.",
+        ),
+    ] = False,
 ) -> None:
     """Simulate a small market, and show it in the web portal. Start here.
 
@@ -121,6 +134,7 @@ def demo(
     ):
         shown.begin("the homes are set up")
         starting.enter_context(shown.repeating(REPEAT_S))
+        starting.enter_context(compiling_bytecode(LATER_MODULES))
         from market.homes.warm_up import warming_up
 
         compiling.enter_context(warming_up())
@@ -149,6 +163,7 @@ def demo(
             past_days=past_days,
             kind=kind,
             batch_orders=batch_orders,
+            quick=quick,
         )
         if examples[0].town.settings.trading.coordination != "admm":  # a kept demo may have other settings
             compiling.close()
@@ -196,13 +211,22 @@ def _open(
     past_days: int | None,
     kind: "MarketKind | None" = None,
     batch_orders: bool = False,
+    quick: bool = False,
 ) -> "tuple[list[Replayed], DemoState]":
     """Make or resume the demo's markets; return them, and the state with which the demo starts."""
     from market.commands.market import example
     from market.portal.tour import DemoState
 
-    kept_days = example.kept_past_days(path)
-    days = kept_days or past_days or PAST_DAYS
+    kept = example.kept_past(path)
+    if kept is not None:
+        past = kept
+    elif past_days or not quick:
+        past = example.Past(past_days or PAST_DAYS)
+    elif network is not None and kind != "peer-to-peer":
+        past = example.Past(2)  # what two utilities have shared appears only with the second day's bills
+    else:
+        past = example.Past(1, is_short=True)
+    days = past.days
     if network is None:
         examples = [
             example.open_example(
@@ -210,6 +234,8 @@ def _open(
                 homes=homes,
                 data=data,
                 past_days=days,
+                is_short=past.is_short,
+                settings=past.settings(),
                 kind=kind or "sharing",
                 batch_orders=batch_orders,
             )
@@ -221,6 +247,8 @@ def _open(
             data=data,
             speed=round(speed),
             past_days=days,
+            is_short=past.is_short,
+            settings=past.settings(),
             kind=kind or "sharing",
             batch_orders=batch_orders,
         )
@@ -228,13 +256,17 @@ def _open(
         warn(f"--kind {kind}: {path} keeps its kind, {kept_kind}; name a new folder for the other")
     if past_days not in (None, days):
         warn(f"--past-days {past_days}: {path} keeps its {days}; name a new folder for another number")
-    if kept_days is None:
+    if kept is None:
         if days > (most := (examples[0].days + 1) // 2):
             tell(f"{data} has few days, so the past is shortened to {most} of them")
             days = most
-        examples = example.prepare_for_visit(examples, days, urls)
+        example.prepare_for_visit(examples, example.Past(days, past.is_short), urls)
     month = None if network is None else examples[0].first.replace(day=1)
-    return example.connect(examples), DemoState(speed, days, statement_month=month)
+    state = DemoState(speed, days, statement_month=month, has_short_past=past.is_short, passes_nights=quick)
+    state.has_request = past.is_short or days > 1
+    if past.is_short:  # a user's meter file need not begin at the end of a month
+        state.has_invoices = (examples[0].first + timedelta(days=1)).day == 1
+    return example.connect(examples), state
 
 
 def _run(
@@ -306,8 +338,10 @@ def _serving_portal(
     let_in(shown, NAMES[place])
     accounts = {Role.HOME: NAMES[place], Role.STAFF: STAFF}
     sign_ins = [DemoSignIn(role=role, name=name, password=PASSWORD) for role, name in accounts.items()]
-    if cooled_homes(shown):
-        sign_ins.append(DemoSignIn(role=Role.HOME, name=COOLED, password=PASSWORD, is_cooled=True))
+    is_cooled = bool(cooled_homes(shown))
+    sign_ins.append(
+        DemoSignIn(role=Role.HOME, name=COOLED, password=PASSWORD, is_cooled=is_cooled, is_neighbour=True)
+    )
     other_url = _urls(addresses)[place - 1] if len(addresses) > 1 else ""
     site = Demo(state, addresses[place], sign_ins, opens_s=shown.start_s, other_url=other_url)
     with portal_beside(shown.town, site.address, ledger=lambda: ledgers[place].result(), demo=site) as server:

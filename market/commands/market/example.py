@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import date, timedelta
@@ -35,6 +35,7 @@ from market.replay.network import fitting_speed
 from market.replay.own_agents import move_home
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.replay.utilities import HOST, certify_meters, open_utilities
+from market.town.agenda import moment_s
 from market.town.folder import SETTINGS, Town
 from market.town.heartbeat import read_note
 from market.town.meter_enrolment import has_identity_service
@@ -70,11 +71,11 @@ SHOWN_FROM_H: Final = 11
 PAST: Final = "demo.json"
 """The file in a town's folder that records the length of its past."""
 
-DEMO_SETTINGS: Final = {
-    'coordination = "second-order"': 'coordination = "admm"',
-    "invoices_on = 5 ": f"invoices_on = {PRESENT.day}",
-}
-"""A visitor sees the contract iterate, and need not wait for the invoices."""
+SHORT_PAST_ENDS: Final = "00:30"
+"""A short past ends with its only bills at this time. Simulated meters have sent their readings by then."""
+
+SUNNY_HISTORY: Final = timedelta(days=5)
+"""The sunny days begin this much earlier before a short past, because its agents have no time to learn."""
 
 NO_BOOKS: Final = '# market = "north"'
 """Some agents place orders in each slot's book, so that users' orders find a partner."""
@@ -115,10 +116,29 @@ COOLED: Final = "robin"
 PASSWORD: Final = "three plain words"  # noqa: S105 - of a home that nobody lives in
 
 
-class _Past(msgspec.Struct, frozen=True):
-    """The content of `demo.json`."""
+class Past(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The past that a demo replays before it opens, which is also the content of `demo.json`.
+
+    A short past is the least that the tour needs. The market opens late in the evening before a month's last
+    day, and that day is billed and invoiced as soon as it has ended.
+    """
 
     days: int
+    is_short: bool = False
+
+    def settings(self) -> dict[str, object]:
+        """Return the settings with which a visitor sees the contract iterate, and finds invoices."""
+        settings: dict[str, object] = {"coordination": "admm", "invoices_on": PRESENT.day}
+        if self.is_short:
+            settings["bills"] = SHORT_PAST_ENDS
+        return settings
+
+    def ends_s(self, example: Replayed) -> int:
+        """Return when the present begins."""
+        day = example.first + timedelta(days=self.days)
+        if self.is_short:
+            return moment_s(day, SHORT_PAST_ENDS, example.town.settings)
+        return day_start_s(day, example.town.settings.zone) + SHOWN_FROM_H * HOUR_S
 
 
 def open_example(
@@ -129,6 +149,8 @@ def open_example(
     past_days: int = 1,
     kind: MarketKind = "sharing",
     batch_orders: bool = False,
+    is_short: bool = False,
+    settings: Mapping[str, object] | None = None,
 ) -> Replayed:
     """Open the example market in a folder, creating it from measured or generated homes if necessary.
 
@@ -143,8 +165,10 @@ def open_example(
         live_balance=True,
         kind=kind,
         batch_orders=batch_orders,
+        settings=settings,
     )
-    return _furnished(_longest(opening, data or _generated(path, homes, past_days), past_days), "town")
+    data = data or _generated(path, homes, Past(past_days, is_short))
+    return _furnished(_longest(opening, data, past_days), "town")
 
 
 def open_two_examples(
@@ -156,6 +180,8 @@ def open_two_examples(
     past_days: int = 1,
     kind: MarketKind = "sharing",
     batch_orders: bool = False,
+    is_short: bool = False,
+    settings: Mapping[str, object] | None = None,
 ) -> list[Replayed]:
     """Make two utilities on a network in a new folder; raises as `open_town` does, and `EngineMissing`."""
     if path.exists() and (not path.is_dir() or any(path.iterdir())):
@@ -175,8 +201,10 @@ def open_two_examples(
         is_lopsided=True,
         kind=kind,
         batch_orders=batch_orders,
+        settings=settings,
     )
-    made = _longest(opening, data or _generated(path / "all", homes, past_days, is_lopsided=True), past_days)
+    data = data or _generated(path / "all", homes, Past(past_days, is_short), is_lopsided=True)
+    made = _longest(opening, data, past_days)
     return [_furnished(each, HOST) for each in made]
 
 
@@ -185,19 +213,25 @@ def is_peer_to_peer(example: Replayed) -> bool:
     return example.town.settings.trading.kind == "peer-to-peer"
 
 
-def _generated(path: Path, homes: int, past_days: int, *, is_lopsided: bool = False) -> Path:
-    """Return a file of generated homes. With more than one past day, the past ends at `PRESENT`."""
+def _generated(path: Path, homes: int, past: Past, *, is_lopsided: bool = False) -> Path:
+    """Return a file of generated homes. A short past, or one of several days, includes the last of May."""
     generate = partial(
-        generated_homes, path, homes=homes, days=past_days + WATCHED_DAYS, is_lopsided=is_lopsided
+        generated_homes, path, homes=homes, days=past.days + WATCHED_DAYS, is_lopsided=is_lopsided
     )
-    if past_days == 1:
+    if past.is_short:
+        first = PRESENT.replace(day=1) - timedelta(days=1)
+        sunny_from = first - SUNNY_HISTORY
+    elif past.days > 1:
+        first = PRESENT - timedelta(days=past.days)
+        sunny_from = SUNNY_FROM
+    else:
         return generate()
     roof = 1 if is_lopsided else LARGE_ROOF  # a lopsided community has large roofs already
     summer_k = 0 if is_lopsided else SUMMER_K  # other weather could cost a network's start more iterations
     return generate(
-        traded_from=PRESENT - timedelta(days=past_days),
-        sunshine=lambda day: roof * (CLOUDY if day < SUNNY_FROM else SUNNY),
-        warming_k=lambda day: 0 if day < SUNNY_FROM else summer_k,
+        traded_from=first,
+        sunshine=lambda day: roof * (CLOUDY if day < sunny_from else SUNNY),
+        warming_k=lambda day: 0 if day < sunny_from else summer_k,
     )
 
 
@@ -240,8 +274,8 @@ def _equip(example: Replayed) -> None:
     records.close()
 
 
-def prepare_for_visit(examples: Sequence[Replayed], past_days: int, urls: Sequence[str]) -> list[Replayed]:
-    """Give new examples their customers and the settings of a demo, and record the length of their past.
+def prepare_for_visit(examples: Sequence[Replayed], past: Past, urls: Sequence[str]) -> None:
+    """Give new examples their customers and a cooled home, and record the length of their past.
 
     `urls` are the addresses of their portals, to which the invoices link.
     """
@@ -254,13 +288,8 @@ def prepare_for_visit(examples: Sequence[Replayed], past_days: int, urls: Sequen
         write_customers(
             each.town, homes, given_names=given_names, place=place, since=each.first, portal_url=url
         )
-        text = (each.town.path / SETTINGS).read_text(encoding="utf-8")
-        for usual, own in DEMO_SETTINGS.items():
-            text = text.replace(usual, own.ljust(len(usual)))
-        (each.town.path / SETTINGS).write_text(text, encoding="utf-8")
         _cool_neighbour(each)
-        files.replace(each.town.path / PAST, msgspec.json.encode(_Past(past_days)), mode=files.PUBLIC)
-    return [replace(each, town=Town(each.town.path)) for each in examples]
+        files.replace(each.town.path / PAST, msgspec.json.encode(past), mode=files.PUBLIC)
 
 
 def _cool_neighbour(example: Replayed) -> None:
@@ -271,12 +300,11 @@ def _cool_neighbour(example: Replayed) -> None:
             records.change_household(neighbours[0], heat_pump=HeatPump(cooling=Cooling()), learns_house=True)
 
 
-def kept_past_days(path: Path) -> int | None:
-    """Return the length of a kept demo's past, or None for a new folder. Earlier releases had one day."""
+def kept_past(path: Path) -> Past | None:
+    """Return a kept demo's past, or None for a new folder. Earlier releases had one day."""
     if not (path / SETTINGS).exists():
         return None
-    past = read_note(path / PAST, _Past)
-    return 1 if past is None else past.days
+    return read_note(path / PAST, Past) or Past(1)
 
 
 def connect(examples: Sequence[Replayed]) -> list[Replayed]:
@@ -349,12 +377,6 @@ def _sunny_first(example: Replayed, records: Records) -> list[str]:
     return [each.home for each in sorted(records.households(), key=lambda each: lacks_kwh[each.meter])]
 
 
-def shown_from_s(example: Replayed, past_days: int = 1) -> int:
-    """Return when the present begins: on the morning after the last day of the past."""
-    zone = example.town.settings.zone
-    return day_start_s(example.first + timedelta(days=past_days), zone) + SHOWN_FROM_H * 3600
-
-
 def cooled_homes(example: Replayed) -> list[str]:
     """Return the homes that cool, apart from the visitor's. A demo of an earlier release has none."""
     with closing(example.town.records()) as records:
@@ -364,12 +386,12 @@ def cooled_homes(example: Replayed) -> list[str]:
 
 
 def let_in(example: Replayed, home_account: str = NAME) -> None:
-    """Create the example's portal accounts: for the home with most PV surplus, a cooled home, and staff."""
+    """Create the example's portal accounts: for the home with most PV surplus, its neighbour, and staff."""
     records = example.town.records()
     accounts = Accounts.of(example.town)
     home = _sunny_first(example, records)[0]
     wanted = [(home_account, Role.HOME, home), (STAFF, Role.STAFF, "")]
-    wanted += [(COOLED, Role.HOME, each) for each in cooled_homes(example)[:1]]
+    wanted += [(COOLED, Role.HOME, neighbour) for neighbour in cast_of(example)[1:2]]
     for name, role, own in wanted:
         if accounts.account(name) is None:
             accounts.accept(accounts.invite(role, own, now_s=0), name, PASSWORD, now_s=0)

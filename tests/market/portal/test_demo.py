@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextlib import closing
+from contextlib import closing, contextmanager, suppress
 from datetime import date
 from functools import partial
 from html import unescape
@@ -27,7 +27,7 @@ from market.homes.batch.compiled import cache_of_sources
 from market.households.devices import DeviceState
 from market.office.customers.lookup import customers_of
 from market.portal.tour import DemoState
-from market.town.agenda import INCOMPLETE, WAITS
+from market.town.agenda import INCOMPLETE, WAITS, Duty
 from market.town.folder import SETTINGS, Town
 from market.town.settings import SettingsError
 from network.client import NotAnswered
@@ -49,7 +49,7 @@ PASSWORD = example.PASSWORD
 STEPS = ["home", "devices", "admm", "auction", "escrow", "meter", "invoices", "ledger", "load-test"]
 
 
-def follow_tour(url):
+def follow_tour(url, check_stop=lambda *_: None):
     """Press every button of the tour in a browser, and then "Preview"; return the names of the steps."""
     with running_chromium() as browser:
         page = browser.new_context(**DESKTOP).new_page()
@@ -77,9 +77,8 @@ def follow_tour(url):
                 preview = page.inner_text("#preview")
                 assert "up to May 2026" in preview, preview
                 assert "No invoice is due." in preview, preview
-            assert re.search(
-                r"Jun, \d\d:\d\d Demo, 60\N{MULTIPLICATION SIGN}", page.inner_text("#demo-banner")
-            )
+            check_stop(link["label"], page)
+            assert re.search(r"Jun, \d\d:\d\d (Demo, 60|Fast-forward)", page.inner_text("#demo-banner"))
             with page.expect_navigation():
                 page.get_by_title("Back to the tour").click()
         page.locator("#admm").get_by_role("button").click()
@@ -237,6 +236,109 @@ def test_a_visitor_trades_in_the_peer_to_peer_demo_and_their_agent_then_stops(tm
         assert anna("/market/trades").count(">Traded automatically<") == 3, "one row for each day"
 
 
+SHOWN_AT_STOP = {
+    "Your home": r"€\d\.\d\d better off",
+    "Cooled home": r"\d\d\.\d °C",
+    "Washing machine": "Plan the start",
+    "Iterations": r"Prices after iteration \d+",
+    "Market": r"Last clearing price \d.* kWh at ",
+    "Order book": r"Clearing price \d.* ASKS .* BIDS ",
+    "Robin's request": r"Traded in full Price limit: \d\S+ ct/kWh · Answers: 3",
+    "Your trades": r"Private sale .*? 1\.00 kWh · 18\.0 ct/kWh Paid",
+    "Sell to Robin": "This code came with the name Robin",
+    "Certificates": "the signatures lead to a manufacturer",
+    "Merkle tree": "leads to the root",
+    "Signed bill": r"Sold in private 1\.00 kWh.*Your meter has signed",
+    "Bills": "May 2026 INV-2026-",
+    "Invoices": "Invoices found: 10 ",
+    "Payments": "Matched Invoice INV-2026-",
+    "Contracts": "auction CE-SDT",
+    "Blocks": r"Newest block \d+",
+}
+
+WITH_SKIP_TO_EVENING = """
+from market.portal import tour, tour_skips
+from wattloom.cli import main
+
+def noon_or_evening(portal, now_s):
+    hour = 12 if portal.local(now_s).hour < 12 else 22
+    return next(event for event in tour_skips._coming(portal, now_s) if portal.local(event.at_s).hour == hour)
+
+tour.next_session_or_bill = noon_or_evening
+main()
+"""
+
+
+def check_stop_is_filled(label, page):
+    text = " ".join(page.inner_text("main").split())
+    assert re.search(SHOWN_AT_STOP[label], text), text
+    assert "cannot be reached" not in text
+    if label == "Sell to Robin":
+        assert float(page.input_value("[name=energy_kwh]")) > 0
+        assert 0 < float(page.input_value("[name=price_ct]")) <= 18
+
+
+@contextmanager
+def market_left_open(visit):
+    """Ask for the banner of Market, as a browser does while that page is on the screen."""
+    is_closed = threading.Event()
+
+    def keep_asking():
+        while not is_closed.wait(1):
+            visit("/demo/banner?next=/market")
+
+    with ThreadPoolExecutor(1) as tab:
+        tab.submit(keep_asking)
+        try:
+            yield
+        finally:
+            is_closed.set()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1_800)
+def test_the_quick_demo_has_no_empty_stop_at_noon_or_late_in_the_evening(tmp_path_factory):
+    options = ["--kind", "peer-to-peer", "--batch-orders", "--quick"]
+    program = [sys.executable, "-c", WITH_SKIP_TO_EVENING]
+    with running_demo(
+        tmp_path_factory.mktemp("t"), options, last_words="first stops", stop=signal.SIGTERM, program=program
+    ) as demo:
+        anna = signed_in(demo.url, "anna", PASSWORD)
+
+        def wait_for_banner(pattern):
+            for _ in range(600):  # most of a day is simulated meanwhile
+                if re.search(pattern, anna("/demo/banner"), re.DOTALL):
+                    return
+                time.sleep(1)
+            pytest.fail(f"the banner has never shown {pattern}")
+
+        assert "not ready yet" in anna("/money")
+        assert "Clearing price" in anna("/market/book?slot=traded")
+        wait_for_banner("Fast-forward to the morning")
+        wait_for_banner(r"1 Jun, 0[89]:.*Demo, 60")
+        assert incomplete_duties(demo.folder) == []
+        private = anna("/money/day/2026-05-31.json")["private"]
+        assert (private["sold_wh"], private["undelivered_wh"]) == (1_000, 0)
+
+        skip_to(anna, "bill")
+        wait_for_banner("1 Jun, 12:")
+        wait_for(
+            lambda: time.sleep(1) or last_session_s(demo.folder) > anna("/demo.json")["now_s"] - 12 * 3_600,
+            "the day's session ends",
+        )
+        assert follow_tour(demo.url, check_stop_is_filled) == STEPS
+        with market_left_open(anna):
+            skip_to(anna, "bill")
+            wait_for_banner(r"1 Jun, 2[23]:.*Demo, 60")
+            assert follow_tour(demo.url, check_stop_is_filled) == STEPS
+        wait_for_banner("Fast-forward to the morning")
+
+
+def last_session_s(folder):
+    with closing(Town(folder).records()) as records:
+        return records.last_of(Duty.SESSION).at_s
+
+
 @pytest.mark.usefixtures("engine_program")
 @pytest.mark.parametrize("kind", ["sharing", "peer-to-peer"])
 def test_the_demo_of_two_utilities_bills_a_day_on_four_validators(tmp_path_factory, kind):
@@ -334,9 +436,14 @@ def test_the_picture_moves_while_the_solver_is_compiled_and_an_interrupted_past_
     scratch, cache = tmp_path_factory.mktemp("t"), tmp_path_factory.mktemp("cache")
     settings = {"WATTLOOM_DEMO_CACHE": "1", "XDG_CACHE_HOME": str(cache), "NUMBA_CACHE_DIR": str(cache)}
     with started_demo(scratch, ["--homes", "2"], **settings) as (demo, url):
-        children = wait_for(psutil.Process(demo.pid).children, "the compiler starts")
-        wait_for(lambda: "compile_solvers" in children[0].cmdline()[-1], "the compiler has its program")
-        children[0].suspend()
+
+        def find_compiler():
+            with suppress(psutil.Error):  # another child has just ended
+                children = psutil.Process(demo.pid).children()
+                return [child for child in children if "compile_solvers" in " ".join(child.cmdline())]
+            return []
+
+        wait_for(find_compiler, "the compiler starts")[0].suspend()
         read_until(demo, "watch them at")
         visit = signed_in(url, "anna", PASSWORD)
         powers, heights = set(), set()
@@ -380,9 +487,17 @@ def test_a_single_compressed_meter_file_gives_the_demo_its_homes(tmp_path):
         assert [home.meter for home in records.households()] == ["h0", "h1"]
 
 
-def opened(path, *, past_days=None, data=None, kind=None):
+def opened(path, *, past_days=None, data=None, kind=None, quick=False):
     [made], state = _open(
-        path, None, ["http://localhost:8470"], homes=2, data=data, speed=60, past_days=past_days, kind=kind
+        path,
+        None,
+        ["http://localhost:8470"],
+        homes=2,
+        data=data,
+        speed=60,
+        past_days=past_days,
+        kind=kind,
+        quick=quick,
     )
     return made, state.past_days
 
@@ -399,6 +514,16 @@ def test_a_new_demo_has_a_week_that_ends_with_invoices_and_keeps_it_when_resumed
     assert resumed.first == made.first
     assert past_days == 7
     assert "keeps its 7" in capsys.readouterr().err
+
+
+@pytest.mark.long
+def test_a_quick_demo_bills_the_last_of_may_unless_it_is_given_its_past_days(tmp_path):
+    made, past_days = opened(tmp_path / "short", quick=True)
+    assert (made.first, past_days, made.town.settings.day.bills) == (date(2026, 5, 31), 1, "00:30")
+    resumed, _ = opened(tmp_path / "short")
+    assert resumed.first == made.first
+    made, past_days = opened(tmp_path / "long", quick=True, past_days=3)
+    assert (made.first, past_days, made.town.settings.day.bills) == (date(2026, 5, 30), 3, "08:00")
 
 
 def test_a_peer_to_peer_demo_of_measured_homes_lets_all_agents_order_and_keeps_its_kind(tmp_path, capsys):

@@ -16,6 +16,7 @@ from market.portal.people.accounts import Role
 from market.portal.tour import Demo, DemoSignIn, DemoState, Phase
 from market.portal.tour_picture import NewestBlocks
 from market.portal.tour_result import street_result
+from market.portal.tour_steps import Milestone
 from market.town.agenda import Duty
 from market.town.folder import Town
 from tests.market.portal.conftest import PASSWORD
@@ -173,6 +174,31 @@ def test_pages_say_that_the_demo_is_not_ready_in_place_of_errors(app, browser, s
     state.phase = Phase.RUNNING
     assert notice not in family.get("/today").text
     assert "data-waits" not in family.get("/demo/banner").text
+
+
+def test_a_stop_opens_during_the_replay_once_it_has_its_data(app, sign_in):
+    state = as_demo(app)
+    state.phase = Phase.REPLAYING
+    state.milestone = Milestone.TRADES
+    family = sign_in("home0001")
+    assert "not ready yet" not in family.get("/today").text
+    assert "not ready yet" in family.get("/market").text
+    assert "data-waits" not in family.get("/demo/banner?next=/today").text
+    assert "/console/session" not in family.get("/demo.json").json["open_paths"]
+    state.milestone = Milestone.SESSION
+    assert "/console/session" in family.get("/demo.json").json["open_paths"]
+    assert state.page_threads == set()
+
+
+def test_only_a_signed_in_visitor_at_a_trading_form_slows_the_night(app, browser, sign_in):
+    state = as_demo(app)
+    state.phase = Phase.RUNNING
+    family = sign_in("home0001")
+    browser.get("/demo/banner?next=/market")
+    family.get("/demo/banner?next=/market/trades")
+    assert state.trading_until_s == 0
+    family.get("/demo/banner?next=/market")
+    assert state.trading_until_s > 0
 
 
 def button(page, label):
