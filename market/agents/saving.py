@@ -39,7 +39,7 @@ def steering_nano(household: Household, store: Store, slots: range, buy: Ints, s
 
 def extra_wear_nano(household: Household, store: Store, slots: range) -> int:
     """Return what a day's battery wear has cost beyond that without the community; zero if unknown."""
-    alone = household.battery and day_of(household, store, slots, Source.ALONE)
+    alone = day_of(household, store, slots, Source.ALONE) if household.battery else None
     lived = alone and day_of(household, store, slots, Source.LIVE)
     if alone is None or lived is None:
         return 0

@@ -206,11 +206,11 @@ class Views:
     def count_trading_homes(self, slots: range) -> int:
         """Return how many of the organisation's homes have traded by orders or requests in some slots."""
         parties = set()
-        for party_id, day, quarters_wh in self.database.rows(_ALL_ORDER_TRADES, days=days_of(slots)):
-            first = max(slots.start - day * DAY_S, 0) // QUARTER_S
-            end = (slots.stop - day * DAY_S) // QUARTER_S
-            if any(quarters_wh[first:end]):
-                parties.add(party_id)
+        for row in self._ask(_ALL_ORDER_TRADES, days=days_of(slots)):
+            first = max(slots.start - row["day"] * DAY_S, 0) // QUARTER_S
+            end = (slots.stop - row["day"] * DAY_S) // QUARTER_S
+            if any(row["energy_wh"][first:end]):
+                parties.add(row["party_id"])
         return len(parties)
 
     def request_trades(self, party_id: str, slots: range) -> Trades:

@@ -1,6 +1,6 @@
 """The figures of a day's market: the community's energy and prices, sessions, and order books."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
 from itertools import islice
 from typing import Final
@@ -18,6 +18,7 @@ from chaincode.transactive.circle_records import CircleSeat, Fate
 from chaincode.transactive.errors import SessionDropped
 from chaincode.transactive.messages import PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Residual
+from market.households.household import Household
 from market.households.readings import Reading, Source, metered
 from market.portal.console.trading import DayTrading, day_trading
 from market.portal.context import Portal
@@ -123,12 +124,13 @@ def market_day(portal: Portal, day: date) -> MarketDay:
         utility, feed_in = [], []
     journal = portal.records.journal(NOTES, without=Duty.SLOT)
     notes = {each.subject_s: each.note for each in journal if each.duty is Duty.SESSION}
+    households = [home for home in portal.records.households() if home.takes_part(day)]
     return MarketDay(
         day=day,
         start_s=slots.start,
         slot_s=slots.step,
         slots=len(slots),
-        energy=_energy(portal, day),
+        energy=_energy(portal, day, households),
         utility_nano_per_wh=utility,
         feed_in_nano_per_wh=feed_in,
         sessions=[_session(portal, each, notes) for each in (day, day + timedelta(days=1))],
@@ -136,7 +138,7 @@ def market_day(portal: Portal, day: date) -> MarketDay:
         books=portal.views.books(slots.start, slots.stop)[::-1],
         open_books=[],
         totals=next(iter(portal.views.totals(slots.start, slots.stop)), None),
-        trading=day_trading(portal, day),
+        trading=day_trading(portal, day, households),
     )
 
 
@@ -208,9 +210,9 @@ def _uncounted(client: Client, session_id: str, organisation: str) -> list[Uncou
     ]
 
 
-def _energy(portal: Portal, day: date) -> Energy:
+def _energy(portal: Portal, day: date, households: Sequence[Household]) -> Energy:
     slots = portal.slots_of(day)
-    homes = list(_readings(portal, day))
+    homes = list(_readings(portal, day, households))
     net_wh = np.zeros((len(homes), len(slots)), np.int64)
     known = np.zeros((len(homes), len(slots)), np.bool_)
     for row, both in enumerate(homes):
@@ -240,13 +242,14 @@ def _energy(portal: Portal, day: date) -> Energy:
     )
 
 
-def _readings(portal: Portal, day: date) -> Iterator[tuple[Reading, Reading]]:
+def _readings(
+    portal: Portal, day: date, households: Sequence[Household]
+) -> Iterator[tuple[Reading, Reading]]:
     """Yield each home's device telemetry of a day, paired with its meter readings."""
     slots = portal.slots_of(day)
     live, drawn, fed_in = (
         portal.records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
         for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER)
     )
-    for household in portal.records.households():
-        if household.takes_part(day):
-            yield live.get(household.home, Reading(net_wh=[])), metered(household, drawn, fed_in, slots)
+    for household in households:
+        yield live.get(household.home, Reading(net_wh=[])), metered(household, drawn, fed_in, slots)

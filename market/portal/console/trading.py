@@ -1,11 +1,13 @@
 """How a peer-to-peer market is doing on a day. No bill is recomputed, because a town has thousands."""
 
+from collections.abc import Sequence
 from datetime import date, timedelta
 
 import msgspec
 
 from chaincode.metering.stand_ins import BUYERS
 from market.households.consent import Purpose
+from market.households.household import Household
 from market.portal.context import Portal
 from market.portal.market_kind import is_peer_to_peer_on
 from market.portal.trading.depth import cleared_books
@@ -48,15 +50,14 @@ class DayTrading(msgspec.Struct, frozen=True, kw_only=True):
     billed: BilledTrading | None
 
 
-def day_trading(portal: Portal, day: date) -> DayTrading | None:
-    """Return a day's trading; None unless the day is peer-to-peer."""
+def day_trading(portal: Portal, day: date, homes: Sequence[Household]) -> DayTrading | None:
+    """Return the trading of a day on which `homes` take part; None unless the day is peer-to-peer."""
     if not is_peer_to_peer_on(portal, day):
         return None
     slots = portal.slots_of(day)
     books = [book for book in cleared_books(portal, slots.start, slots.stop) if book.volume_wh]
     volumes_wh = {book.slot_start_s: book.volume_wh for book in books}
     prices = {book.slot_start_s: book.price_nano_per_wh for book in books}
-    homes = [home for home in portal.records.households() if home.takes_part(day)]
     return DayTrading(
         volume_wh=[volumes_wh.get(start_s, 0) for start_s in slots],
         price_nano_per_wh=[prices.get(start_s) for start_s in slots],
