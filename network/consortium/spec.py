@@ -17,7 +17,7 @@ from chaincode.governance.records import Admission
 from identity.digests import CHAIN_ID, CHAIN_ID_RULE
 from network.consortium.layout import MAX_PORT, SAFE_VALIDATORS, NodeKind, Port, Ports
 from wattloom.ports import LOOPBACK
-from wattloom.yaml_form import FieldError, as_record, read_yaml
+from wattloom.yaml_form import FieldError, as_record, parse_yaml, read_yaml
 
 DEFAULT_ORGANISATIONS = ("north", "east", "south", "west")
 PORTS_PER_NODE = 10
@@ -184,6 +184,11 @@ HOST = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 def load_spec(path: Path | None) -> NetworkSpec:
     """Read a YAML file, or take the defaults without one; raise `FieldError` naming the field."""
     return spec_of(None if path is None else read_yaml(path))
+
+
+def parse_spec(text: str) -> NetworkSpec:
+    """Read YAML; raise `FieldError` naming the field."""
+    return spec_of(parse_yaml(text))
 
 
 def spec_of(tree: Any) -> NetworkSpec:  # noqa: ANN401 - YAML

@@ -99,6 +99,31 @@ def _in_francs(it: Instruction) -> bool:
     return it.cents < 0 and it.invoice.invoice.currency == swiss.FRANCS
 
 
+def checked_file(
+    utility: Utility,
+    instructions: Sequence[Instruction],
+    *,
+    today: date,
+    earlier: Earlier | None = None,
+    message_id: str = "",
+) -> bytes:
+    """Validate payments and return their SEPA XML file; raise `BillingError`, which names each fault.
+
+    Parameters
+    ----------
+    earlier : see `last_collections`; it tells whether a mandate has lapsed, or has moved to another account
+    message_id : empty: a hash of account and payments, so that a bank knows a file that it gets twice
+    """
+    wrong = [
+        f"invoice {each.invoice.number} of {each.invoice.home}: {fault}"
+        for each in instructions
+        for fault in faults_of(utility, each, today=today, earlier=earlier or {})
+    ]
+    if wrong:
+        raise BillingError("\n".join(wrong))
+    return draw_file(utility, instructions, today=today, earlier=earlier or {}, message_id=message_id)
+
+
 def draw_file(
     utility: Utility,
     instructions: Sequence[Instruction],
@@ -107,13 +132,7 @@ def draw_file(
     earlier: Earlier,
     message_id: str = "",
 ) -> bytes:
-    """Build the SEPA XML file of payments that passed `faults_of`, and validate it against the schema.
-
-    Parameters
-    ----------
-    earlier : see `last_collections`; it tells whether a mandate has moved to another account
-    message_id : empty: a hash of account and payments, so that a bank knows a file that it gets twice
-    """
+    """Build the SEPA XML file of payments that passed `faults_of`, and validate it against the schema."""
     if len({each.cents > 0 for each in instructions}) != 1:
         raise BillingError("a bank file holds either debits or payouts, and at least one")
     if len({each.reference for each in instructions}) != len(instructions):

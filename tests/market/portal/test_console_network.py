@@ -21,9 +21,9 @@ from network.client import Client
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
+from network.consortium.spec import parse_spec
 from tests.market.portal.conftest import patient_portal, with_ledger
 from tests.market.portal.support import signed_in
-from tests.network.consortium.specs import parse_spec
 from tests.network.waiting import wait_for
 from tests.releases.shell import RELEASES, run, unpack
 from wattloom.health import State

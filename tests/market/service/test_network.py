@@ -14,8 +14,8 @@ from market.town.folder import Town
 from market.town.membership import membership
 from market.town.settings import TEMPLATE, SettingsError
 from network.consortium.create import create_network
+from network.consortium.spec import parse_spec
 from tests.market.service.town import FIRST, make_town, opened, start_s
-from tests.network.consortium.specs import parse_spec
 
 
 @pytest.fixture(scope="module")

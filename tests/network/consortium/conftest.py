@@ -9,8 +9,8 @@ from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.layout import NetworkFolder
+from network.consortium.spec import parse_spec
 from network.consortium.status import network_status
-from tests.network.consortium.specs import parse_spec
 
 FOUR = "{organisations: [a, b, c, d], parameters: {heartbeat_s: 1, snapshot_every_blocks: 5}}"
 

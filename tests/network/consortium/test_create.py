@@ -20,9 +20,8 @@ from network.consortium.create import create_network
 from network.consortium.errors import FolderError
 from network.consortium.layout import NetworkFolder, NodeKind
 from network.consortium.new_node import NodeKey
-from network.consortium.spec import load_spec
+from network.consortium.spec import load_spec, parse_spec
 from network.consortium.status import network_status
-from tests.network.consortium.specs import parse_spec
 
 
 def state_of(network):

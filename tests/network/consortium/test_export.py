@@ -8,8 +8,7 @@ import yaml
 from network.consortium.create import create_network
 from network.consortium.errors import FolderError
 from network.consortium.export import compose, export, mermaid, systemd_units
-from network.consortium.spec import load_spec
-from tests.network.consortium.specs import parse_spec
+from network.consortium.spec import load_spec, parse_spec
 
 
 def test_a_compose_file_has_one_hardened_service_per_node_on_its_own_folder(made):

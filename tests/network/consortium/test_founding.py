@@ -21,8 +21,8 @@ from network.consortium.gateways import gateway_addresses
 from network.consortium.layout import NetworkFolder, NodeFolder
 from network.consortium.new_node import NodeKey, NodeKeys
 from network.consortium.parts import Part, file_text, read_file, sign_part
+from network.consortium.spec import parse_spec
 from tests.network.consortium.shell import assert_mistake, run
-from tests.network.consortium.specs import parse_spec
 
 NAMES = ("north", "east", "south", "west")
 AGREED = """

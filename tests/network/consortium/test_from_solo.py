@@ -17,6 +17,7 @@ from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.errors import FolderError
 from network.consortium.from_solo import network_from_solo, read_solo
+from network.consortium.spec import parse_spec
 from network.solo.folder import LedgerFolderError
 from network.state.errors import StateCorrupt, StorageInUse
 from network.state.store import Store
@@ -24,7 +25,6 @@ from network.state.world import WorldState
 from network.transactions import DuplicateTransaction
 from tests.network.community import ORGANISATION, WEALTH_NANO, Community, running, submit
 from tests.network.consortium.conftest import until
-from tests.network.consortium.specs import parse_spec
 from wattloom.yaml_form import FieldError
 
 PAID_NANO = 1_234

@@ -17,13 +17,12 @@ from network.consortium.add_node import add_observer
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.governance import administrator_client
-from network.consortium.spec import NodeKind
+from network.consortium.spec import NodeKind, parse_spec
 from network.consortium.status import network_status
 from network.proofs import verify_state
 from tests.network.community import Community
 from tests.network.consortium.conftest import until
 from tests.network.consortium.shell import assert_mistake, run
-from tests.network.consortium.specs import parse_spec
 from tests.network.waiting import wait_for
 
 FIVE = "{organisations: [a, b, c, d, e], parameters: {heartbeat_s: 1}}"

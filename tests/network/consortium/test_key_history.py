@@ -13,11 +13,11 @@ from network.consortium.addresses import address_of
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.gateways import gateway_roots
+from network.consortium.spec import parse_spec
 from network.state.key_history import complete_prefixes
 from network.state.store import HISTORY, Store
 from tests.chaincode.plugins import ledger_queries
 from tests.chaincode.plugins.ledger_queries import Asset, Handover
-from tests.network.consortium.specs import parse_spec
 from tests.network.packages import install
 from tests.network.waiting import TIMEOUT_S
 

@@ -11,9 +11,9 @@ from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.node import NodeStopped, _Ending
 from network.consortium.processes import Stopped, why_stopped
+from network.consortium.spec import parse_spec
 from tests.network.consortium.conftest import fill, group_of, until
 from tests.network.consortium.shell import run
-from tests.network.consortium.specs import parse_spec
 from tests.network.waiting import TIMEOUT_S
 
 ALONE = "{organisations: [a], parameters: {heartbeat_s: 1}}"

@@ -10,9 +10,9 @@ from identity.credentials import load_pem
 from network.consortium import processes
 from network.consortium.checks import require_node, with_free_ports
 from network.consortium.create import create_network
+from network.consortium.spec import parse_spec
 from network.consortium.status import network_status
 from tests.network.consortium.shell import assert_mistake, run
-from tests.network.consortium.specs import parse_spec
 from wattloom import DAY_S
 
 

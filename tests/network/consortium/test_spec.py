@@ -6,8 +6,7 @@ from hypothesis import strategies as st
 
 from chaincode.governance.records import Admission
 from network.consortium.layout import NodeKind, Ports
-from network.consortium.spec import load_spec
-from tests.network.consortium.specs import parse_spec
+from network.consortium.spec import load_spec, parse_spec
 from wattloom.yaml_form import FieldError
 
 

@@ -11,8 +11,8 @@ from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.governance import administrator, gateway_client
+from network.consortium.spec import parse_spec
 from network.transactions import sign
-from tests.network.consortium.specs import parse_spec
 from tests.network.waiting import TIMEOUT_S, wait_for
 
 TWO = """

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from network.consortium import topology
-from tests.network.consortium.specs import parse_spec
+from network.consortium.spec import parse_spec
 
 
 def reached(neighbours, without=frozenset()):

@@ -22,12 +22,12 @@ from network.consortium.gateways import gateway_roots
 from network.consortium.new_node import NodeKey
 from network.consortium.private_data import declare_readers, private_data_alarms
 from network.consortium.probe import snapshot_heights
+from network.consortium.spec import parse_spec
 from network.private.exchange import Exchange
 from network.wire.gateway_pb2_grpc import GatewayStub
 from tests.chaincode.plugins import private_assets
 from tests.chaincode.plugins.private_assets import Asset, AssetId, Properties
 from tests.network.consortium.shell import assert_mistake, run
-from tests.network.consortium.specs import parse_spec
 from tests.network.packages import install
 from tests.network.private.support import files_with, new_asset, properties, refusal_of, store_request
 from tests.network.waiting import TIMEOUT_S, wait_for

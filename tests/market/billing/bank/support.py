@@ -2,7 +2,6 @@
 
 from datetime import date
 
-from market.billing.bank.pain import draw_file, faults_of
 from market.billing.customers import Mandate
 from tests.market.billing.hamlet import CUSTOMERS
 
@@ -21,10 +20,3 @@ NEW_IBAN = "DE02120300000000202051"
 
 def texts(root, path):
     return [each.text for each in root.iterfind(".//{*}" + path.replace("/", "/{*}"))]
-
-
-def checked_file(utility, payments, *, today, earlier=None):
-    """Return the bank file of payments that must have no faults."""
-    for payment in payments:
-        assert faults_of(utility, payment, today=today, earlier=earlier or {}) == []
-    return draw_file(utility, payments, today=today, earlier=earlier or {})

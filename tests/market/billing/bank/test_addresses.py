@@ -8,10 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.bank import pain
-from market.billing.bank.pain import Instruction, faults_of
+from market.billing.bank.pain import Instruction, checked_file
+from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Utility
 from market.office.customers.customer_cells import customer_from
-from tests.market.billing.bank.support import SWISS, checked_file, texts
+from tests.market.billing.bank.support import SWISS, texts
 
 IN_ZURICH = Utility(
     name="vZEV", address=("Weg 1", "8002 Zürich"), iban="CH5800791123000889012", payouts_in_chf=True
@@ -20,15 +21,11 @@ IN_LINZ = Utility(name="EEG", address=("Weg 1", "4020 Linz"), iban="AT4832000000
 IN_ULM = Utility(name="Werk", address=("Weg 1", "89073 Ulm"), iban="DE89370400440532013000")
 
 
-def instruction(sample, utility, *lines, country):
+def payout(sample, utility, *lines, country="", today=date(2026, 12, 1)):
     currency = "CHF" if utility is IN_ZURICH else "EUR"
     invoice = replace(sample, invoice=dataclasses.replace(sample.invoice, currency=currency))
     customer = Customer(name="Anna", address=("Rain 4", *lines), country=country, **SWISS)
-    return Instruction(invoice, customer, -100, "invoice-1", date(2026, 12, 4))
-
-
-def payout(sample, utility, *lines, country="", today=date(2026, 12, 1)):
-    order = instruction(sample, utility, *lines, country=country)
+    order = Instruction(invoice, customer, -100, "invoice-1", date(2026, 12, 4))
     return ET.fromstring(checked_file(utility, [order], today=today))
 
 
@@ -61,9 +58,8 @@ def test_a_payee_has_the_iso_code_of_the_country_of_the_address(sample, utility,
     ("line", "country"), [("79539 Lörrach", ""), ("XY-1234 Ort", ""), ("8001 Bern", "XX")]
 )
 def test_a_payment_waits_while_the_country_is_unclear(sample, utility, line, country):
-    order = instruction(sample, utility, line, country=country)
-    [fault] = faults_of(utility, order, today=date(2026, 12, 1), earlier={})
-    assert "country: the country of the address is unclear" in str(fault)
+    with pytest.raises(BillingError, match="country: the country of the address is unclear"):
+        payout(sample, utility, line, country=country)
 
 
 def test_a_lists_countries_are_stored_as_iso_codes():

@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.bank import planning
-from market.billing.bank.pain import Collected, Instruction, faults_of
+from market.billing.bank.pain import Collected, Instruction, checked_file
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
-from tests.market.billing.bank.support import ANN, BOB, LATIN, SWISS, UTILITY, checked_file, texts
+from tests.market.billing.bank.support import ANN, BOB, LATIN, SWISS, UTILITY, texts
 from tests.market.billing.hamlet import TODAY
 
 DUE = date(2026, 3, 18)
@@ -93,8 +93,8 @@ def test_only_payments_outside_the_eea_have_addresses(sample, debits, payouts):
 )
 def test_a_faulty_payment_is_refused_by_name(sample, changes, told):
     payment = Instruction(sample, ANN, 100, "invoice-1", DUE)._replace(**changes)
-    faults = faults_of(UTILITY, payment, today=TODAY, earlier={})
-    assert any(re.match(told, str(fault)) for fault in faults)
+    with pytest.raises(BillingError, match=f"invoice 1 of ann: {told}"):
+        checked_file(UTILITY, [payment], today=TODAY)
 
 
 def test_a_file_that_breaks_the_schema_or_repeats_a_payment_is_refused(sample):
