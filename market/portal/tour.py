@@ -24,7 +24,7 @@ from flask import (
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
-from market.portal.context import Portal, the_portal
+from market.portal.context import Portal, own_household, the_portal
 from market.portal.people.access import current_account, public, start_session
 from market.portal.people.accounts import Role
 from market.portal.people.sign_in import wanted_page
@@ -38,7 +38,7 @@ from market.portal.tour_picture import (
 )
 from market.portal.tour_skips import bill_of_last_trade, next_session_or_bill
 from market.portal.tour_steps import EARLY_PAGES, Milestone, TourLink, TourStep, tour_steps
-from market.portal.tour_takeover import take_over_on_first_trade
+from market.portal.tour_takeover import is_taken_over, take_over_on_first_trade
 from market.town.agenda import Event
 from wattloom.ports import is_loopback
 
@@ -235,7 +235,7 @@ class Banner(NamedTuple):
     skips_to : the duty to which the demo is skipping now
     stop : the tour's stop that the page belongs to, if any
     number, stops : the number of the last stop that the visitor has seen, or zero; and how many there are
-    next_stop : the stop after that one; None at the end
+    next_stop : the first stop after that one that is open, or else the next one; None at the end
     skip : the session or bill to which the visitor may skip
     is_own_bill : whether that bill has the visitor's own trade
     """
@@ -269,16 +269,25 @@ def demo_banner(page_path: str) -> Banner:
     number = list(stops).index(seen) + 1 if seen in stops else 0
     skips_to = _the_demo().state.skips_to
     own_bill = _own_bill(now_s)
+    later_stops = list(stops.values())[number:]
+    open_stops = [stop for stop in later_stops if _the_demo().state.is_open(stop.path)]
     return Banner(
         now_s=now_s,
         skips_to=skips_to,
         stop=stops[seen] if here else None,
         number=number,
         stops=len(stops),
-        next_stop=next(iter(list(stops.values())[number:]), None),
+        next_stop=next(iter(open_stops or later_stops), None),
         skip=(own_bill or _next_duty(now_s)) if _may_skip() and skips_to is None else None,
         is_own_bill=own_bill is not None,
     )
+
+
+@bp.app_template_global()
+def has_stopped_agent() -> bool:
+    """Tell whether the visitor's own trade has turned the orders of the home's agent off."""
+    household = own_household()
+    return is_taken_over(the_portal().town, household.home) and not household.agent_orders
 
 
 @bp.get("/demo/banner")

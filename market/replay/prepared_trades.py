@@ -134,12 +134,14 @@ async def request_from_neighbours(buyer: Family, neighbours: Sequence[Family]) -
     settings = buyer.market.settings
     now_s = settings.calendar.start_of(int(buyer.market.clock.seconds()))
     slots = range(now_s + REQUEST_FROM_S, now_s + REQUEST_UNTIL_S, settings.slot_s)
-    needs_wh = buyer.need_wh(slots)
-    place = int(needs_wh.argmax())
-    half_wh = max(int(needs_wh[place]) // 20 * 10, SMALLEST_ORDER_WH)
-    spare = [(-int(family.need_wh(slots)[place]), family) for family in neighbours]
-    spare.sort(key=lambda pair: -pair[0])
-    sellers = [family for spare_wh, family in spare if spare_wh >= half_wh]
+    spare_wh = [-family.need_wh(slots) for family in neighbours]
+    second_spare_wh = np.sort(spare_wh, axis=0)[-2:][0] if neighbours else 0
+    halves_wh = np.minimum(buyer.need_wh(slots) // 2, second_spare_wh)
+    place = int(halves_wh.argmax())
+    half_wh = max(int(halves_wh[place]) // 10 * 10, SMALLEST_ORDER_WH)
+    sellers = [
+        family for family, own_wh in zip(neighbours, spare_wh, strict=True) if own_wh[place] >= half_wh
+    ]
     try:
         await _publish_and_offer(buyer, sellers, slots[place], half_wh)
     except WattloomError as error:  # such as for a home whose key the visitor has moved into the browser

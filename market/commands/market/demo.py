@@ -222,6 +222,8 @@ def _open(
         past = kept
     elif past_days or not quick:
         past = example.Past(past_days or PAST_DAYS)
+    elif data is not None:
+        past = example.Past(2)  # measured homes are harder to forecast, so a first day says little about them
     elif network is not None and kind != "peer-to-peer":
         past = example.Past(2)  # what two utilities have shared appears only with the second day's bills
     else:
@@ -264,8 +266,9 @@ def _open(
     month = None if network is None else examples[0].first.replace(day=1)
     state = DemoState(speed, days, statement_month=month, has_short_past=past.is_short, passes_nights=quick)
     state.has_request = past.is_short or days > 1
-    if past.is_short:  # a user's meter file need not begin at the end of a month
-        state.has_invoices = (examples[0].first + timedelta(days=1)).day == 1
+    if quick and not past.is_short:  # a user's meter file need not include the end of a month
+        first = examples[0].first
+        state.has_invoices = (first + timedelta(days=days - 1)).month != first.month
     return example.connect(examples), state
 
 

@@ -202,9 +202,9 @@ async def _last_hours(run: DemoRun, replay_until: ReplayUntil) -> None:
 
 
 async def _invoice_at_once(run: DemoRun) -> None:
-    """If a month has ended with the past, write its invoices. The agenda would wait another day."""
+    """Write the invoices of the month that has just ended. The agenda would wait another day."""
     markets = run.together.markets
-    if markets[0].day(run.from_s).day != 1 or markets[0].records.last_of(Duty.INVOICES) is not None:
+    if markets[0].records.last_of(Duty.INVOICES) is not None:
         return
     month_s = markets[0].slots_of(run.last_day.replace(day=1)).start
     event = Event(run.from_s, Duty.INVOICES, month_s, run.from_s)

@@ -91,8 +91,8 @@ async def _running(
     from_s = example.Past(state.past_days, state.has_short_past).ends_s(examples[0])
     # A network hurries through the earlier days, so its homes would answer the grid's events too late.
     quiet_days = 0 if network is None else state.past_days - 1
-    if state.has_short_past:  # no stop of the tour needs a past event
-        quiet_days = state.past_days
+    if state.has_short_past:  # the bills that the tour leads to show what trading alone brings
+        quiet_days = state.past_days + 1
     grid = example.grid_script(examples[0], quiet_days=quiet_days)
     async with AsyncExitStack() as stack:
         together = await stack.enter_async_context(

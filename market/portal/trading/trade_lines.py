@@ -62,6 +62,13 @@ class TradeLine(NamedTuple):
             return 0
         return max(round(abs(self.energy_wh) - abs(self.outcome.delivered_wh)), 0)
 
+    @property
+    def stood_in_wh(self) -> int:
+        """The energy that the bill counts beyond the trade, because the home has stood in for neighbours."""
+        if self.outcome is None:
+            return 0
+        return max(round(abs(self.outcome.delivered_wh) - abs(self.energy_wh)), 0)
+
 
 def with_outcomes(lines: Sequence[TradeLine], results: Mapping[int, TradingResult]) -> list[TradeLine]:
     """Divide the result of each billed slot among its trades. The day's automatic trades take the rest."""

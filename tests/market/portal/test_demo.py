@@ -243,7 +243,7 @@ SHOWN_AT_STOP = {
     "Iterations": r"Prices after iteration \d+",
     "Market": r"Last clearing price \d.* kWh at ",
     "Order book": r"Clearing price \d.* ASKS .* BIDS ",
-    "Robin's request": r"Traded in full Price limit: \d\S+ ct/kWh · Answers: 3",
+    "Robin's request": r"Price limit: \d\S+ ct/kWh · Answers: 3 \S+ kWh at \S+ ct/kWh Traded in full",
     "Your trades": r"Private sale .*? 1\.00 kWh · 18\.0 ct/kWh Paid",
     "Sell to Robin": "This code came with the name Robin",
     "Certificates": "the signatures lead to a manufacturer",

@@ -185,6 +185,7 @@ def test_a_stop_opens_during_the_replay_once_it_has_its_data(app, sign_in):
     assert "not ready yet" in family.get("/market").text
     assert "data-waits" not in family.get("/demo/banner?next=/today").text
     assert "/console/session" not in family.get("/demo.json").json["open_paths"]
+    assert button(family.get("/today"), "Next step") == "/demo/open?path=/market/trades"
     state.milestone = Milestone.SESSION
     assert "/console/session" in family.get("/demo.json").json["open_paths"]
     assert state.page_threads == set()

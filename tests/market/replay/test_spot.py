@@ -110,7 +110,7 @@ def test_a_replay_tells_names_batteries_currency_and_that_it_was_finished(tmp_pa
     tariff = write_tariff(data, ([8] * 11 + [-15] * 3 + [8] * 4 + [20] * 2 + [8] * 4) * 2)
     given = ["market", "replay", "--data", data, "--days", 1, "--to", tmp_path / "town", "--tariff", tariff]
     first, again = (CliRunner().invoke(app, list(map(str, given))) for _ in range(2))
-    assert "h0 is home0001 (with a simulated battery of 5 kWh), h1 is home0002\n" in first.stderr
+    assert "h0 is home0001 (with a simulated battery of 5 kWh), h1 is home0002;" in first.stderr
     assert "0 of 2 homes followed the live balance" in first.stderr
     assert f"with --live-balance, and with --to {tmp_path / 'town-balance'}\n" in first.stderr
     assert "pay, EUR" in first.stdout
