@@ -24,7 +24,7 @@ from flask import (
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
-from market.portal.context import Portal, own_household, the_portal
+from market.portal.context import Portal, the_portal
 from market.portal.people.access import current_account, public, start_session
 from market.portal.people.accounts import Role
 from market.portal.people.sign_in import wanted_page
@@ -38,7 +38,7 @@ from market.portal.tour_picture import (
 )
 from market.portal.tour_skips import bill_of_last_trade, next_session_or_bill
 from market.portal.tour_steps import EARLY_PAGES, Milestone, TourLink, TourStep, tour_steps
-from market.portal.tour_takeover import is_taken_over, take_over_on_first_trade
+from market.portal.tour_takeover import take_over_on_first_trade
 from market.town.agenda import Event
 from wattloom.ports import is_loopback
 
@@ -90,7 +90,8 @@ class DemoState:
     blocks : the newest blocks that the picture has shown during the replay
     has_short_past : see `example.Past`
     has_request, has_invoices : whether the past gives the tour a request, and invoices
-    passes_nights, is_passing_night : whether nights run at full speed, and whether one does now
+    is_quick : whether nights run at full speed, and agents go on ordering beside the visitor
+    is_passing_night : whether a night runs at full speed now
     trading_until_s : until this `time.monotonic`, a night keeps the usual speed for a visitor who trades
     page_threads : the threads that are making a page, for which a clock at full speed waits
     """
@@ -112,7 +113,7 @@ class DemoState:
     has_short_past: bool = False
     has_request: bool = False
     has_invoices: bool = True
-    passes_nights: bool = False
+    is_quick: bool = False
     is_passing_night: bool = False
     trading_until_s: float = 0.0
     page_threads: set[int] = field(default_factory=set)
@@ -168,7 +169,7 @@ class Demo:
         app.before_request(_wait_until_ready)
         app.before_request(_slow_clock_for_visitor)
         app.teardown_request(lambda _: self.state.page_threads.discard(threading.get_ident()))
-        app.before_request(take_over_on_first_trade)
+        app.before_request(lambda: take_over_on_first_trade(stops_orders=not self.state.is_quick))
         app.before_request(lambda: prefill_offer(self.state.portals, self.state.neighbour_code))
         app.register_blueprint(bp)
 
@@ -281,13 +282,6 @@ def demo_banner(page_path: str) -> Banner:
         skip=(own_bill or _next_duty(now_s)) if _may_skip() and skips_to is None else None,
         is_own_bill=own_bill is not None,
     )
-
-
-@bp.app_template_global()
-def has_stopped_agent() -> bool:
-    """Tell whether the visitor's own trade has turned the orders of the home's agent off."""
-    household = own_household()
-    return is_taken_over(the_portal().town, household.home) and not household.agent_orders
 
 
 @bp.get("/demo/banner")

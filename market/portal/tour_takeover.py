@@ -1,6 +1,7 @@
-"""A demo's visitor takes a simulated home over by trading in it. Nothing else then trades in its name.
+"""A demo's visitor takes a simulated home over by trading in it.
 
-The demo's scripts leave such a home alone for good. Its agent trades again only if the visitor allows it.
+The demo's scripts leave such a home alone for good. Its agent trades again only if the visitor allows it. In
+a quick demo it goes on ordering, because a battery's day shows a loss without the evening's sales.
 """
 
 from contextlib import suppress
@@ -37,8 +38,8 @@ def is_taken_over(town: Town, home: str) -> bool:
     return (town.path / FOLDER / home).exists()
 
 
-def take_over_on_first_trade() -> None:
-    """Before the first trading form of a home is handled, end all trading that the demo does for it."""
+def take_over_on_first_trade(*, stops_orders: bool = True) -> None:
+    """Before the first trading form of a home is handled, end the trading that the demo does for it."""
     account = g.get("account")
     if request.method != "POST" or request.endpoint not in TRADING_FORMS:
         return
@@ -46,7 +47,8 @@ def take_over_on_first_trade() -> None:
     if account is None or account.role is not Role.HOME or is_taken_over(portal.town, account.home):
         return
     files.replace(portal.town.path / FOLDER / account.home, b"", mode=files.PUBLIC)
-    portal.records.choose_orders(account.home, allowed=False)
+    if stops_orders:
+        portal.records.choose_orders(account.home, allowed=False)
     portal.records.change_household(account.home, agent_answers=msgspec.UNSET)
     _end_public_offers(portal, account.home)
     with suppress(ClientError):  # the form itself then reports that the ledger is away

@@ -105,8 +105,8 @@ def demo(
         bool,
         typer.Option(
             "--quick",
-            help="Pass through each night quickly, unless a visitor is trading. Without --past-days, also "
-            "replay only the shortest past that the tour needs.",
+            help="Pass through each night quickly, unless a visitor is trading, and let agents order "
+            "beside the visitor. Without --past-days, replay only the shortest past that the tour needs.",
         ),
     ] = False,
 ) -> None:
@@ -264,7 +264,7 @@ def _open(
             days = most
         example.prepare_for_visit(examples, example.Past(days, past.is_short), urls)
     month = None if network is None else examples[0].first.replace(day=1)
-    state = DemoState(speed, days, statement_month=month, has_short_past=past.is_short, passes_nights=quick)
+    state = DemoState(speed, days, statement_month=month, has_short_past=past.is_short, is_quick=quick)
     state.has_request = past.is_short or days > 1
     if quick and not past.is_short:  # a user's meter file need not include the end of a month
         first = examples[0].first

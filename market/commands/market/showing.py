@@ -91,8 +91,8 @@ async def _running(
     from_s = example.Past(state.past_days, state.has_short_past).ends_s(examples[0])
     # A network hurries through the earlier days, so its homes would answer the grid's events too late.
     quiet_days = 0 if network is None else state.past_days - 1
-    if state.has_short_past:  # the bills that the tour leads to show what trading alone brings
-        quiet_days = state.past_days + 1
+    if state.has_short_past:  # no stop of the tour needs a past event
+        quiet_days = state.past_days
     grid = example.grid_script(examples[0], quiet_days=quiet_days)
     async with AsyncExitStack() as stack:
         together = await stack.enter_async_context(
@@ -161,7 +161,7 @@ async def _keep_skipping(state: DemoState, market: Market, desks: Sequence[Priva
     """Skip to each duty that a visitor asks for, and through the nights, until cancelled."""
     while True:
         state.is_passing_night = (
-            state.passes_nights and is_night(market) and not _is_visitor_trading(state, market, desks)
+            state.is_quick and is_night(market) and not _is_visitor_trading(state, market, desks)
         )
         if state.skips_to is not None:
             await skip_to(state.skips_to, market, desks)
@@ -200,7 +200,8 @@ async def _book_payment(market: Market, at_s: int) -> None:
 def _to_try(state: DemoState, markets: Sequence[Market]) -> Notes:
     notes = Notes()
     if markets[0].settings.trading.kind == "peer-to-peer":
-        notes.append((f"{example.NAME}'s agent trades in the order book until you trade yourself", "/market"))
+        until = "" if state.is_quick else " until you trade yourself"
+        notes.append((f"{example.NAME}'s agent trades in the order book{until}", "/market"))
     if state.signed_day is not None:
         notes.append((f"{example.NAME}'s meter has signed its readings", f"/money/day/{state.signed_day}"))
     if state.shared_day is not None:

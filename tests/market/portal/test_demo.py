@@ -331,6 +331,9 @@ def test_the_quick_demo_has_no_empty_stop_at_noon_or_late_in_the_evening(tmp_pat
             skip_to(anna, "bill")
             wait_for_banner(r"1 Jun, 2[23]:.*Demo, 60")
             assert follow_tour(demo.url, check_stop_is_filled) == STEPS
+            place_suggested_order(anna)
+        with closing(Town(demo.folder).records()) as records:
+            assert all(home.agent_orders for home in records.households())
         wait_for_banner("Fast-forward to the morning")
 
 
