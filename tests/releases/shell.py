@@ -1,12 +1,16 @@
 """Commands of the checkout in which this runs, for those who store data and those who open it."""
 
+import atexit
 import json
+import lzma
 import shlex
 import subprocess
 import sys
 import tarfile
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from functools import cache
 from pathlib import Path
+from tempfile import TemporaryFile
 
 import structlog
 from typer.testing import CliRunner
@@ -53,11 +57,23 @@ def serving(line, ready):
             server.communicate()
 
 
+@cache
+def _decompressed(archive):
+    """Open an archive once for all tests, because decompressing it takes longer than most of them do."""
+    with ExitStack() as stack:
+        plain = stack.enter_context(TemporaryFile())
+        plain.write(lzma.decompress(archive.read_bytes()))
+        plain.seek(0)
+        packed = stack.enter_context(tarfile.open(fileobj=plain))
+        atexit.register(stack.pop_all().close)
+    return packed
+
+
 def unpack(archive, folder, *parts):
     """Unpack an archive of a release, or some of its top folders, and return the folder."""
-    with tarfile.open(HERE / archive) as packed:
-        chosen = (each for each in packed if not parts or each.name.partition("/")[0] in parts)
-        extract(packed, folder, chosen)
+    packed = _decompressed(HERE / archive)
+    chosen = [member for member in packed if not parts or member.name.partition("/")[0] in parts]
+    extract(packed, folder, chosen)
     return folder
 
 
