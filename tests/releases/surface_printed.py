@@ -20,6 +20,7 @@ from threading import Thread
 import structlog
 from typer.testing import CliRunner
 
+from tests.market.replay.days import write_days
 from tests.releases.surface_interfaces import Facts
 from tests.releases.surface_printed_operators import founding, practice, upkeep
 from wattloom.cli import app
@@ -182,6 +183,8 @@ def market(shell: Shell) -> None:
     for command in ("status", "homes", "readings", "bills"):
         shell.record(f"market {command} --json", "street")
     shell.record("market bills --json --home home0001", "street")
+    write_days(Path("measured"), days=9, homes=2)
+    shell.record("market assess --json", "measured/homes.csv --battery-kwh 5 --jobs 1")
 
 
 def network(shell: Shell) -> None:
