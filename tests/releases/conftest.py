@@ -4,7 +4,13 @@ from functools import cache
 
 import pytest
 
-from tests.releases.installations import LAST_RELEASE, export
+from tests.releases.installations import LAST_RELEASE, close_fork_servers, export
+
+
+@pytest.fixture(scope="package", autouse=True)
+def _fork_servers():
+    yield
+    close_fork_servers()
 
 
 @pytest.fixture(scope="session")

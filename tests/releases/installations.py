@@ -10,12 +10,13 @@ import time
 from contextlib import closing
 from io import BytesIO
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
+from tests.forks import ForkServer
 from tests.market.at_home.harness import ROOT, Program, install_simulated_link
 from tests.needs import missing
 from tests.pythons import python_for_releases
 from tests.releases.shell import extract
-from wattloom.processes import tied_to_this_thread
 
 RULES_OF_RELEASE = {"4b3a78b": 2, "66c7cf1": 3, "71083aa": 3, "4bca5c6": 4, "28ee4b6": 5, "8be2667": 6}
 """The releases whose programs the tests run, the oldest first, and the newest rules that each knows."""
@@ -32,6 +33,24 @@ for line in sys.argv[1:]:
     assert done.exit_code == 0, f"wattloom {line}: {done.output}"
 """
 """Runs several commands for the price of one start."""
+
+LIBRARIES = ("asyncio", "cryptography.x509", "cvxpy", "flask", "numba", "sqlalchemy", "typer", "yaml")
+"""Programs are forked with these already imported. Each program imports all of Wattloom's code itself."""
+
+_fork_servers = {}
+
+
+def _fork_server(interpreter, source):
+    key = interpreter, source == ROOT  # so that old and new programs have different hash seeds
+    if key not in _fork_servers:
+        _fork_servers[key] = ForkServer(LIBRARIES, os.environ | {"PYTHONPATH": ""}, interpreter)
+    return _fork_servers[key]
+
+
+def close_fork_servers():
+    while _fork_servers:
+        _, server = _fork_servers.popitem()
+        server.close()
 
 
 def export(commit, folder):
@@ -74,14 +93,19 @@ class Installation:
             "TEST_LOADED_FILES": str(self._loaded),
         }
 
+    def start(self, arguments, output, errors=None):
+        """Start Python with these arguments; it appends what it prints to the files."""
+        return _fork_server(self.interpreter, self.source).start(
+            arguments, folder=self.folder, environment=self.environment, output=output, errors=errors
+        )
+
     def python(self, *arguments):
         """Run Python to its end, and return what it has printed."""
-        command = [self.interpreter, "-P", *map(str, arguments)]
-        done = subprocess.run(
-            command, cwd=self.folder, env=self.environment, capture_output=True, text=True, check=False
-        )
-        assert done.returncode == 0, done.stderr[-5_000:]
-        return done.stdout
+        with TemporaryDirectory() as folder:
+            output, errors = Path(folder, "output"), Path(folder, "errors")
+            exit_code = self.start(arguments, output, errors).wait()
+            assert exit_code == 0, errors.read_text()[-5_000:]
+            return output.read_text()
 
     def run(self, *lines):
         """Run `wattloom` commands, which must succeed, and return what each has printed."""
@@ -105,10 +129,8 @@ class Server(Program):
         self._installation, self._line = installation, line
 
     def start(self):
-        command = tied_to_this_thread(self._installation.interpreter, "-m", "wattloom", *self._line.split())
-        folder, environment = self._installation.folder, self._installation.environment
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log)
+        self.log.write_text("")
+        self.process = self._installation.start(["-m", "wattloom", *self._line.split()], self.log)
 
     def __enter__(self):
         self.start()
