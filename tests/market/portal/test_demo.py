@@ -78,7 +78,9 @@ def follow_tour(url, check_stop=lambda *_: None):
                 assert "up to May 2026" in preview, preview
                 assert "No invoice is due." in preview, preview
             check_stop(link["label"], page)
-            assert re.search(r"Jun, \d\d:\d\d (Demo, 60|Fast-forward)", page.inner_text("#demo-banner"))
+            assert re.search(
+                r"Jun, \d\d:\d\d Demo, 60\N{MULTIPLICATION SIGN}", page.inner_text("#demo-banner")
+            )
             with page.expect_navigation():
                 page.get_by_title("Back to the tour").click()
         page.locator("#admm").get_by_role("button").click()
@@ -326,8 +328,8 @@ def test_the_quick_demo_has_no_empty_stop_at_noon_or_late_in_the_evening(tmp_pat
             lambda: time.sleep(1) or last_session_s(demo.folder) > anna("/demo.json")["now_s"] - 12 * 3_600,
             "the day's session ends",
         )
-        assert follow_tour(demo.url, check_stop_is_filled) == STEPS
         with market_left_open(anna):
+            assert follow_tour(demo.url, check_stop_is_filled) == STEPS
             skip_to(anna, "bill")
             wait_for_banner(r"1 Jun, 2[23]:.*Demo, 60")
             assert follow_tour(demo.url, check_stop_is_filled) == STEPS
