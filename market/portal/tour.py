@@ -89,7 +89,7 @@ class DemoState:
     is_untouched : False once a visitor has sent a request that may change the market
     blocks : the newest blocks that the picture has shown during the replay
     has_short_past : see `example.Past`
-    has_request, has_invoices : whether the past gives the tour a request, and invoices
+    has_invoices : whether the past gives the tour any invoices
     is_quick : whether nights run at full speed, and agents go on ordering beside the visitor
     is_passing_night : whether a night runs at full speed now
     trading_until_s : until this `time.monotonic`, a night keeps the usual speed for a visitor who trades
@@ -111,12 +111,16 @@ class DemoState:
     blocks: NewestBlocks | None = None
     milestone: Milestone = Milestone.NOTHING
     has_short_past: bool = False
-    has_request: bool = False
     has_invoices: bool = True
     is_quick: bool = False
     is_passing_night: bool = False
     trading_until_s: float = 0.0
     page_threads: set[int] = field(default_factory=set)
+
+    @property
+    def has_story(self) -> bool:
+        """Whether the families order and trade, which they do not with `--past-days 1`."""
+        return self.has_short_past or self.past_days > 1
 
     def is_open(self, path: str) -> bool:
         """Tell whether a page behind the sign-in has its data already."""
@@ -343,7 +347,7 @@ def _steps() -> list[TourStep]:
         statement_month=state.statement_month,
         offer_path=state.offer_path if is_trusted else "",
         has_cooling=any(each.is_cooled for each in _the_demo().sign_ins),
-        has_request=state.has_request,
+        has_request=state.has_story and any(known.is_neighbour for known in _the_demo().sign_ins),
         has_invoices=state.has_invoices,
     )
 
@@ -415,7 +419,7 @@ def _note_changes() -> None:
 
 
 def _slow_clock_for_visitor() -> None:
-    """Hold a clock at full speed while a page is made, and keep the night slow while the visitor trades."""
+    """Pause a fast-forward while a page is made. At night, also end it while the visitor trades."""
     if g.get("account") is None:
         return
     state = _the_demo().state

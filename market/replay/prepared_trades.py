@@ -1,6 +1,6 @@
 """The trades that a demo's tour shows as examples: a private sale, and a request with its offers.
 
-The simulated families know what they will use and generate, so that both trades fit the homes of any file.
+The simulated families know what they will use and generate, and size both trades by that.
 """
 
 import asyncio

@@ -265,7 +265,6 @@ def _open(
         example.prepare_for_visit(examples, example.Past(days, past.is_short), urls)
     month = None if network is None else examples[0].first.replace(day=1)
     state = DemoState(speed, days, statement_month=month, has_short_past=past.is_short, is_quick=quick)
-    state.has_request = past.is_short or days > 1
     if quick and not past.is_short:  # a user's meter file need not include the end of a month
         first = examples[0].first
         state.has_invoices = (first + timedelta(days=days - 1)).month != first.month

@@ -85,11 +85,6 @@ class DemoRun:
         return self.on_last_day("12:00")
 
     @property
-    def has_story(self) -> bool:
-        """Whether the families order and trade, which they do not with `--past-days 1`."""
-        return self.state.has_short_past or self.state.past_days > 1
-
-    @property
     def is_peer_to_peer(self) -> bool:
         """Whether the homes' agents make all orders, so that no script does."""
         return example.is_peer_to_peer(self.examples[0])
@@ -125,13 +120,13 @@ async def replay_past(run: DemoRun, progress: Callable[[], None]) -> None:
     def count(event: Event, _note: str) -> None:
         state.percent = max(state.percent, 100 * (event.at_s - slots.start) // (from_s - slots.start))
         progress()
-        if event.duty is Duty.INVOICES and run.has_story:
+        if event.duty is Duty.INVOICES and state.has_story:
             _announce_invoices(together.markets, event)
 
     replay_until = partial(together.run_until, on_duty=count, only=is_needed)
-    if not run.has_story or has_passed(together.markets[0], from_s - 1):
+    if not state.has_story or has_passed(together.markets[0], from_s - 1):
         await replay_until(from_s)
-        await _begin_private_trades(run, at_s=run.noon_s if run.has_story else from_s)
+        await _begin_private_trades(run, at_s=run.noon_s if state.has_story else from_s)
     else:
         if state.has_short_past:
             await _first_night(run, opens_s, replay_until)

@@ -116,14 +116,14 @@ async def _begin_present(run: DemoRun) -> Notes:
     for market in markets:
         # A resumed market has done no duty yet that lists its homes.
         await gather(market, market.day(int(market.clock.seconds())))
-    if run.has_story:
+    if state.has_story:
         for market in markets:
             await _book_payment(market, run.from_s)
         await stack.enter_async_context(running(_keep_requesting(run)))
     if run.is_peer_to_peer:
         for market, visitor in run.streets:
             let_agents_answer(market, visitor)
-    elif run.has_story:
+    elif state.has_story:
         for family in ordering_families(run):
             family.begin_requests()
             await family.order()
@@ -132,7 +132,7 @@ async def _begin_present(run: DemoRun) -> Notes:
         await _begin_public_offers(run)
     state.signed_day = run.last_day if has_identity_service(first.town) else None
     # A day is matched after its bills, so the next morning's bills are the first to show the result.
-    if run.network is not None and run.has_story and not run.is_peer_to_peer:
+    if run.network is not None and state.has_story and not run.is_peer_to_peer:
         state.shared_day = run.last_day - timedelta(days=1)
     notes = [*_to_try(state, markets), *await _debts(markets[0])]
     if run.together.clock is not None:
