@@ -37,7 +37,7 @@ class WayComparison(msgspec.Struct, frozen=True, kw_only=True):
     """The ways to make the trade of `?side=`, `?slot=`, `?energy_kwh=` and an optional `?price_ct=`.
 
     Without them, it is the first slot that takes every way, and the home's expected demand or surplus. A
-    peer-to-peer market prefers a slot in which the home has energy to trade, and is likely to find a partner.
+    simulated peer-to-peer market prefers a slot in which the home has energy and a likely partner.
 
     Fields
     ------
@@ -97,7 +97,7 @@ def _compare(portal: Portal, household: Household, board: RequestBoard) -> WayCo
             return WayComparison(is_reached=True)
         # The first slot is about to close, and is too near for a request.
         usual_s = (request_starts or starts[1:] or starts)[0]
-        if "slot" not in request.values:
+        if "slot" not in request.values and portal.town.is_simulated:
             usual_s = _promising_slot(site, lively_slots(portal, order_starts[1:]), usual_s)
         asked_s = request.values.get("slot", usual_s, type=int)
         start_s = asked_s if asked_s in starts else usual_s

@@ -221,6 +221,15 @@ def test_the_order_form_opens_at_a_time_with_surplus_and_partners(sign_in, porta
     assert asked["ways"][0]["is_likely"]
 
 
+def test_a_real_market_keeps_the_usual_slot_of_its_order_form(sign_in, portal, monkeypatch):  # noqa: F811
+    plan_surplus_at_noon(portal)
+    family = sign_in("home0001")
+    now_s = portal.now_s()
+    monkeypatch.setattr(type(portal.town), "is_simulated", False)
+    asked = family.get("/market.json").json["comparison"]
+    assert now_s < asked["slot_start_s"] < portal.slots_of(portal.today())[12]
+
+
 def test_only_a_simulation_takes_orders_for_tomorrow_in_the_evening(portal, monkeypatch):  # noqa: F811
     slots = portal.slots_of(portal.today())
     home = portal.records.household("home0001")
