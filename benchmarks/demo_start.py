@@ -53,6 +53,7 @@ def measure(clone: Path, variables: list[str], address: str, cache: Path) -> Wai
                 if page is not None:
                     address_s = address_s or elapsed_s
                     if page["phase"] == "running":
+                        _check_result(page)
                         return Waits(address_s, first_stop_s or elapsed_s, elapsed_s)
                     if page.get("open_paths"):
                         first_stop_s = first_stop_s or elapsed_s
@@ -61,6 +62,13 @@ def measure(clone: Path, variables: list[str], address: str, cache: Path) -> Wai
             with suppress(ProcessLookupError):
                 os.killpg(demo.pid, signal.SIGINT)
     raise RuntimeError(f"the demo has ended with exit code {demo.returncode} before its tour was open")
+
+
+def _check_result(page: dict[str, Any]) -> None:
+    """Require bills with energy between neighbours. The page of release 0.7.0 has no such figures."""
+    result = page["neighbourhood"].get("result")
+    if result is not None and not (result["day"] and result["energy_wh"]):
+        raise RuntimeError("the tour has opened without a billed day on which neighbours exchanged energy")
 
 
 def _read_page(address: str) -> dict[str, Any] | None:

@@ -134,7 +134,7 @@ def set_up(path: str, homes: int, address: str, kind: Literal["sharing", "peer-t
     households = _households(homes)
     if kind == "peer-to-peer":
         if hasattr(town_settings, "with_kind"):  # `--source` is release 0.7.0, whose template has no `kind`
-            settings = town_settings.with_kind(settings, kind, batch_orders=True)
+            settings = town_settings.with_kind(settings, kind)
         households = [replace(home, agent_orders=True) for home in households]
     town = Town.create(Path(path), settings, now_s=opened_s)
     mixed_town.write_tariff(town.path, days=8, first=now.date() - timedelta(days=4), zone=zone)
