@@ -75,3 +75,22 @@ async def test_a_replay_clock_that_is_already_waiting_skips_only_as_far_as_asked
     assert clock.seconds() == 100_000
     assert later.done() is False
     later.cancel()
+
+
+async def test_a_fast_forward_waits_while_it_is_held_but_not_for_ever(monkeypatch):
+    clock = ReplayClock(0, speed=60, slow_from_s=100)
+    monkeypatch.setattr("market.town.clock.LONGEST_HOLD_S", 600)
+    asked_at_s = []
+
+    def is_held_twice():
+        asked_at_s.append(clock.seconds())
+        return len(asked_at_s) <= 2
+
+    clock.is_held = is_held_twice
+    await clock.wait_until(50)
+    assert asked_at_s == [0, 0, 0]
+
+    monkeypatch.setattr("market.town.clock.LONGEST_HOLD_S", 0.1)
+    clock.is_held = lambda: True
+    await clock.wait_until(100)
+    assert clock.seconds() == 100
