@@ -44,11 +44,8 @@ asyncio.run(main())
 )
 def test_an_earlier_agent_reads_its_bill(tmp_path, exported, monkeypatch, setting, cents, checked):
     monkeypatch.setattr("tests.market.at_home.harness.PASSWORD", PASSWORD)
-    monkeypatch.setattr(
-        "tests.market.portal.request_street.TARIFF", f"{TARIFF}bill_both_registers: {setting}"
-    )
     old = Installation(exported("8be2667"), SharedClock(tmp_path))
-    with request_street(tmp_path / "town") as street:
+    with request_street(tmp_path / "town", tariff=f"{TARIFF}bill_both_registers: {setting}") as street:
         write_registers(street.market.town.inbox / "registers.csv", FIRST, BOB=(2, 5))
         street._follow(morning_after(street.market, FIRST))
         statement = street.browser("bob").get(f"/money/day/{FIRST}/statement").text

@@ -91,10 +91,10 @@ class Street:
 
 
 @contextmanager
-def request_street(path, *, kind="sharing", bob_owes_vat=False, stand_ins=False):
+def request_street(path, *, kind="sharing", bob_owes_vat=False, stand_ins=False, tariff=TARIFF):
     """Yield the street at 08:00 on `DAY`, with an account for each home."""
     make_town(path, [Household(home=name, meter=name.upper(), since=FIRST, until=DAY) for name in NAMES])
-    (path / "tariff.yaml").write_text(TARIFF)
+    (path / "tariff.yaml").write_text(tariff)
     settings = re.sub(r"(?m)^stand_ins.*\n", "", with_kind((path / "market.toml").read_text(), kind))
     rule = "\nstand_ins = true" if stand_ins else ""
     (path / "market.toml").write_text(settings.replace("\nkind = ", f"{rule}\nkind = ", 1))

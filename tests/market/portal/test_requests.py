@@ -86,7 +86,9 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
         shown = bob.get(path).text.partition('id="gain"')[2].partition("<details")[0]
         assert "€0.08 <small>better off" in shown, path  # 2 kWh at 10 ct instead of the tariff's 6 ct
         assert re.search(r'by trading: <b class="bad">€0\.0[34] worse off', shown), path
-    assert re.search(r'not trading</dt><dd><b class="bad">€0\.0[34] worse', bob.get("/money/savings").text)
+    cause = '<small class="cause">Mainly a worse price than without trading.</small>'
+    savings = bob.get("/money/savings").text
+    assert re.search(rf'not trading{cause}</dt><dd><b class="bad">€0\.0[34] worse', savings)
     assert 'id="netted"' not in page
     assert 'id="agreed">This bill includes what was paid in advance for requests' in page
     assert "you get + 20 ct 12:00 · 2.00 kWh · 10.0 ct/kWh Traded in full" in text_of(

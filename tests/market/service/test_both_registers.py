@@ -4,7 +4,6 @@ import csv
 from contextlib import contextmanager
 from datetime import date
 from decimal import Decimal
-from unittest.mock import patch
 
 import pytest
 from msgspec import UNSET
@@ -52,10 +51,7 @@ def total_cents(import_kwh, export_kwh, *, bought_kwh=0, sold_kwh=0):
 @contextmanager
 def invoiced_street(path, kind, tariff):
     """Yield a street in which Ann has got 3 kWh from Bob, who also fed in 4 kWh the day before."""
-    with (
-        patch("tests.market.portal.request_street.TARIFF", tariff),
-        request_street(path / "town", kind=kind, stand_ins=kind == "peer-to-peer") as street,
-    ):
+    with request_street(path / "town", kind=kind, stand_ins=kind == "peer-to-peer", tariff=tariff) as street:
         if kind == "peer-to-peer":
             for name, side, price_ct in (("ann", "buy", 11 + 4), ("bob", "sell", 11)):
                 order = {"side": side, "slot": NOON_S, "energy_kwh": "3", "price_ct": price_ct}
