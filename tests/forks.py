@@ -5,6 +5,7 @@ of its own, so a test can signal and kill it like any other.
 """
 
 import json
+import math
 import os
 import signal
 import subprocess
@@ -73,8 +74,11 @@ class Fork:
                 self.returncode = self._server.ask(poll=self.pid)
         return self.returncode
 
-    def wait(self):
+    def wait(self, timeout=math.inf):
+        deadline_s = time.monotonic() + timeout
         while self.poll() is None:
+            if time.monotonic() > deadline_s:
+                raise subprocess.TimeoutExpired(f"fork {self.pid}", timeout)
             time.sleep(POLLING_S)
         return self.returncode
 
@@ -84,3 +88,6 @@ class Fork:
 
     def kill(self):
         self.send_signal(signal.SIGKILL)
+
+    def terminate(self):
+        self.send_signal(signal.SIGTERM)

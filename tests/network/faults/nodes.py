@@ -18,12 +18,16 @@ from network.consortium import processes
 from network.consortium.hash_seed import seed_environment
 from network.consortium.layout import NodeFolder, StateSync
 from network.consortium.processes import Stopped, why_stopped, write_pid_file
+from tests.forks import Fork, ForkServer
 from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.processes import ProcessIdentity
 
 REPOSITORY = Path(__file__).parents[3]
 STOCK = ("wattloom", "network", "node")
+STOCK_MODULES = ("wattloom.cli", "network.consortium.commands", "network.consortium.node")
 ASK_S = 2.0
+STACKS_ON_ABORT = {"PYTHONFAULTHANDLER": "1"}
+SHOWN_LOG_CHARS = 12_000
 
 
 class Node:
@@ -35,7 +39,8 @@ class Node:
         self.python = sys.executable
         self.source = REPOSITORY
         self.environment: dict[str, str] = {}
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: subprocess.Popen[bytes] | Fork | None = None
+        self._fork_server: ForkServer | None = None
 
     @property
     def address(self) -> str:
@@ -63,12 +68,28 @@ class Node:
             self._process = subprocess.Popen(
                 [self.python, "-m", *self.program, self.folder.path],
                 cwd=self.source,
-                env=os.environ | seed_environment(self.folder) | self.environment,
+                env=os.environ | STACKS_ON_ABORT | seed_environment(self.folder) | self.environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
             )
+        write_pid_file(self.folder.pid_path, ProcessIdentity.of(self.pid))
+
+    def fork(self) -> None:
+        """Start today's stock node as `spawn` does, but without importing its modules each time."""
+        environment = (
+            os.environ | STACKS_ON_ABORT | seed_environment(self.folder) | {"PYTHONPATH": str(REPOSITORY)}
+        )
+        if self._fork_server is None:
+            self._fork_server = ForkServer(STOCK_MODULES, environment)
+        self.folder.make_run_folders()
+        self._process = self._fork_server.start(
+            ["-m", *STOCK, self.folder.path],
+            folder=REPOSITORY,
+            environment=environment,
+            output=self.folder.log_path,
+        )
         write_pid_file(self.folder.pid_path, ProcessIdentity.of(self.pid))
 
     def start(self) -> None:
@@ -91,7 +112,13 @@ class Node:
     def wait_ended(self, patience_s: float = TIMEOUT_S) -> int:
         """Return its exit status once it has ended, and its engine with it."""
         assert self._process is not None
-        status = self._process.wait(patience_s)
+        try:
+            status = self._process.wait(patience_s)
+        except subprocess.TimeoutExpired as error:
+            self._process.send_signal(signal.SIGABRT)  # it logs where each thread is stuck
+            self._process.wait()
+            error.add_note(self.log()[-SHOWN_LOG_CHARS:])
+            raise
         wait_for(lambda: not self.group(), f"{self.name}'s engine ends too", patience_s=patience_s)
         return status
 
@@ -176,6 +203,9 @@ class Node:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
             self.wait_ended()
+        if self._fork_server is not None:
+            self._fork_server.close()
+            self._fork_server = None
 
 
 def _session(pid: int) -> int:

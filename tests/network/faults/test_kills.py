@@ -4,10 +4,12 @@ import os
 import random
 import signal
 import time
+from pathlib import Path
 
 import pytest
 
 from tests.network.faults.load import End, Load
+from tests.network.faults.nodes import Node
 
 LONGEST_CALM_S = 1.5
 
@@ -17,17 +19,25 @@ def kill_application(node):
 
 
 def kill_engine(node):
-    """Kill the engine alone; the node where it has not come to start one yet."""
-    engines = [pid for pid in node.group() if pid != node.pid]
+    """Kill only the engine, or the node if it has not started one yet."""
+    engines = [pid for pid in node.group() if is_engine(pid)]
     for pid in engines or [node.pid]:
         os.kill(pid, signal.SIGKILL)
+
+
+def is_engine(pid):
+    """A starting node also runs `cometbft version`, and carries on if that ends just before the kill."""
+    try:
+        return b"\0start\0--home\0" in Path(f"/proc/{pid}/cmdline").read_bytes()
+    except OSError:
+        return False
 
 
 def kill_both(node):
     node.signal(signal.SIGKILL)
 
 
-def kill_at_random(network, examiner, *, kills, seed):
+def kill_at_random(network, examiner, *, kills, seed, restart):
     """Kill so many times, each time one of four, more seldom two, or all; begin each anew at once."""
     draw = random.Random(seed)
     with Load(network, seed) as load:
@@ -40,18 +50,18 @@ def kill_at_random(network, examiner, *, kills, seed):
                 kill(victim)
             for victim in victims:
                 victim.wait_ended()
-                victim.spawn()
+                restart(victim)
         load.wait_acknowledged(10)
     examiner.examine(load.sent)
     return load
 
 
 def test_validators_killed_at_random_instants_lose_nothing(network, examiner):
-    load = kill_at_random(network, examiner, kills=6, seed=1)
+    load = kill_at_random(network, examiner, kills=6, seed=1, restart=Node.spawn)
     assert load.ended(End.COMMITTED)
 
 
 @pytest.mark.parametrize("seed", range(2, 6))
 def test_validators_killed_fifty_times_lose_nothing(network, examiner, seed):
-    load = kill_at_random(network, examiner, kills=50, seed=seed)
+    load = kill_at_random(network, examiner, kills=50, seed=seed, restart=Node.fork)
     assert len(load.sent) > 250
