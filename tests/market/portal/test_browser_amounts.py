@@ -118,10 +118,13 @@ def check_totals(page, path, amounts, earlier_ct=0):
 
 
 def lines_on_german_phone(chromium, page):
-    """Return the number of lines of each part of the trade's row."""
+    """Return the number of lines of each part of the trade's row, apart from the cause of a loss."""
     german = chromium.new_page(**PHONE | {"locale": "de-DE"}, storage_state=page.context.storage_state())
     german.goto(page.url)
     count = "part => Math.round(part.offsetHeight / parseFloat(getComputedStyle(part).lineHeight))"
+    for cause in german.locator(".entry .cause").all():
+        assert 1 <= cause.evaluate(count) <= 2
+        cause.evaluate("cause => cause.style.display = 'none'")
     lines = [part.evaluate(count) for part in german.locator(".entry > :is(.title, .detail, .foot)").all()]
     german.close()
     return lines
