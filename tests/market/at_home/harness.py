@@ -116,9 +116,16 @@ class Program:
 
     def start(self, *more):
         command = tied_to_this_thread(sys.executable, *self.program, *map(str, (*self._words, *more)))
-        environment = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, (ROOT, *self._path)))}
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=self._environment())
+
+    def fork(self, server):
+        """Start it as a fork of a `ForkServer`, which saves the imports of a command that starts often."""
+        arguments = [*self.program, *self._words]
+        self.process = server.start(arguments, folder=ROOT, environment=self._environment(), output=self.log)
+
+    def _environment(self):
+        return os.environ | {"PYTHONPATH": os.pathsep.join(map(str, (ROOT, *self._path)))}
 
     def wait(self):
         assert self.process.wait() == 0, self.said[-3_000:]

@@ -6,6 +6,7 @@ on a clock that jumps. The other runs `wattloom market serve` twice.
 
 import asyncio
 import json
+import os
 import re
 import time
 from contextlib import AsyncExitStack, closing
@@ -30,12 +31,14 @@ from market.town.membership import membership
 from market.town.settings import TEMPLATE
 from network.consortium.governance import administrator
 from tests import joint_by_hand as by_hand
-from tests.market.at_home.harness import Program
+from tests.forks import ForkServer
+from tests.market.at_home.harness import ROOT, Program
 from tests.market.service import joint_homes
 from tests.market.service.town import ZONE, start_s
 from wattloom.cli import app
 
 NAMES = "north", "east"
+SERVICE_MODULES = "market.commands.market.serve", "market.service.serving", "market.service.run"
 FIRST, LAST, INVOICED = date(2026, 5, 25), date(2026, 5, 31), date(2026, 6, 5)
 
 
@@ -98,24 +101,27 @@ class InOwnProcesses:
     """`wattloom market serve` for each utility. The clock jumps, and they are started again each morning."""
 
     def __init__(self, admin, rule):
-        self._admin, self._now_s, self._towns = admin, rule.start_s, set()
+        self._admin, self._now_s, self._fork_servers = admin, rule.start_s, {}
 
     async def start(self, town):
         with closing(town.records()) as records:
             if records.last_entry() is None:  # so that the service has today's duties to make up for
                 yesterday = datetime.fromtimestamp(self._now_s, ZONE).date() - timedelta(days=1)
                 records.note(events_of(town.settings, yesterday)[-1], "done")
-        self._towns.add(town)
+        self._fork_servers[town] = ForkServer(SERVICE_MODULES, os.environ | {"PYTHONPATH": str(ROOT)})
         await asyncio.to_thread(self._catch_up, town)
 
     async def stop(self, town):
-        self._towns.discard(town)
+        if town in self._fork_servers:
+            self._fork_servers.pop(town).close()
 
     async def run_until(self, until_s):
         for time_s in range(self._now_s + 3_600, until_s + 1, 3_600):
             if datetime.fromtimestamp(time_s, ZONE).hour == 9:
                 await self._move_clock(time_s)
-                await asyncio.gather(*(asyncio.to_thread(self._catch_up, town) for town in self._towns))
+                await asyncio.gather(
+                    *(asyncio.to_thread(self._catch_up, town) for town in self._fork_servers)
+                )
         await self._move_clock(until_s)
 
     async def _move_clock(self, to_s):
@@ -126,7 +132,7 @@ class InOwnProcesses:
 
     def _catch_up(self, town):
         service = Program(town.path.with_suffix(".log"), "market", "serve", town.path)
-        service.start()
+        service.fork(self._fork_servers[town])
         try:
             with closing(town.records()) as records:
                 service.until(lambda: records.last_entry().at_s >= self._now_s, "the duties until now")
