@@ -80,6 +80,7 @@ def running_keycloak(folder, port, *, portal_url):
     command = [home / "bin/kc.sh", "start-dev", "--import-realm", "--cache=local", "--http-host=127.0.0.1"]
     command += [f"--http-port={port}", f"--http-management-port={free_address().rpartition(':')[2]}"]
     environment = os.environ | {"JAVA_HOME": str(installed / "java/lib/jvm")}
+    environment["JAVA_OPTS_APPEND"] = "-XX:TieredStopAtLevel=1"  # optimising costs more than a test saves
     with subprocess.Popen(
         command, env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True
     ) as process:
