@@ -80,6 +80,20 @@ def test_with_stand_ins_a_private_sale_is_kept_first_and_the_buyer_is_compensate
     assert "Purchase 12.9 ct" in text_of(ann, "/market/trades")
 
 
+def test_a_seller_sees_what_it_has_covered_for_a_neighbour(tmp_path, monkeypatch):
+    sellers = "bob", "cid", "dan"  # for privacy, fewer than three do not stand in for each other
+    monkeypatch.setattr("tests.market.portal.request_street.NAMES", ("ann", *sellers))
+    with request_street(tmp_path / "town", kind="peer-to-peer", stand_ins=True) as street:
+        for name, side, kwh, price_ct in (("ann", "buy", 3, 13), *((name, "sell", 1, 9) for name in sellers)):
+            order = {"side": side, "slot": NOON_S, "energy_kwh": kwh, "price_ct": price_ct}
+            assert confirm(street.browser(name), "/market/orders", order).status_code == 303
+        street.go_on_until(13)
+        street.bill(DAY, ann=3, bob=-4, cid=0, dan=-1)
+        covered = "The amount includes 1.00 kWh more, which you covered for neighbours."
+        assert covered in text_of(street.browser("bob"), "/market/trades")
+        assert "which you covered" not in text_of(street.browser("cid"), "/market/trades")
+
+
 def test_one_large_amount_puts_the_whole_list_into_euros(billed):
     street, _ = billed
     with patch("market.portal.trading.desk_wording.NANO", 20 * CENT_NANO):
