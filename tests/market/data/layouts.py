@@ -175,14 +175,18 @@ def lines_of(form, home):
     return head.splitlines(), [line for each in fields for line in rows.format(**each).splitlines()]
 
 
-def write_community(folder, form, homes, damage=lambda head, rows: head + rows):
+def tables_of(form, homes):
+    return {home.home_id: lines_of(form, home) for home in homes}
+
+
+def write_community(folder, form, tables_by_home, damage=lambda head, rows: head + rows):
     """Return one file if the rows name their homes, else a zip file with one for each home."""
-    tables = [lines_of(form, home) for home in homes]
+    tables = list(tables_by_home.values())
     if "{id}" in form.rows:
         file = folder / "homes.csv"
         file.write_text("\n".join(damage(tables[0][0], [row for _, rows in tables for row in rows])), "utf-8")
         return file
     with zipfile.ZipFile(folder / "homes.zip", "w") as archive:
-        for place, (home, (head, rows)) in enumerate(zip(homes, tables, strict=True)):
-            archive.writestr(f"{home.home_id}.csv", "\r\n".join(head + rows if place else damage(head, rows)))
+        for place, (home_id, (head, rows)) in enumerate(tables_by_home.items()):
+            archive.writestr(f"{home_id}.csv", "\r\n".join(head + rows if place else damage(head, rows)))
     return folder / "homes.zip"

@@ -10,7 +10,7 @@ from market.data.curves.recording import Answers
 from market.data.meter_file import read_meter_file
 from market.data.meter_table.layouts import built_in
 from market.data.tables.table import DataError
-from tests.market.data.layouts import FORMS, community, write_community
+from tests.market.data.layouts import FORMS, community, tables_of, write_community
 
 SEEDS = [
     range(1),
@@ -52,7 +52,7 @@ def test_every_publisher_of_electricity_has_a_form():
 def test_a_community_reads_back_to_the_interval(tmp_path, form, seeds):
     for seed in seeds:
         homes = community(form, chance_for(form, seed))
-        found = read(write_community(tmp_path, form, homes), form)
+        found = read(write_community(tmp_path, form, tables_of(form, homes)), form)
         assert found.findings.layout == form.layout
         assert is_same(found, homes), seed
         assert found.findings.warnings == [], seed
@@ -120,9 +120,10 @@ def test_damage_never_gives_other_figures_without_a_warning(tmp_path, form, seed
     for seed in seeds:
         chance = chance_for(form, seed)
         homes = community(form, chance)[:2]
+        tables = tables_of(form, homes)
         for damage in (rows_dropped, column_added, word_renamed, kind_renamed_in_places):
             file = write_community(
-                tmp_path, form, homes, lambda *table, harm=damage, by=chance: harm(*table, by)
+                tmp_path, form, tables, lambda *table, harm=damage, by=chance: harm(*table, by)
             )
             try:
                 found = read(file, form)
