@@ -146,7 +146,9 @@ def test_the_same_orders_give_the_same_money_trades_and_answers(seed, pricing, m
 
 def test_a_book_that_settles_after_its_bills_treats_batched_and_single_orders_alike(monkeypatch):
     monkeypatch.setattr(clearing, "HOMES_PER_BLOCK", 5)
-    monkeypatch.setattr(late_settlement, "_billed_homes", lambda _, homes, __: set(homes))
+    monkeypatch.setattr(
+        late_settlement, "_billed_homes", lambda _, dues, __: {due.party_id: 600_000 for due in dues}
+    )
     single, batched = (random_book(1, Pricing.UNIFORM, in_batches=choice)[0] for choice in (False, True))
     for street in (single, batched):
         street.advance_to(SLOT_S - 1)

@@ -47,9 +47,9 @@ def fail_batch(street, number, error=KeyError):
         street.advance_to(SLOT_S - GATE_S + 1 + number)
 
 
-def bill(street, homes):
+def bill(street, homes, *, drawn_wh=3 * SOLD_WH, fed_in_wh=SOLD_WH):
     run_until(street, street.time_s + DAY_S)
-    metered = {home.party_id: [3 * SOLD_WH if home in street.homes[:2] else -SOLD_WH] for home in homes}
+    metered = {home.party_id: [drawn_wh if home in street.homes[:2] else -fed_in_wh] for home in homes}
     settling.settle(street, UTILITY, SLOT_S, metered)
     run_until(street, street.time_s + 1)
 
@@ -136,6 +136,21 @@ def test_sellers_that_were_billed_meanwhile_get_their_price_once(street, monkeyp
     upgrade(street)
     assert spent(street) == AS_TRADED
     assert street.spent_nano(UTILITY) == 0
+    assert street.locked_nano() == 0
+
+
+@pytest.mark.parametrize(
+    ("drawn_wh", "fed_in_wh", "delivered_wh"), [(0, SOLD_WH, 0), (3 * SOLD_WH, 0, 0), (200, SOLD_WH, 50)]
+)
+def test_a_stuck_seller_gets_its_price_only_for_energy_that_was_delivered(
+    street, drawn_wh, fed_in_wh, delivered_wh
+):
+    fail_batch(street, 2)
+    bill(street, street.homes, drawn_wh=drawn_wh, fed_in_wh=fed_in_wh)
+    upgrade(street)
+    earned_nano = fed_in_wh * FEED_IN + delivered_wh * (PRICE - FEED_IN)
+    assert spent(street)[4:] == [-earned_nano] * 4
+    assert street.spent_nano(UTILITY) <= 0
     assert street.locked_nano() == 0
 
 
