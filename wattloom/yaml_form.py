@@ -126,7 +126,7 @@ def parse_form(
     text: str, record: type[RecordT], *, check: Callable[[RecordT], None] | None = None
 ) -> RecordT:
     """Parse a record as `read_form` does, but from a string instead of a file."""
-    node, tree = _load(_as_typed(text), _TextLoader)
+    node, tree = _load(normalise_text(text), _TextLoader)
     with _locating(node):
         found = fill_record(tree, record)
         if check is not None:
@@ -148,7 +148,7 @@ def parse_stored(text: str, record: type[RecordT]) -> RecordT:
 
 def parse_texts(text: str) -> Any:  # noqa: ANN401 - YAML
     """Return what `read_form` sees in a document: mappings, lists and texts."""
-    return _load(_as_typed(text), _TextLoader)[1]
+    return _load(normalise_text(text), _TextLoader)[1]
 
 
 def read_yaml(path: Path) -> Any:  # noqa: ANN401 - YAML
@@ -167,7 +167,7 @@ def as_record(tree: object, record: type[RecordT], known: object = ()) -> Record
         return fill_record(tree, record)
 
 
-def _as_typed(text: str) -> str:
+def normalise_text(text: str) -> str:
     """Normalise pasted text: replace no-break spaces, and combine accents with their letters."""
     return unicodedata.normalize("NFC", re.sub("[\u00a0\u202f]", " ", text))
 

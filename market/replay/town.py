@@ -42,7 +42,9 @@ from market.town.agenda import Duty, events_of
 from market.town.folder import SETTINGS, SIMULATED, Town
 from market.town.membership import Membership, membership
 from market.town.settings import TEMPLATE, MarketKind, SettingsError
+from wattloom.form import read_text
 from wattloom.logs import log
+from wattloom.yaml_form import normalise_text, parse_yaml
 
 START_HOUR: Final = 9
 """The market opens in the morning, in time for the first session."""
@@ -312,8 +314,8 @@ def _make(
 
 def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
     """Copy a tariff, and make it valid for the time and place of the measurements."""
-    lines = yaml.safe_load(tariff_file(name).read_text(encoding="utf-8"))
     tariff = read_tariff(name)
+    lines = parse_yaml(normalise_text(read_text(tariff_file(name))))
     for part in LINES.keys() & lines.keys():
         lines[part] = list(_extended(lines[part] or (), getattr(tariff, part), tariff))
     lines["valid_from"] = min(tariff.valid_from, first - timedelta(days=2))

@@ -1,5 +1,7 @@
 """`wattloom market assess`: report what a market would bring to the homes of a meter file."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Annotated
@@ -9,8 +11,11 @@ import typer
 
 from market.commands import meter_file_options as formats
 from market.commands.market.replay import require_battery_size, spare_collector
+from market.data.curves.clocks import ZONE_OPTION
 from market.data.curves.plausibility import parse_connections
 from market.data.meter_file import MeterFile, read_meter_file
+from market.data.tables.table import Unclear
+from market.tariffs.files import read_tariff
 from wattloom.terminal import AsJson, fail, require_folder, show_json, show_progress, show_table, tell, warn
 
 if TYPE_CHECKING:
@@ -87,7 +92,8 @@ def assess(
         if file is None:
             found = _generated_homes()
         else:
-            found = read_meter_file(file, answers, leave_out_faults=True, connections_kw=connections_kw)
+            with _suggesting_zone_of(tariff):
+                found = read_meter_file(file, answers, leave_out_faults=True, connections_kw=connections_kw)
         assessment = assess_file(found, tariff, battery_kwh=battery_kwh, jobs=jobs, show=shown.show)
         if file is None:
             assessment.cautions.insert(
@@ -104,6 +110,18 @@ def assess(
     else:
         _show(assessment)
     tell(f"the report is {page}, with JSON and CSV files beside it")
+
+
+@contextmanager
+def _suggesting_zone_of(tariff: str | None) -> Iterator[None]:
+    """Name the tariff's time zone in a question about the file's, in place of an example."""
+    try:
+        yield
+    except Unclear as question:
+        if tariff is None or not question.remedy.endswith(ZONE_OPTION):
+            raise
+        zone = read_tariff(tariff).time_zone
+        fail(f"{question.file}: {question.problem}; if it has the tariff's time zone, add --time-zone {zone}")
 
 
 def _generated_homes() -> MeterFile:

@@ -1,9 +1,10 @@
 """Assess a meter file, and write the result as a page, as JSON, and as a table by meter ID."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
+from itertools import compress
 from pathlib import Path
 from typing import Final
 
@@ -16,9 +17,9 @@ from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
 from market.replay.assessment import plots
 from market.replay.assessment.cases import TODAY, simulate_cases
 from market.replay.assessment.figures import CaseFigures, figures_of
-from market.replay.assessment.months import Selection, select_months
+from market.replay.assessment.months import Month, Selection, select_months
 from market.tariffs.files import read_tariff
-from market.tariffs.mistakes import no_prices
+from market.tariffs.mistakes import doubts
 from market.tariffs.tariff import Tariff
 from market.units import WH_PER_KWH
 
@@ -94,6 +95,12 @@ def assess_file(
             "utility's. If the energy price includes a grid fee, the utility's loss is overstated; "
             "list that fee as a charge of its own, with 'part: grid'."
         )
+    if exporting := _only_exporting(months):
+        cautions.append(
+            f"Meters that only export: {len(exporting)}, such as {exporting[0]}. Each counts as a home of "
+            "its own. If it belongs to a home with another meter, bills and savings can be overstated; "
+            "give both the same meter ID."
+        )
     if selection.homes_left_out:
         all_meters = days_by_home.keys() | selection.homes_left_out.keys()
         cautions.append(
@@ -125,7 +132,7 @@ def assess_file(
 
 
 def _tariff_cautions(tariff: Tariff, found: MeterFile, selection: Selection) -> Iterator[str]:
-    yield from no_prices(tariff)
+    yield from doubts(tariff)
     if tariff.bill_both_registers and any(home.may_be_behind_meter for home in found.homes):
         yield f"The tariff bills both registers, but a meter's {NO_REGISTERS}."
     if selection.months[0].days[0] < tariff.valid_from:
@@ -137,6 +144,16 @@ def _tariff_cautions(tariff: Tariff, found: MeterFile, selection: Selection) -> 
         != local_time(found.start_s, tariff.zone).utcoffset()
     ):
         yield f"Times were converted from {found.zone} to the tariff's time zone, {tariff.time_zone}."
+
+
+def _only_exporting(months: Sequence[Month]) -> list[str]:
+    """Return the meters that export energy, but never import any."""
+    exporting = set()
+    importing = set()
+    for month in months:
+        exporting.update(compress(month.meters, month.net_wh.min(axis=1) < 0))
+        importing.update(compress(month.meters, month.net_wh.max(axis=1) > 0))
+    return sorted(exporting - importing)
 
 
 def _joined(reasons: Mapping[date, str]) -> list[DaysLeftOut]:

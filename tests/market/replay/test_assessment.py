@@ -4,11 +4,13 @@ import asyncio
 import csv
 import json
 import random
+import re
 from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import numpy as np
 import pytest
+import typer
 
 from market.commands.market.assess import assess
 from market.data.meter_file import read_meter_file
@@ -16,6 +18,8 @@ from market.data.tables.table import DataError
 from market.replay.assessment.months import select_months
 from market.replay.run import replay
 from market.replay.town import EXAMPLE_TARIFF, open_town
+from market.tariffs.files import read_tariff
+from market.tariffs.mistakes import doubts
 from wattloom.errors import WattloomError
 
 VIENNA = ZoneInfo("Europe/Vienna")
@@ -121,6 +125,41 @@ def test_the_report_warns_if_it_nets_against_the_tariff(tmp_path):
     file.write_text(file.read_text().replace("import_kwh,export_kwh", "load_kwh,pv_kwh"))
     report = assessed(tmp_path, TARIFF + "bill_both_registers: true\n")
     assert any("use and generation are netted" in caution for caution in report["cautions"])
+
+
+def test_the_report_warns_of_a_price_that_seems_to_be_in_euros(tmp_path):
+    write_meters(tmp_path)
+    in_euros = re.sub(r"cents_per_kwh: (\d+)", lambda found: f"cents_per_kwh: {int(found[1]) / 100}", TARIFF)
+    cautions = assessed(tmp_path, in_euros, jobs=1)["cautions"]
+    warnings = doubts(read_tariff(tmp_path / "tariff.yaml"))
+    assert warnings
+    assert set(warnings) <= set(cautions)
+
+
+def test_a_tariff_is_simulated_as_it_is_read(tmp_path):
+    write_meters(tmp_path)
+    usual = assessed(tmp_path, jobs=1)
+    typed = TARIFF.replace("cents_per_kwh: 18", "cents_per_kwh: 018").replace("percent: ", "percent:\u00a0")
+    (tmp_path / "tariff.yaml").write_text(typed, encoding="utf-16")
+    assess(tmp_path / "meters.csv", str(tmp_path / "tariff.yaml"), to=tmp_path, jobs=1)
+    assert json.loads((tmp_path / "assessment.json").read_text("utf-8"))["cases"] == usual["cases"]
+
+
+def test_the_report_warns_of_a_meter_that_only_exports(tmp_path):
+    write_meters(tmp_path)
+    assert "only export" not in " ".join(assessed(tmp_path, jobs=1)["cautions"])
+    file = tmp_path / "meters.csv"
+    file.write_text(re.sub(r"(?m)^(=1\+1,[^,]*),[^,]*", r"\1,0", file.read_text()))
+    assert "only export: 1, such as =1+1" in " ".join(assessed(tmp_path, jobs=1)["cautions"])
+
+
+def test_a_file_without_a_time_zone_gets_the_tariffs_as_advice(tmp_path, capsys):
+    write_meters(tmp_path)
+    file = tmp_path / "meters.csv"
+    file.write_text(re.sub(r"\+0[12]:00", "", file.read_text()))
+    with pytest.raises(typer.Exit):
+        assessed(tmp_path)
+    assert "add --time-zone Europe/Vienna" in " ".join(capsys.readouterr().err.split())
 
 
 def test_a_gap_of_one_home_costs_that_home_only_its_month(tmp_path):
