@@ -5,6 +5,7 @@ from contextlib import closing
 
 import pytest
 
+from benchmarks.overordering import RecordingTown
 from benchmarks.peer_to_peer import TradingTown, figures
 from market.replay.own_agents import move_home
 from market.replay.run import replay, replaying
@@ -47,6 +48,13 @@ def test_the_benchmark_in_memory_gives_what_the_service_gives(tmp_path, data, re
     found = figures(town, list(town.live().values()))
     assert found["saved_by_home"] == pytest.approx(result.saved.tolist(), abs=0.011)
     assert found["traded_kwh"] > 0.8 * found["sharable_kwh"]
+
+
+def test_books_that_are_cleared_again_give_the_same_cost_unless_a_home_changes_its_orders(tmp_path, data):
+    town = RecordingTown(opened(tmp_path / "town", data, battery_kwh=0, meter_only=True))
+    [month] = town.live().values()
+    assert town.cost_with_factor(0, 0.5) != pytest.approx(month.market[0])
+    assert town.cost_with_factor(0, 1) == pytest.approx(month.market[0])
 
 
 @pytest.mark.parametrize("batch_orders", [False, True])
