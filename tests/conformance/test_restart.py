@@ -7,6 +7,7 @@ from chaincode.accounts.records import Account, Amount
 from chaincode.transactive.messages import Opened
 from chaincode.transactive.records import Phase
 from network.client import sign_offline
+from tests.conformance.ledgers import START_PATIENCE_S
 from tests.conformance.trading import Trading
 
 
@@ -34,6 +35,7 @@ def test_nothing_is_lost_and_nothing_done_twice_when_the_ledger_is_stopped_and_s
     opened = trading.begin()
     trading.decide(buyer, 70)
     bank = town.member("teller", "settlement-agent")
+    bank.client = town.client(bank.identity, patience_s=START_PATIENCE_S)  # it waits through the restart
     amount = Amount(party_id=buyer.party_id, amount_nano=1)
     signed = sign_offline(
         bank.identity, chain_id=town.ledger.chain_id, function="accounts:mint", arguments=amount

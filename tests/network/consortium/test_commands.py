@@ -99,7 +99,11 @@ def test_status_tells_people_and_programs_the_same(running):
 def test_logs_are_shown_by_node_and_by_engine(running):
     assert run("logs", running.path, "--lines", 100_000).stdout.count("gateway started") >= 4
     assert "gateway started" in run("logs", running.path, "a-1", "--lines", 100_000).stdout
-    assert "_msg" in run("logs", running.path, "a-1", "--engine", "--lines", 3).stdout
+    with running.node("a-1").engine_log_path.open("a") as log:  # a healthy engine may have logged nothing
+        log.write('{"_msg":"an error of the engine"}\n')
+    shown = run("logs", running.path, "a-1", "--engine", "--lines", 100_000).stdout
+    assert "an error of the engine" in shown
+    assert "gateway started" not in shown
 
 
 def test_starting_what_runs_already_is_nothing(running):
