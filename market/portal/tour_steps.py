@@ -126,7 +126,7 @@ def _home_steps(*, has_cooling: bool) -> list[TourStep]:
 
 def _market_steps(offer_path: str, *, has_request: bool) -> list[TourStep]:
     session = _staff(
-        gettext("Iterations"), "/console/session", gettext("Move the slider to watch the prices converge.")
+        gettext("Iterations"), "/console/session", gettext("Move the slider to watch the prices change.")
     )
     market = _family(gettext("Market"), "/market", gettext("See whether a trade is worth it."))
     book = _family(
@@ -141,7 +141,9 @@ def _market_steps(offer_path: str, *, has_request: bool) -> list[TourStep]:
         is_neighbour=True,
         text=gettext("Its limit is the ledger's suggested price, and the cheapest answers win."),
     )
-    auction = [market, book] if lacks_sharing() else [market]
+    examples = [book] if lacks_sharing() else []
+    if has_request:
+        examples.append(request)
     trades = _family(
         gettext("Your trades"), "/market/trades", gettext("Each trade shows its state and its result.")
     )
@@ -159,7 +161,7 @@ def _market_steps(offer_path: str, *, has_request: bool) -> list[TourStep]:
             name="auction",
             title=gettext("The CE-SDT auction"),
             text=gettext("Make a trade, then skip ahead to its bill."),
-            links=[*auction, request] if has_request else auction,
+            links=[*examples, market],  # Market comes last, because an order leads on to Your trades
         ),
         TourStep(
             name="escrow",

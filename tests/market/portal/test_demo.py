@@ -85,8 +85,12 @@ def follow_tour(url, check_stop=lambda *_: None):
                 page.get_by_title("Back to the tour").click()
         page.locator("#admm").get_by_role("button").click()
         move_slider(page)
+        [auction] = (step["links"] for step in steps if step["name"] == "auction")
+        assert auction[-1]["path"] == "/market", (
+            "an order leads on to Your trades, and would skip later stops"
+        )
         if not figures["other_portal"]:
-            take_slow_next_step(page)
+            take_slow_next_step(page, auction[0]["path"])
     return [step["name"] for step in steps]
 
 
@@ -98,7 +102,7 @@ def move_slider(page):
     assert page.url.endswith("&iteration=1")
 
 
-def take_slow_next_step(page):
+def take_slow_next_step(page, path):
     """Press "Next step" in the console, which updates itself as the family before the next page arrives."""
     held = []
     page.route(re.compile("/demo/open"), lambda route: held.append(route))
@@ -109,7 +113,7 @@ def take_slow_next_step(page):
     time.sleep(0.5)  # a reload would have begun by now
     with page.expect_navigation():
         held[0].fulfill(response=signed_in_as_family)
-    assert page.url.endswith("/market")
+    assert page.url.endswith(path)
 
 
 def check_past(url, family_name, *, homes, past_days):
