@@ -23,7 +23,7 @@ from network.proofs import verify_state
 from tests.network.community import Community
 from tests.network.consortium.conftest import until
 from tests.network.consortium.shell import assert_mistake, run
-from tests.network.waiting import wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 
 FIVE = "{organisations: [a, b, c, d, e], parameters: {heartbeat_s: 1}}"
 LISTED = {"type": "set_observers", "admission": "listed"}
@@ -174,7 +174,7 @@ def test_an_organisation_whose_own_node_is_down_acts_through_the_others(five, pr
         shown = run("withdraw", five.path, number, "--as", "a")
         ready = run("readiness", five.path)
     finally:
-        processes.start([five.node("a-1")])
+        processes.start([five.node("a-1")], ready_s=TIMEOUT_S)
     assert shown.stdout == f"proposal {number} is withdrawn\n"
     assert ready.exit_code == 1
     assert ready.stdout.count("NO: it does not answer") == 1
