@@ -186,7 +186,7 @@ def _of_validators(runs: Sequence[Run], compacted_block_bytes: Mapping[str, int]
             published=PAPER_CORES * PAPER_CPU_PERCENT,
             better="lower",
             ours=by_ledger(lambda run: 100 * run.idle.cores()),
-            why_not="CometBFT looks for votes to pass on every 2 ms.",
+            why_not="Nearly all of it is CometBFT's; slower gossip saves little.",
         ),
         Headline(
             what="memory of a validator, MB",
