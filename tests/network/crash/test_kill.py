@@ -13,8 +13,11 @@ START_UP_S = 1.0
 POINTS = ["proposed", "executed", "signed", "state written", "block written", "durable", "announced"]
 
 
-def kill_at_random(trial, *, kills):
-    for number in range(kills):
+def kill_at_random(trial, *, kills, acknowledgements=1):
+    """Kill at least this often. A slow machine needs more kills until enough has been acknowledged."""
+    for number in range(10 * kills):
+        if number >= kills and len(trial.acknowledged) >= acknowledgements:
+            break
         in_start_up = number % 6 == 5
         moment_s = trial.draw.uniform(0, START_UP_S if in_start_up else LONGEST_RUN_S)
         crash = trial.crash(trial.make_load(400), after_s=moment_s, from_start=in_start_up)
@@ -34,7 +37,7 @@ def test_a_ledger_killed_at_random_instants_loses_nothing(make_trial):
 @pytest.mark.parametrize("seed", range(2, 6))
 def test_a_ledger_killed_a_hundred_times_loses_nothing(make_trial, seed):
     trial = make_trial(seed)
-    kill_at_random(trial, kills=30)
+    kill_at_random(trial, kills=30, acknowledgements=1_001)
     assert len(trial.acknowledged) > 1_000
 
 
