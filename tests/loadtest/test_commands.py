@@ -1,6 +1,8 @@
 import json
 import subprocess
 import sys
+import threading
+from socketserver import StreamRequestHandler, TCPServer
 
 import pytest
 from typer.testing import CliRunner
@@ -125,6 +127,34 @@ def test_a_run_on_small_validators_measures_each_process(tmp_path, engine_progra
 def test_each_kind_of_user_is_served(scenario, request_name, tmp_path):
     run, _ = load(tmp_path, scenario)
     assert any(request_name in step.counts.requests for step in run.steps)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("broken_connections", "printed"), [(1, "200\n"), (2, "")])
+def test_a_visitor_repeats_a_request_once_if_its_connection_breaks(broken_connections, printed):
+    program = (
+        "import sys, locust; from loadtest.generator.browser import *; "  # Locust would patch this process
+    )
+    program += "print(get_page(new_browser(), sys.argv[1]).status_code)"
+    answers = [b""] * broken_connections + [b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"]
+
+    class Portal(StreamRequestHandler):
+        def handle(self):
+            while self.rfile.readline().strip():
+                continue
+            self.wfile.write(answers.pop(0))
+
+    with TCPServer(("127.0.0.1", 0), Portal) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            url = f"http://127.0.0.1:{server.server_address[1]}/today"
+            ended = subprocess.run(
+                [sys.executable, "-c", program, url], capture_output=True, text=True, check=False
+            )
+        finally:
+            server.shutdown()
+    assert ended.stdout == printed
+    assert len(answers) == broken_connections - 1
 
 
 @pytest.mark.long
