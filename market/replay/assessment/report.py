@@ -148,8 +148,8 @@ def _tariff_cautions(tariff: Tariff, found: MeterFile, selection: Selection) -> 
 
 def _only_exporting(months: Sequence[Month]) -> list[str]:
     """Return the meters that export energy, but never import any."""
-    exporting = set()
-    importing = set()
+    exporting = set[str]()
+    importing = set[str]()
     for month in months:
         exporting.update(compress(month.meters, month.net_wh.min(axis=1) < 0))
         importing.update(compress(month.meters, month.net_wh.max(axis=1) > 0))
