@@ -99,7 +99,7 @@ def assess_file(
         cautions.append(
             f"Meters that only export: {len(exporting)}, such as {exporting[0]}. Each counts as a home of "
             "its own. If it belongs to a home with another meter, bills and savings can be overstated; "
-            "give both the same meter ID."
+            "put that home's import and export into the same rows."
         )
     if selection.homes_left_out:
         all_meters = days_by_home.keys() | selection.homes_left_out.keys()
