@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass, field
 
 from chaincode.api.execution import Status
-from network.block_records import BLOCKS, TRANSACTIONS, place
+from network.block_records import TRANSACTIONS, place
 from network.chain.block import Block
 from network.state.store import STATE
 from network.state.views import Snapshot
@@ -21,6 +21,7 @@ class Books:
     balances: dict[str, int]
     places: dict[bytes, tuple[int, int, int]] = field(default_factory=dict)
     valid_until_s: dict[bytes, int] = field(default_factory=dict)
+    rows: list[bytes] = field(default_factory=list)
     height: int = 0
     block_time_s: int = 0
 
@@ -29,12 +30,11 @@ class Books:
         """Return the books before the first block."""
         return cls(community, {community.party(name): WEALTH_NANO for name in accounts})
 
-    @classmethod
-    def of(cls, view: Snapshot, community: Community, accounts: tuple[str, ...]) -> "Books":
-        books = cls.opened(community, accounts)
-        for _, row in view.items(BLOCKS):
-            books.read(BlockRecord.FromString(row))
-        return books
+    def catch_up(self, rows: list[bytes]) -> None:
+        """Read the new ones among a chain's stored blocks, which must begin with those in `self.rows`."""
+        for row in rows[len(self.rows) :]:
+            self.read(BlockRecord.FromString(row))
+        self.rows = rows
 
     def read(self, record: BlockRecord) -> None:
         block = Block.decode(record.block)

@@ -1,7 +1,9 @@
+from contextlib import closing
+
 import pytest
 
 from tests.network.crash.storage import build_shim
-from tests.network.crash.trial import Trial
+from tests.network.crash.trial import Trial, Victims
 
 
 @pytest.fixture(scope="session")
@@ -9,6 +11,12 @@ def shim(tmp_path_factory):
     return build_shim(tmp_path_factory.mktemp("shim"))
 
 
+@pytest.fixture(scope="package")
+def victims():
+    with closing(Victims()) as victims:
+        yield victims
+
+
 @pytest.fixture
-def make_trial(tmp_path):
-    return lambda seed: Trial(tmp_path, seed)
+def make_trial(tmp_path, victims):
+    return lambda seed: Trial(tmp_path, seed, victims)

@@ -8,7 +8,6 @@ import pytest
 from tests.network.crash.trial import REPOSITORY
 
 LONGEST_RUN_S = 0.4
-START_UP_S = 1.0
 
 POINTS = ["proposed", "executed", "signed", "state written", "block written", "durable", "announced"]
 
@@ -19,7 +18,7 @@ def kill_at_random(trial, *, kills, acknowledgements=1):
         if number >= kills and len(trial.acknowledged) >= acknowledgements:
             break
         in_start_up = number % 6 == 5
-        moment_s = trial.draw.uniform(0, START_UP_S if in_start_up else LONGEST_RUN_S)
+        moment_s = trial.draw.uniform(0, trial.start_up_s if in_start_up else LONGEST_RUN_S)
         crash = trial.crash(trial.make_load(400), after_s=moment_s, from_start=in_start_up)
         assert crash.exit_code == -signal.SIGKILL
         trial.survive(crash)

@@ -5,25 +5,28 @@ import random
 import select
 import shutil
 import signal
-import subprocess
-import sys
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import BinaryIO
 
 import pytest
 
 from chaincode.accounts.records import Party
 from chaincode.installed import CONTRACTS
-from network.block_records import TABLES
+from network.block_records import BLOCKS, TABLES
+from network.engine import NewBlock
 from network.solo.folder import LedgerFolder
 from network.solo.sequencer import SoloEngine
 from network.solo.verify import verify_ledger
+from network.state.proofs import check_state
 from network.state.store import Store
-from network.state.world import WorldState
+from network.state.views import Snapshot
 from network.transactions import DuplicateTransaction, SignedTransaction
 from network.transactions import decode as decode_transaction
+from tests.forks import Fork, ForkServer
 from tests.network.community import Community, Waiter
 from tests.network.crash.books import Books
 
@@ -32,6 +35,7 @@ REPOSITORY = Path(__file__).parents[3]
 VALID_FOR_S = 500
 STALE_ORDERS = 3
 READY_WITHIN_S = 240
+VICTIM = "tests.network.crash.victim"
 
 
 @dataclass(frozen=True)
@@ -63,16 +67,46 @@ class Crash:
         return found
 
 
+class Victims:
+    """Starts victims as forks. Those with the shim need a fork server of their own, which has loaded it."""
+
+    def __init__(self) -> None:
+        self._servers: dict[str, ForkServer] = {}
+
+    def start(
+        self, arguments: Sequence[object], added: Mapping[str, str], output: Path, errors: Path
+    ) -> Fork:
+        preload = added.get("LD_PRELOAD", "")
+        environment = os.environ | {"PYTHONPATH": str(REPOSITORY), "LD_PRELOAD": preload}
+        if preload not in self._servers:
+            self._servers[preload] = ForkServer([VICTIM], environment)
+        return self._servers[preload].start(
+            ["-c", f"from {VICTIM} import main; main()", *arguments],
+            folder=REPOSITORY,
+            environment=environment | dict(added),
+            output=output,
+            errors=errors,
+        )
+
+    def close(self) -> None:
+        for server in self._servers.values():
+            server.close()
+
+
 class Trial:
     """One ledger, the load that it is put under, and everything that it has ever acknowledged."""
 
-    def __init__(self, path: Path, seed: int) -> None:
+    def __init__(self, path: Path, seed: int, victims: Victims) -> None:
         self.path = path
+        self.start_up_s = 0.0
+        """How long the last victim that became ready took for it."""
+        self._victims = victims
         self.draw = random.Random(seed)
         self.community = Community()
         self.folder = self.community.create_ledger(path / "ledger", accounts=ACCOUNTS)
         self.acknowledged: dict[bytes, Ack] = {}
         self._newcomers = 0
+        self._books = Books.opened(self.community, ACCOUNTS)
         with SoloEngine(self.folder) as engine:
             self._deliver(engine, [self._transfer(name, introduce=True) for name in ACCOUNTS])
 
@@ -110,32 +144,42 @@ class Trial:
         """
         load_path = self.path / "load"
         load_path.write_text("\n".join(tx.raw.hex() for tx in load))
-        command = [sys.executable, "-m", "tests.network.crash.victim", self.folder.path, load_path, *options]
-        complaints = self.path / "stderr"
-        with (
-            complaints.open("wb") as stderr,
-            subprocess.Popen(
-                command,
-                cwd=REPOSITORY,
-                env={**os.environ, **(environment or {})},
-                stdout=subprocess.PIPE,
-                stderr=stderr,
-            ) as victim,
-        ):
-            lines = _listen(victim, after_s=after_s, from_start=from_start, on_ack=on_ack)
-        assert victim.returncode in (0, -signal.SIGKILL), complaints.read_text()
+        pipe, complaints = self.path / "stdout", self.path / "stderr"
+        complaints.write_text("")
+        arguments = self.folder.path, load_path, *options
+        with _reading_end(pipe) as output:
+            victim = self._victims.start(arguments, environment or {}, pipe, complaints)
+            born_s = time.monotonic()
+            if not from_start:
+                assert select.select([output], [], [], READY_WITHIN_S)[0], "the victim does not start"
+                self.start_up_s = time.monotonic() - born_s
+            lines = _listen(victim, output, after_s=after_s, on_ack=on_ack)
+        assert victim.wait() in (0, -signal.SIGKILL), complaints.read_text()
         crash = Crash(load, lines, victim.returncode)
         self.acknowledged |= {ack.tx_id: ack for ack in crash.acks}
         return crash
 
     def examine(self, folder: LedgerFolder | None = None) -> Books:
         """Check what is stored: all that was acknowledged is there, once, and everything is consistent."""
+        with self._stored(folder) as view:
+            check_state(view, tuple(sorted({"ledger", *CONTRACTS})))
+        return self._checked_books(folder)
+
+    @contextmanager
+    def _stored(self, folder: LedgerFolder | None) -> Iterator[Snapshot]:
         with (
             Store((folder or self.folder).data_path, tables=TABLES, read_only=True) as store,
             store.snapshot() as view,
         ):
-            WorldState(store, sorted({"ledger", *CONTRACTS})).check()
-            books = Books.of(view, self.community, ACCOUNTS)
+            yield view
+
+    def _checked_books(self, folder: LedgerFolder | None) -> Books:
+        with self._stored(folder) as view:
+            rows = [row for _, row in view.items(BLOCKS)]
+            if rows[: len(self._books.rows)] != self._books.rows:  # a copy of the folder has gone another way
+                self._books = Books.opened(self.community, ACCOUNTS)
+            books = self._books
+            books.catch_up(rows)
             books.check(view)
         for ack in self.acknowledged.values():
             assert books.places.get(ack.tx_id) == (ack.height, ack.index, ack.status), (
@@ -152,10 +196,10 @@ class Trial:
                 with pytest.raises(DuplicateTransaction):
                     engine.check(tx.raw)
             stale = self.draw.sample(known, min(STALE_ORDERS, len(known)))
-            self._deliver(engine, [tx for tx in crash.load if tx not in known], dropped=stale)
+            self._deliver(engine, [tx for tx in crash.load if tx.tx_id not in answers], dropped=stale)
             assert {tx.tx_id: engine.committed(tx.tx_id) for tx in known} == answers
             found = [engine.committed(tx.tx_id) for tx in crash.load]
-        places = self.examine(folder).places
+        places = self._checked_books(folder).places  # the next `examine` or `verify` checks the tree
         assert {each.tx_id: (each.height, each.index, each.status) for each in found if each} == {
             tx.tx_id: places[tx.tx_id] for tx in crash.load
         }
@@ -188,29 +232,33 @@ class Trial:
         for tx in dropped:
             refusal = waiter.block_where(lambda block, tx=tx: tx.tx_id in block.dropped).dropped[tx.tx_id]
             assert isinstance(refusal, DuplicateTransaction)
-        for tx in load:
-            waiter.block_where(
-                lambda block, tx=tx: any(each.tx_id == tx.tx_id for each in block.record.results)
-            )
+        awaited = {tx.tx_id for tx in load}
+        while awaited:
+            awaited -= _ids_in(waiter.block_where(lambda block: awaited & _ids_in(block)))
         waiter.end()
 
 
+def _reading_end(pipe: Path) -> BinaryIO:
+    """Make a named pipe and open it, without waiting for a writer."""
+    pipe.unlink(missing_ok=True)
+    os.mkfifo(pipe)
+    descriptor = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
+    os.set_blocking(descriptor, True)
+    return os.fdopen(descriptor, "rb")
+
+
+def _ids_in(block: NewBlock) -> set[bytes]:
+    return {each.tx_id for each in block.record.results}
+
+
 def _listen(
-    victim: "subprocess.Popen[bytes]",
-    *,
-    after_s: float | None,
-    from_start: bool,
-    on_ack: tuple[int, Path, str] | None,
+    victim: Fork, output: BinaryIO, *, after_s: float | None, on_ack: tuple[int, Path, str] | None
 ) -> list[str]:
-    assert victim.stdout is not None
     lines: list[str] = []
-    if not from_start:
-        assert select.select([victim.stdout], [], [], READY_WITHIN_S)[0], "the victim does not start"
-        lines.append(victim.stdout.readline().decode())
     if after_s is not None:
         time.sleep(after_s)  # the instant of a kill is the one thing here that is to be arbitrary
         victim.kill()
-    for line in victim.stdout:
+    for line in output:
         lines.append(line.decode())
         if on_ack is not None and sum(each.startswith("ack ") for each in lines) == on_ack[0]:
             on_ack[1].write_text(on_ack[2])

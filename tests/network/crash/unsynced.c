@@ -44,7 +44,8 @@ static int journal = -1;
 static uint64_t numbers, operations, kill_at;
 static long written_while_full;
 
-__attribute__((constructor)) static void begin(void)
+/* A fork calls this again, because it gets its environment after the library was loaded. */
+__attribute__((constructor)) void unsynced_begin(void)
 {
     const char *path = getenv("UNSYNCED_JOURNAL"), *at = getenv("UNSYNCED_KILL_AT");
     root = getenv("UNSYNCED_ROOT");

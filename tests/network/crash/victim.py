@@ -7,6 +7,7 @@ acknowledged.
 """
 
 import argparse
+import ctypes
 import os
 import resource
 import signal
@@ -19,8 +20,13 @@ from network.engine import EngineStopped, NewBlock
 from network.solo.folder import LedgerFolder
 from network.solo.sequencer import SoloEngine
 from network.state.store import Store
+from network.state.trees import empty_chunk_roots
 
 TIMEOUT_S = 240
+
+# Victims are forks of a process that has imported this module, so the empty trees are hashed only once.
+empty_chunk_roots("accounts")
+empty_chunk_roots("ledger")
 
 
 class SloppyFolder(LedgerFolder):
@@ -104,6 +110,8 @@ def main() -> None:
     parser.add_argument("--until-stopped", action="store_true")
     parser.add_argument("--limit-growth", type=int)
     asked = parser.parse_args()
+    if "UNSYNCED_ROOT" in os.environ:
+        ctypes.CDLL(None).unsynced_begin()
     raws = [bytes.fromhex(line) for line in asked.load.read_text().split()]
     folder = (SloppyFolder if asked.sloppy else LedgerFolder)(asked.folder)
     with SoloEngine(folder) as engine:
@@ -118,7 +126,3 @@ def main() -> None:
         else:
             load.run()
             signal.pause()
-
-
-if __name__ == "__main__":
-    main()
