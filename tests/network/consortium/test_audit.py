@@ -7,6 +7,7 @@ import random
 import shutil
 import subprocess
 from collections.abc import Callable
+from functools import cache
 
 import pytest
 from msgspec.structs import replace
@@ -15,7 +16,7 @@ from network.block_records import BLOCKS, TABLES, TRANSACTIONS
 from network.chain.block import block_id
 from network.chain.errors import HeightMissing
 from network.chain.validator_key import ValidatorKey
-from network.chain.validators import ABSENT
+from network.chain.validators import ABSENT, Validator
 from network.cometbft.chain_reader import ChainReader
 from network.cometbft.engine_process import NodeRuns, NodeUnreadable
 from network.cometbft.rpc import RpcClient, RpcUnavailable
@@ -65,7 +66,7 @@ class Known:
         return self.height(lambda results: results.HasField("consensus_param_updates"))
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="module")
 def known(day):
     return Known(day)
 
@@ -476,7 +477,17 @@ def test_a_node_that_goes_away_is_reported(day):
 # ---- Damage below the stores ----
 
 
-def test_flipped_bits_of_the_engines_stores_are_never_called_clean(stopped, tmp_path):
+@pytest.fixture
+def _day_at_rest(day, stopped):
+    """Stop the day's network, whose idle validators take as much CPU time as the audits do."""
+    processes.stop(day.network.nodes())
+    yield
+    processes.start(day.network.nodes())
+
+
+@pytest.mark.usefixtures("_day_at_rest")
+def test_flipped_bits_of_the_engines_stores_are_never_called_clean(stopped, tmp_path, monkeypatch):
+    monkeypatch.setattr(Validator, "signed", cache(Validator.signed))  # all audits meet the same votes
     clean, draw = audit_node(stopped), random.Random(300)
     folder = NodeFolder(tmp_path / "node")
     outcomes = []

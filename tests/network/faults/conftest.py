@@ -22,13 +22,22 @@ def make_network(engine_program, tmp_path_factory):
 
 
 @pytest.fixture(scope="package")
-def shared(engine_program, tmp_path_factory):
-    """The examiner of the network that most tests share, and the wires of its last node."""
+def _shared_by_modules(engine_program, tmp_path_factory):
     network = Network(tmp_path_factory.mktemp("network") / "n", snapshot_every_blocks=SNAPSHOT_EVERY)
     links = Links(network.nodes[-1], network.nodes[:-1])
     yield Examiner(network), links
-    network.close()
     links.close()
+
+
+@pytest.fixture(scope="module")
+def shared(_shared_by_modules):
+    """The examiner of the network that most tests share, and the wires of its last node.
+
+    It keeps its chain for later modules, but does not run beside those that have their own network.
+    """
+    yield _shared_by_modules
+    examiner, _ = _shared_by_modules
+    examiner.network.close()
 
 
 @pytest.fixture

@@ -7,11 +7,13 @@ earlier and says so, `different` for anything else.
 
 import logging
 import sys
+from functools import cache
 from pathlib import Path
 
 import structlog
 
 from network.block_records import TABLES
+from network.chain.validators import Validator
 from network.replay import LedgerRejected
 from network.solo.folder import LedgerFolder
 from network.solo.verify import verify_ledger
@@ -46,6 +48,7 @@ def judge(folder: LedgerFolder, original: list[list[tuple[bytes, bytes]]]) -> st
 
 def main() -> None:
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+    Validator.signed = cache(Validator.signed)  # all verifications meet the same votes
     folder = LedgerFolder(Path(sys.argv[1]))
     original = rows(folder)
     for line in sys.stdin:
