@@ -1,5 +1,6 @@
 """Find a file's time zone, and convert its local times to Unix seconds across daylight saving changes."""
 
+from collections.abc import Iterator
 from datetime import datetime, timedelta, tzinfo
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -48,6 +49,12 @@ def zone_of(recording: Recording) -> tzinfo:
     return fixed_offset(offsets.pop())
 
 
+def _zone_names() -> Iterator[str]:
+    """Yield the usual time zones, and only then list all others, which reads hundreds of files."""
+    yield from ZONES
+    yield from sorted(available_timezones())
+
+
 def _zone_like(recording: Recording, series: RawSeries) -> ZoneInfo:
     """Return a time zone whose daylight saving changes match the UTC offsets of a series."""
     offsets_s = np.asarray(series.offset_s)
@@ -55,7 +62,7 @@ def _zone_like(recording: Recording, series: RawSeries) -> ZoneInfo:
     order = np.argsort(at_s, kind="stable")
     changes = np.flatnonzero(np.diff(offsets_s[order]))
     around = {(int(at_s[place]), int(offsets_s[place])) for place in order[np.r_[changes, changes + 1]]}
-    for name in (*ZONES, *sorted(available_timezones())):
+    for name in _zone_names():
         zone = ZoneInfo(name)
         if all(
             datetime.fromtimestamp(at_s, zone).utcoffset() == timedelta(seconds=off_s)
