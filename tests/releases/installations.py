@@ -34,7 +34,20 @@ for line in sys.argv[1:]:
 """
 """Runs several commands for the price of one start."""
 
-LIBRARIES = ("asyncio", "cryptography.x509", "cvxpy", "flask", "numba", "sqlalchemy", "typer", "yaml")
+LIBRARIES = (
+    "alembic.command",
+    "asyncio",
+    "cryptography.x509",
+    "cvxpy",
+    "flask",
+    "numba",
+    "prometheus_client",
+    "sqlalchemy.dialects.sqlite",
+    "structlog",
+    "typer",
+    "uvicorn",
+    "yaml",
+)
 """Programs are forked with these already imported. Each program imports all of Wattloom's code itself."""
 
 _fork_servers = {}

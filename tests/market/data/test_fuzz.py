@@ -12,6 +12,7 @@ import zipfile
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, date
+from functools import lru_cache
 
 import pytest
 
@@ -111,11 +112,16 @@ GOOD = {
 }
 
 
+@lru_cache(maxsize=64)  # each damage begins with the same good file
+def matches(pattern, data):
+    return list(re.finditer(pattern, data)) or [re.match(b"", data)]
+
+
 def damaged(data, chance):
     """Return a file with a few words or pieces changed, and now and then packed, with a wrong byte."""
     for _ in range(chance.randint(1, 3)):
         pattern = chance.choice([rb"\d+", rb"\d{1,4}", rb"\w+", rb"\W", rb"[^\n>']*[\n>']"])
-        found = chance.choice(list(re.finditer(pattern, data)) or [re.match(b"", data)])
+        found = chance.choice(matches(pattern, data))
         new = chance.choice([*(each.encode() for each in WORDS), found[0] * 2, chance.randbytes(2)])
         is_everywhere = found[0] and len(new) < 99 and chance.random() < 0.3
         data = (

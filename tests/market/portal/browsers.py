@@ -12,6 +12,8 @@ from tests.needs import missing
 
 PHONE = {"viewport": {"width": 390, "height": 844}, "has_touch": True, "is_mobile": True, "locale": "en-GB"}
 DESKTOP = {"viewport": {"width": 1280, "height": 900}, "locale": "en-GB"}
+STILL = {"reduced_motion": "reduce"}
+"""For pages that stay open long, whose animations the browser would draw without a graphics card."""
 
 
 def launch_options(*flags):

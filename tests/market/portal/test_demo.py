@@ -31,7 +31,7 @@ from market.town.agenda import INCOMPLETE, WAITS, Duty
 from market.town.folder import SETTINGS, Town
 from market.town.settings import SettingsError
 from network.client import NotAnswered
-from tests.market.portal.browsers import DESKTOP, running_chromium
+from tests.market.portal.browsers import DESKTOP, STILL, running_chromium
 from tests.market.portal.demos import BUG, check_clean_stop, read_until, running_demo, started_demo
 from tests.market.portal.visitor import (
     buy_from_public_offer,
@@ -52,7 +52,7 @@ STEPS = ["home", "devices", "admm", "auction", "escrow", "meter", "invoices", "l
 def follow_tour(url, check_stop=lambda *_: None):
     """Press every button of the tour in a browser, and then "Preview"; return the names of the steps."""
     with running_chromium() as browser:
-        page = browser.new_context(**DESKTOP).new_page()
+        page = browser.new_context(**DESKTOP, **STILL).new_page()
         page.set_default_timeout(1_000 * TIMEOUT_S)
         page.goto(url)
         assert PASSWORD in page.inner_text("#sign-ins")

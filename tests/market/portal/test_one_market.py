@@ -14,7 +14,7 @@ from network.consortium import processes
 from network.consortium.layout import NetworkFolder
 from tests import one_market
 from tests.market.billing.papers import read_pdf
-from tests.market.portal.browsers import DESKTOP, PHONE, running_chromium
+from tests.market.portal.browsers import DESKTOP, PHONE, STILL, running_chromium
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.consortium_market import HOME, running_consortium
 from tests.network.waiting import TIMEOUT_S, wait_for
@@ -38,7 +38,7 @@ def at(hour, days=0):
 
 
 def signed_in(chromium, url, name, device):
-    page = chromium.new_page(**device, base_url=url)
+    page = chromium.new_page(**device, **STILL, base_url=url)
     page.set_default_timeout(1_000 * TIMEOUT_S)
     page.goto("/sign-in")
     page.get_by_label("Name").fill(name)
