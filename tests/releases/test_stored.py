@@ -56,6 +56,12 @@ def opened(release, tmp_path, monkeypatch):
     return open_part
 
 
+@pytest.fixture(scope="module")
+def postgres():
+    with running_postgres() as server:
+        yield server
+
+
 def rewrite(old, new):
     for pattern in ("*.yaml", "*.toml", "addresses.json"):
         for file in Path().rglob(pattern):
@@ -116,11 +122,10 @@ def test_a_town_takes_up_the_newest_rules_bills_its_next_days_and_verifies(opene
 
 
 @pytest.mark.long
-def test_a_town_on_postgresql_goes_on(opened):
+def test_a_town_on_postgresql_goes_on(opened, postgres):
     seen = opened("town-postgres")
-    with running_postgres() as postgres:
-        restore_dumps(postgres)
-        go_on_with_town(seen)
+    restore_dumps(postgres)
+    go_on_with_town(seen)
 
 
 @pytest.mark.long
@@ -133,18 +138,17 @@ def test_ledger_identity_service_meter_hold_node_and_wallet_open_and_old_keys_pa
 
 
 @pytest.mark.long
-def test_services_on_postgresql_are_migrated_and_keep_a_copy(opened):
+def test_services_on_postgresql_are_migrated_and_keep_a_copy(opened, postgres):
     seen = opened("valley-postgres")
-    with running_postgres() as postgres:
-        urls = restore_dumps(postgres)
-        with psycopg.connect(urls["identity"]) as before:
-            [(version,)] = before.execute("SELECT * FROM alembic_version")
-            certificates = before.execute("SELECT * FROM certificates").fetchall()
-        assert list(looks.differences(seen, looks.valley())) == []
-        with psycopg.connect(urls["identity"]) as after:
-            was_migrated = after.execute("SELECT * FROM alembic_version").fetchall() != [(version,)]
-            schema = f"public_format_{version}" if was_migrated else "public"
-            assert after.execute(f"SELECT * FROM {schema}.certificates").fetchall() == certificates != []
+    urls = restore_dumps(postgres)
+    with psycopg.connect(urls["identity"]) as before:
+        [(version,)] = before.execute("SELECT * FROM alembic_version")
+        certificates = before.execute("SELECT * FROM certificates").fetchall()
+    assert list(looks.differences(seen, looks.valley())) == []
+    with psycopg.connect(urls["identity"]) as after:
+        was_migrated = after.execute("SELECT * FROM alembic_version").fetchall() != [(version,)]
+        schema = f"public_format_{version}" if was_migrated else "public"
+        assert after.execute(f"SELECT * FROM {schema}.certificates").fetchall() == certificates != []
 
 
 @pytest.mark.parametrize(

@@ -234,7 +234,7 @@ class Trial:
             assert isinstance(refusal, DuplicateTransaction)
         awaited = {tx.tx_id for tx in load}
         while awaited:
-            awaited -= _ids_in(waiter.block_where(lambda block: awaited & _ids_in(block)))
+            awaited -= _ids_in(waiter.block_where(lambda block, ids=awaited: ids & _ids_in(block)))
         waiter.end()
 
 
