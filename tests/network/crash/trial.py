@@ -6,8 +6,7 @@ import select
 import shutil
 import signal
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
@@ -23,7 +22,6 @@ from network.solo.sequencer import SoloEngine
 from network.solo.verify import verify_ledger
 from network.state.proofs import check_state
 from network.state.store import Store
-from network.state.views import Snapshot
 from network.transactions import DuplicateTransaction, SignedTransaction
 from network.transactions import decode as decode_transaction
 from tests.forks import Fork, ForkServer
@@ -161,20 +159,11 @@ class Trial:
 
     def examine(self, folder: LedgerFolder | None = None) -> Books:
         """Check what is stored: all that was acknowledged is there, once, and everything is consistent."""
-        with self._stored(folder) as view:
-            check_state(view, tuple(sorted({"ledger", *CONTRACTS})))
-        return self._checked_books(folder)
-
-    @contextmanager
-    def _stored(self, folder: LedgerFolder | None) -> Iterator[Snapshot]:
         with (
             Store((folder or self.folder).data_path, tables=TABLES, read_only=True) as store,
             store.snapshot() as view,
         ):
-            yield view
-
-    def _checked_books(self, folder: LedgerFolder | None) -> Books:
-        with self._stored(folder) as view:
+            check_state(view, tuple(sorted({"ledger", *CONTRACTS})))
             rows = [row for _, row in view.items(BLOCKS)]
             if rows[: len(self._books.rows)] != self._books.rows:  # a copy of the folder has gone another way
                 self._books = Books.opened(self.community, ACCOUNTS)
@@ -199,7 +188,7 @@ class Trial:
             self._deliver(engine, [tx for tx in crash.load if tx.tx_id not in answers], dropped=stale)
             assert {tx.tx_id: engine.committed(tx.tx_id) for tx in known} == answers
             found = [engine.committed(tx.tx_id) for tx in crash.load]
-        places = self._checked_books(folder).places  # the next `examine` or `verify` checks the tree
+        places = self.examine(folder).places
         assert {each.tx_id: (each.height, each.index, each.status) for each in found if each} == {
             tx.tx_id: places[tx.tx_id] for tx in crash.load
         }
