@@ -142,6 +142,7 @@ nav:
       - reference/tariff-fields.md
       - reference/devices.md
       - reference/device-profiles.md
+      - reference/profile-fields.md
       - reference/stored-formats.md
       - reference/python.md
       - reference/contract-api.md

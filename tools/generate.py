@@ -45,7 +45,7 @@ def write_reference(out: Path) -> None:
     # Imported here because they need the protobuf code, which may be about to be made.
     from reference.commands import command_pages
     from reference.contracts import contract_pages
-    from reference.files import home_settings_page, network_file_page, tariff_fields_page
+    from reference.files import home_settings_page, network_file_page, profile_fields_page, tariff_fields_page
     from reference.gateway import gateway_page, identity_page
     from reference.models import quantities_page
     from reference.python_api import python_pages
@@ -62,6 +62,7 @@ def write_reference(out: Path) -> None:
         "model-quantities.md": quantities_page(),
         "network-file.md": network_file_page(),
         "portal.md": routes_page(),
+        "profile-fields.md": profile_fields_page(),
         "settings.md": settings_page(),
         "tariff-fields.md": tariff_fields_page(),
     }

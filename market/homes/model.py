@@ -35,6 +35,8 @@ class HomeModel:
                     n[t] >= 0,  n[t] >= x[t]                     bought from neighbours, where charged
                     |x[t]| <= trade limit, the devices' own constraints, those of `OwnSun` and `Envelope`
 
+    A slot has h hours. g is the energy drawn from the grid, f the energy fed in, and r the reduction that
+    demand response pays for.
     Demand is positive, supply negative; feed-in f never passes through the balance. m0 is the peak so far;
     where the meter's peak counts, g + x takes the place of g under it.
     Repairs: eq (8) counts P_IL among the variables, it is data; without the trade limit |x| is unbounded.

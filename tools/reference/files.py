@@ -1,4 +1,4 @@
-"""The pages of all settings in `home.toml`, a tariff and a network's file, from types and docstrings."""
+"""The pages of all fields in `home.toml`, a tariff, a network's file and a device profile."""
 
 from collections.abc import Iterator, Sequence
 from inspect import get_annotations
@@ -8,6 +8,7 @@ from market.at_home.alone.tariff import OwnTariff
 from market.at_home.page.settings import PageSettings
 from market.at_home.settings import HomeSettings
 from market.devices import settings as devices
+from market.devices.home_assistant.profile import DeviceProfile, ProfileEntity
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery
 from market.tariffs.charges import Charge, Fixed, Peak, Rate
@@ -98,6 +99,20 @@ NETWORK_SECTIONS = (
     ),
 )
 
+PROFILE_INTRODUCTION = (
+    "[Device profiles](device-profiles.md#your-own-profile) has an example, and explains the modes."
+)
+
+PROFILE_SECTIONS = (
+    Section("Top level", DeviceProfile),
+    Section(
+        "An entity",
+        ProfileEntity,
+        "Each entry of `entities` has these fields. So has the top-level field `sun`, which names the "
+        "integration's sensor of solar power for set-up.",
+    ),
+)
+
 
 def home_settings_page() -> str:
     """Return the page of `home.toml`; raise `ValueError` if a setting has no description."""
@@ -115,6 +130,13 @@ def network_file_page() -> str:
     """Return the page of a network's file; raise `ValueError` if a setting has no description."""
     lines = header("The network file", NETWORK_INTRODUCTION, source="network/consortium/spec.py")
     return page([*lines, *_sections(NETWORK_SECTIONS)])
+
+
+def profile_fields_page() -> str:
+    """Return the page of a device profile; raise `ValueError` if a field has no description."""
+    source = "market/devices/home_assistant/profile.py"
+    lines = header("Fields of a device profile", PROFILE_INTRODUCTION, source=source)
+    return page([*lines, *_sections(PROFILE_SECTIONS)])
 
 
 def _sections(sections: Sequence[Section]) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""The page of all quantities in the models of homes and devices, from their dataclasses and docstrings."""
+"""The page of all formulas and quantities in the models of homes and devices, from their docstrings."""
 
 from collections.abc import Iterator
 from dataclasses import MISSING, fields
@@ -7,14 +7,15 @@ from market.homes.devices.hvac import Hvac
 from market.homes.devices.loads_and_renewables import MustRun, Renewable, Shiftable
 from market.homes.devices.storage import Battery, ElectricVehicle
 from market.homes.home import DemandResponse, Home, SlotTariff
+from market.homes.model import HomeModel
 from network.describing import docstrings
 from reference.markdown import code, header, page, table
 
 INTRODUCTION = """\
-[Energy models](energy-models.md) has the formulas in which these quantities and their symbols appear. Names
-end in their unit, and (T,) marks a series with one number for each slot. A quantity without a default is
-required. A `Shiftable` has windows such as `Window(first, end, energy_kwh)`, and a vehicle has stays such as
-`Stay(first, end, arrival_kwh, needed_kwh)`. The slot `end` is not part of either."""
+[Energy models](energy-models.md) says how to use these models. Equations are numbered as in their papers.
+Names end in their unit, and (T,) marks a series with one number for each slot. A quantity without a default
+is required. A `Shiftable` has windows such as `Window(first, end, energy_kwh)`, and a vehicle has stays such
+as `Stay(first, end, arrival_kwh, needed_kwh)`. The slot `end` is not part of either."""
 
 RECORDS = (Home, SlotTariff, DemandResponse, MustRun, Renewable, Hvac, Battery, Shiftable, ElectricVehicle)
 
@@ -22,8 +23,9 @@ RECORDS = (Home, SlotTariff, DemandResponse, MustRun, Renewable, Hvac, Battery, 
 def quantities_page() -> str:
     """Return the page; raise `ValueError` if a quantity has no description."""
     lines = header("Quantities of the energy models", INTRODUCTION, source="market/homes")
+    lines += ["## A home's problem", "", docstrings.parse(HomeModel).prose, ""]
     for record in RECORDS:
-        lines += [f"## {record.__name__}", "", docstrings.parse(record).summary, ""]
+        lines += [f"## {record.__name__}", "", docstrings.parse(record).prose, ""]
         lines += table(("quantity", "default", "meaning"), _rows(record))
     return page(lines)
 

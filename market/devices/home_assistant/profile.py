@@ -1,6 +1,6 @@
 """Profiles: how each make of device is found in Home Assistant, and which actions put it into each mode.
 
-The shipped ones are the YAML files in `profiles/`; docs/reference/device-profiles.md explains each field.
+The shipped ones are the YAML files in `profiles/`. docs/reference/device-profiles.md has an example.
 """
 
 import re
@@ -76,14 +76,18 @@ class ProfileEntity(_Part, frozen=True, kw_only=True):
 
     Fields
     ------
-    label : what it is, for set-up's question
-    key, unique_id : its translation key, or a regular expression that is found in its unique ID
-    normal : the value that a release restores; without it, the value that set-up finds
-    not_normal : values that set-up does not take as normal without asking, such as a limit of 0
-    needs : the option at which the family must keep this select; such an entity may be left out
-    is_set_point : it counts only in a forced mode, so a change while nobody steers is no manual override
-    is_write_only : it does not show what was written
-    written_by : the action that writes a sensor's value, which stands in its data as `$value`
+    domain : the kind of entity. Helpers such as `input_number` fit too
+    label : the text with which set-up asks for the entity
+    key : the translation key by which set-up finds it
+    unique_id : a regular expression by which set-up finds it in the unique IDs
+    normal : the value that a release restores. The default is the value that the entity has during set-up
+    not_normal : values that set-up asks about if it finds them, such as `[0]` for a limit
+    needs : for a select that the agent never writes, the option that must be selected. Otherwise the device
+        is not steered. The settings may leave such an entity out
+    is_set_point : whether it has an effect only in a forced mode, so that another value in normal mode does
+        not count as a change by hand
+    is_write_only : whether it does not show what was written, so that writing it is treated like an action
+    written_by : for a sensor, the action that sets it, with `$value` in its `data`
     """
 
     domain: Literal["sensor", "binary_sensor", "number", "select", "switch", "button", "climate"]
@@ -111,19 +115,24 @@ class DeviceProfile(_Part, frozen=True, kw_only=True):
 
     Fields
     ------
+    title : the profile's name
+    device : the kind of device
     integrations : the domains of the integrations that bring its entities
-    advice : what the family must prepare
+    advice : what the family must prepare, which set-up shows
     delay_s : the time from a write until the device follows it
-    reading_s : longest time between two readings
-    writes_per_day : budget of changed set points and releases; None: no limit
-    lasts_s : the device drops a command after this time, so the agent repeats the command earlier
-    modes_only : the battery accepts no power set point; it can only hold, or charge at a power of its own
-        choice
-    takes_sun : while it holds or charges, the battery may also take spare solar power
-    heats_in_auto : the thermostat only heats in the mode `auto`, even if it offers modes for cooling
-    min_a : a charger pauses below this current
-    unplugged : the states of `plugged_in` in which no car is there
+    reading_s : the longest time between two readings
+    writes_per_day : the most commands in a day. Without it, there is no limit
+    lasts_s : the time after which the device drops a command. The agent repeats the command before then
+    modes_only : whether the battery accepts no power set point, and can only hold, or charge at a power of
+        its own choice
+    takes_sun : whether the battery may take spare solar power while it holds or charges
+    heats_in_auto : whether the thermostat only heats in the mode `auto`, even if it offers modes for cooling
+    min_a : the current below which the charger pauses
+    power_positive : the direction in which the battery's power sensor is positive. Without it, set-up asks
+    unplugged : the states of `plugged_in` in which no car is plugged in
     sun : the integration's sensor of solar power, which set-up offers first
+    entities : the entities that the modes use, by name
+    modes : the steps of each mode
     """
 
     title: Annotated[str, Meta(min_length=1, max_length=100)]
