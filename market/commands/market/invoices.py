@@ -155,7 +155,7 @@ def _show_run(run: "RunReport", town: Town) -> None:
     for refund in run.refunds:
         typer.echo(_refund_sentence(refund, town))
     if not run.invoices:
-        typer.echo("nothing is new")
+        typer.echo(_without_invoices(run))
         return
     if parts := [f"{money(cents)} {words}" for way, words in WAYS.items() if (cents := run.cents_by(way))]:
         typer.echo(f"after set-off: {', '.join(parts)}")
@@ -163,6 +163,18 @@ def _show_run(run: "RunReport", town: Town) -> None:
     paid = money(run.to_pay_out_cents)
     summary = f"{len(run.invoices)} invoices: {collected} to collect, {paid} to pay out"
     typer.echo(f"{summary}; nothing is written without --write" if run.is_preview else summary)
+
+
+def _without_invoices(run: "RunReport") -> str:
+    """Return the last sentence of a run that has no new invoice, but may still have bank files."""
+    if run.payments_ready:
+        number = len(run.payments_ready)
+        payments = "1 payment" if number == 1 else f"{number} payments"
+        return (
+            f"no invoice is due, but a run would write the bank files for {payments}; "
+            "nothing is written without --write"
+        )
+    return "no invoice was due" if run.bank_files else "nothing is new"
 
 
 def _refund_sentence(refund: "ProposedRefund", town: Town) -> str:

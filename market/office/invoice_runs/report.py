@@ -132,6 +132,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     warnings : details that invoices lack, and days whose bills are about to change
     uneven_accounts : homes whose account a clerk must even out; `warnings` say how
     payments_waiting : why payments are in no bank file
+    payments_ready : of a preview, the numbers of the documents whose payments a run would put into bank files
     bank_files : names of the bank files that it has written
     bank_numbers : the invoices whose bank files a later run has begun to write; kept until a run has reported
         those files
@@ -153,6 +154,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     warnings: list[str] = []
     uneven_accounts: list[str] = []
     payments_waiting: list[str] = []
+    payments_ready: list[int] = []
     bank_files: list[str] = []
     open_months: list[date] = []
     by_hand: list[date] = []

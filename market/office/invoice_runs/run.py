@@ -129,9 +129,10 @@ async def preview_run(
     customers = await asyncio.to_thread(customers_of, office.town, office.records)
     with comparing_once():
         plan = await make_plan(office, customers, _last_month(office), progress)
-        run = await _with_waiting_payments(plan.run, office, customers, [each.issued for each in plan.new])
-    await asyncio.to_thread(drafts, [each.issued for each in plan.new])
-    return replace(run, is_preview=True)
+        new = [each.issued for each in plan.new]
+        run = await _with_payments(replace(plan.run, is_preview=True), office, customers, new)
+    await asyncio.to_thread(drafts, new)
+    return run
 
 
 async def write_run(
@@ -203,7 +204,7 @@ async def write_run(
         names += [file.name for file in later.written if file.suffix == ".xml"]
         listed = await asyncio.to_thread(renewing.list_files, folder, today=office.today) if names else []
         run = replace(
-            await _with_waiting_payments(plan.run, office, customers, ()),
+            await _with_payments(plan.run, office, customers, ()),
             notes=[*plan.run.notes, *([lacking] if unbooked else [])],
             bank_files=names,
             warnings=[
@@ -262,10 +263,13 @@ def _last_month(office: InvoiceRunContext) -> date:
     return months_later(office.today, -1)
 
 
-async def _with_waiting_payments(
+async def _with_payments(
     run: RunReport, office: InvoiceRunContext, customers: Customers, new: Sequence[IssuedInvoice]
 ) -> RunReport:
-    """Add the payments that are in no bank file, including payouts that the ledger has just refused."""
+    """Add the payments that are in no bank file, including payouts that the ledger has just refused.
+
+    A preview also gets the payments that are ready for a bank file.
+    """
     folder, today = office.town.invoices, office.today
     limit = payout_limit_of(office.town)
     plan = await asyncio.to_thread(
@@ -276,4 +280,6 @@ async def _with_waiting_payments(
         replace(each, way=each.way.when_held) if each.way and each.number in held else each
         for each in run.invoices
     ]
-    return replace(run, invoices=invoices, payments_waiting=[str(each) for each in plan.waiting])
+    waiting = [str(each) for each in plan.waiting]
+    ready = {each.invoice.number for each in plan.ready} - held if run.is_preview else set()
+    return replace(run, invoices=invoices, payments_waiting=waiting, payments_ready=sorted(ready))

@@ -269,6 +269,49 @@ async def test_a_day_that_was_never_opened_waits_for_its_spot_prices_and_keeps_t
     assert town.spot_prices.read(june(9)) is not None
 
 
+async def test_a_preview_says_that_a_bank_file_is_due_without_a_new_invoice(tmp_path, monkeypatch):
+    monkeypatch.setattr("market.portal.office.invoices.WAIT_S", 120)
+    town = town_of(tmp_path, june(8), june(12))
+    clock = ReplayClock(start_s(june(1)) + 3_600)
+    async with AsyncExitStack() as stack:
+        records = stack.enter_context(closing(town.records()))
+        views = stack.enter_context(closing(open_views(town)))
+        accounts = stack.enter_context(closing(Accounts(town.accounts_url)))
+        ledger = await stack.enter_async_context(running_ledger(town, clock))
+        market = Market(town, records, ledger, clock, SilentHouses())
+        stack.push_async_callback(market.close)
+        await prepare(market)
+        await stop_over(market, 8, 9, 10, 11, 12)
+        await market.clock.wait_until(start_s(date(2024, 7, 2)))
+        await write_run(office_of(market))
+        monkeypatch.setattr("market.town.ledger.endpoint_of", lambda _: ledger)
+        portal = Portal(town, records, Views(views), accounts, clock.seconds, lambda: ledger)
+        await asyncio.to_thread(bank_file_steps, portal)
+
+
+def bank_file_steps(portal):
+    town, clerk = portal.town, signed_in(portal, Role.STAFF)
+    desk = DocumentService(town, portal.records, portal.today())
+
+    def printed(*words):
+        return CliRunner().invoke(app, ["invoices", str(town.path), *words]).stdout
+
+    desk.charge("bob", "Fee", 500, write=True)  # he pays by transfer
+    assert printed().endswith("nothing is new\n")
+    desk.charge("ann", "Fee", 500, write=True)
+    assert "a run would write the bank files for 1 payment;" in printed()
+    assert json.loads(printed("--json"))["payments_ready"] == [4]
+    assert printed("--write").endswith("debits-3-4.xml\nno invoice was due\n")
+    assert printed().endswith("nothing is new\n")
+
+    desk.charge("ann", "Key", 700, write=True)
+    page = clerk.post("/office/invoices", follow_redirects=True).text
+    assert "A run would write the bank files for payments that are ready: 1" in page
+    assert 'name="write" value="yes">Write the bank files' in page
+    form = {"write": "yes", "check_preview": "yes"}
+    assert "debits-5-5.xml" in clerk.post("/office/invoices", data=form, follow_redirects=True).text
+
+
 async def test_a_clerk_previews_writes_finds_and_downloads_by_page_and_by_command(tmp_path, monkeypatch):
     monkeypatch.setattr("market.portal.office.invoices.WAIT_S", 120)
     town = with_setting(town_of(tmp_path, june(8), june(12)), "estimate = true", "estimate = false")
