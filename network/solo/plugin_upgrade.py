@@ -36,6 +36,12 @@ class UpgradeFailed(PluginNotUpgraded):
     exit_code = 1
 
 
+class OtherUpgradeWaits(PluginNotUpgraded):
+    """The ledger plans one upgrade at a time, and an earlier one has not begun yet."""
+
+    exit_code = 1
+
+
 def upgrade_to_installed(
     client: Client, name: str, *, organisation: str, notice_blocks: int, accepted: Collection[str]
 ) -> Iterator[str]:
@@ -68,6 +74,7 @@ def upgrade_to_installed(
     action = Upgrade(plugins={name: version}, from_height=ledger.height + OWN_BLOCKS + notice_blocks)
     proposal = _find_open(client, ledger, name, version)
     if proposal is None:
+        _require_no_plan(client, name)
         proposal = client.submit(
             "governance:propose", with_rights(Propose(action=action), ledger), Proposal
         ).result
@@ -80,6 +87,23 @@ def upgrade_to_installed(
         remedy = "; run the command again with a larger --notice-blocks" if is_too_soon else ""
         raise UpgradeFailed(f"{outcome(view)}{remedy}")
     yield outcome(view)
+
+
+def _require_no_plan(client: Client, name: str) -> None:
+    """Raise `OtherUpgradeWaits` if an upgrade is planned. The ledger's own refusal names no plug-in."""
+    view = client.evaluate("governance:read_upgrade", None, UpgradeView)
+    planned, in_force = view.planned, view.next_block
+    if planned is None:
+        return
+    changes = [] if planned.version == in_force.version else [f"rules {planned.version}"]
+    for plugin, version in sorted(planned.plugins.items()):
+        if version != in_force.plugins.get(plugin):
+            changes.append(f"{plugin} {version}")
+    raise OtherUpgradeWaits(
+        f"the upgrade to {', '.join(changes)} is planned from block {planned.from_height}, "
+        f"and the ledger is at block {client.describe().height}; only one upgrade can be planned at a time, "
+        f"so wait until that one has begun, and then run this command for {name} again"
+    )
 
 
 def _find_open(client: Client, ledger: Description, name: str, version: int) -> Proposal | None:

@@ -4,6 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from chaincode.api import Contract
 from chaincode.governance.messages import CastVote, Proposal, ProposalView, Propose, Upgrade, UpgradeView
 from chaincode.governance.records import InstalledPlugin, Software
 from identity.certificates import Authority
@@ -23,7 +24,7 @@ BODY = "ctx.within('accounts').state.exists('supply')"
 class Town:
     """A ledger of two organisations that began under rules 5 with version 1, and has version 2 installed."""
 
-    def __init__(self, path, monkeypatch, uses, body=BODY):
+    def __init__(self, path, monkeypatch, uses, body=BODY, others=()):
         self.path = path
         shop = plugin(
             path,
@@ -32,7 +33,7 @@ class Town:
             timer="1 // 0",
             bottom=f"second = shop.next_version(uses={uses!r})",
         )
-        rules = RuleBook(plugins=[shop, shop.functions["run"].call.__globals__["second"]])
+        rules = RuleBook(plugins=[shop, shop.functions["run"].call.__globals__["second"], *others])
         for module in ("network.application.rules", "network.consortium.from_solo"):
             monkeypatch.setattr(f"{module}.installed_rules", lambda: rules)
         hills = Community()
@@ -108,6 +109,20 @@ def test_status_and_refusals_name_a_planned_version(tmp_path, monkeypatch):
     status = attempt("ledger status", town.folder.path).output
     assert "shop 1" in status
     assert f"shop 2 from block {height} on" in status
+
+
+def test_a_second_upgrade_names_the_first_and_works_once_that_has_begun(tmp_path, monkeypatch):
+    town = Town(tmp_path, monkeypatch, uses=["accounts"], others=[Contract("kiosk", summary="A sample.")])
+    with town.served() as (hills, _):
+        town.upgrade("hills")
+        town.upgrade("dale")
+        height = hills.evaluate("governance:read_upgrade", None, UpgradeView).planned.from_height
+        refused = town.upgrade("hills", "kiosk --accept kiosk")
+        assert refused.exit_code == 1
+        assert f"the upgrade to shop 2 is planned from block {height}" in refused.output
+        assert "run this command for kiosk again" in refused.output
+        run_until_version_2(hills)
+        assert town.upgrade("hills", "kiosk --accept kiosk").exit_code == 0
 
 
 def test_an_upgrade_that_fails_at_its_vote_is_an_error(tmp_path, monkeypatch):
