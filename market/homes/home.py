@@ -37,6 +37,7 @@ class SlotTariff:
     peak_at_meter : whether the peak is that of the meter, which counts neighbours' energy too, as on real
         bills, or that of the grid's energy alone, as in Yang and Wang (2020)
     fixed_charge : $ for the connection during the horizon, whatever is planned
+    vat_rate : the VAT that an invoice adds to these charges, such as 0.2; a plan's costs leave it out
     """
 
     energy_price_per_kwh: npt.ArrayLike
@@ -47,6 +48,7 @@ class SlotTariff:
     neighbour_charge_per_kwh: npt.ArrayLike = 0.0
     peak_at_meter: bool = False
     fixed_charge: float = 0.0
+    vat_rate: float = 0.0
 
     def __post_init__(self) -> None:
         prices = checks.prices("energy_price_per_kwh", self.energy_price_per_kwh, low=-np.inf)

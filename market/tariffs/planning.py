@@ -47,6 +47,7 @@ def lay_over(
         peak_so_far_kw=min(max(least_kw, peak_so_far_kw), grid_limit_kw),
         grid_limit_kw=grid_limit_kw,
         fixed_charge=_fixed_charge(tariff, calendar),
+        vat_rate=float(tariff.vat_percent) / 100,
     )
 
 

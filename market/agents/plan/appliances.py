@@ -82,6 +82,7 @@ def choose_starts(
         loads_kwh = np.array([run.appliance.load_kwh(each, starts) for each in candidates_s])
         costs = _peak_costs(meter_kwh + loads_kwh, tariff, slot_h=starts.step / 3600)
         if run.expected_nano_per_wh:
+            costs *= 1 + tariff.vat_rate  # the prices that the family saw include VAT
             costs += loads_kwh @ _shown_per_kwh(run, starts)
         else:
             costs += _energy_costs(meter_kwh + loads_kwh, tariff, price)

@@ -11,7 +11,7 @@ from market.agents.agent import Agent
 from market.agents.appliance_starts import read_runs, start_due
 from market.agents.batch import begin_slot, plan_slot, step
 from market.agents.forecast.outlook import day_problems
-from market.agents.ledger import Exchange
+from market.agents.ledger import Exchange, StandaloneLedger
 from market.agents.ports import AlreadyOn, DeviceError
 from market.agents.simulated import SimulatedDevices
 from market.agents.store import MemoryStore
@@ -20,9 +20,11 @@ from market.homes.flows import FlowSolver
 from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind, ApplianceRun, RunStage
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.tariffs.files import read_tariff
 from market.tariffs.tariff import TariffError
 from market.town.records import Records
-from tests.market.agents.support import AROUND, BATTERY, HOUR_S, at, ledger, store_of
+from tests.market.agents.support import AROUND, BATTERY, CALENDAR, HOUR_S, at, ledger, store_of
+from tests.market.replay.days import TARIFF
 
 __all__ = ["ledger"]
 
@@ -120,6 +122,21 @@ async def test_a_suggestion_follows_the_prices_that_the_family_saw(ledger):
     assert store.swap_appliance_run("ann", run, replace(run, expected_nano_per_wh=shown))
     await step([Agent(HOME, ledger, store, Link(HOME, AROUND, at_s=at(6)))], at(6))
     assert run_of(store).start_s == at(14)
+
+
+@pytest.mark.parametrize(("night_nano_per_wh", "best"), [(190_000, 9), (170_000, 18)])
+async def test_a_suggestion_compares_the_peak_charge_with_vat(tmp_path, night_nano_per_wh, best):
+    """After sunset, the run raises the peak by 1 kW, which costs 24 ct with VAT. It saves 22 or 26 ct."""
+    (tmp_path / "peak.yaml").write_text(
+        TARIFF + "peak:\n  - {name: Peak, energy_from: any, per_kw_month: 0.2}\n"
+    )
+    ledger = StandaloneLedger(CALENDAR, read_tariff(tmp_path / "peak.yaml"))
+    store = store_of(HOME)
+    run = press(store, 6, 20, replace(WASHER, started_by=""))
+    shown = (300_000,) * 12 + (night_nano_per_wh,) * 12  # from the slot at 06:00 on
+    assert store.swap_appliance_run("ann", run, replace(run, expected_nano_per_wh=shown))
+    await step([Agent(HOME, ledger, store, Link(HOME, AROUND, at_s=at(6)))], at(6))
+    assert run_of(store).start_s == at(best)
 
 
 async def test_without_prices_and_telemetry_it_still_starts_in_time(ledger, monkeypatch):
