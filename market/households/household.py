@@ -201,7 +201,11 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return self.learns_house is True and self.heat_pump is not None and self.allows(Purpose.DEVICES)
 
     @property
+    def has_balance_device(self) -> bool:
+        """Whether the home has a device that could follow the live balance."""
+        return self.car is not None or (self.battery is not None and not self.battery.has_modes_only)
+
+    @property
     def could_join_balance(self) -> bool:
         """Whether the home has a device that could follow the live balance, but has not consented to it."""
-        can_follow = self.car is not None or (self.battery is not None and not self.battery.has_modes_only)
-        return can_follow and self.allows(Purpose.DEVICES) and not self.allows(Purpose.BALANCE)
+        return self.has_balance_device and self.allows(Purpose.DEVICES) and not self.allows(Purpose.BALANCE)

@@ -39,11 +39,16 @@ class NoConsent(Forbidden):
 
 @bp.post("/home/consent")
 def choose() -> ResponseReturnValue:
-    """Grant consent for the ticked purposes, withdraw it for the others, and record the time of changes."""
+    """Grant consent for the ticked purposes, withdraw it for the others, and record the time of changes.
+
+    A purpose that the form names as `omitted` stays as it is.
+    """
     portal = the_portal()
     household = own_household()
     ticked = request.form.getlist("purpose")
-    consents = chosen(household.consents, ticked, at_s=int(portal.now_s()))
+    omitted = request.form.getlist("omitted")
+    kept = [purpose for purpose in Purpose if purpose in omitted and household.allows(purpose)]
+    consents = chosen(household.consents, [*ticked, *kept], at_s=int(portal.now_s()))
     portal.records.change_household(household.home, consents=consents)
     return redirect(url_for("home.show", saved="consent", _anchor="consent"), code=303)
 
@@ -83,6 +88,15 @@ def balance_question_url() -> str:
     """Return the page with the open question about the live balance; empty if the visitor is not asked."""
     is_asked = g.account.role is Role.HOME and asks_about_balance(own_household())
     return url_for("devices.show", _anchor="balance") if is_asked else ""
+
+
+@bp.app_template_global()
+def shows_balance_consent(household: Household) -> bool:
+    """Tell whether a home could follow the live balance, or has a consent to withdraw.
+
+    The portal does not know the devices of a home whose agent runs at home.
+    """
+    return household.has_balance_device or not household.is_hosted or household.allows(Purpose.BALANCE)
 
 
 @bp.app_template_global()

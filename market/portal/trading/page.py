@@ -10,11 +10,13 @@ from flask import Blueprint, render_template
 from msgspec.structs import replace
 
 from market.agents.forecast.sharing_prices import SharingEstimate
+from market.households.consent import Purpose
 from market.households.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.periods import Period, asked_period
 from market.portal.today.ahead import Ahead
+from market.portal.today.energy import energy_by_day, sum_of_days
 from market.portal.today.hosted import hosted_day
 from market.portal.trading.comparison import WayComparison, compare_ways
 from market.portal.trading.depth import last_traded_book
@@ -27,6 +29,9 @@ bp = Blueprint("trading", __name__)
 
 BOOKS_S: Final = 3 * 3_600
 """Time span of the past order books shown, s."""
+
+FEED_IN_DAYS: Final = 28
+"""A home that has neither generated nor fed in energy for this many days is taken to have no panels."""
 
 SETTLED: Final = "settled"
 
@@ -107,6 +112,20 @@ def market() -> PageResponse[MarketDays]:
 def render_market(problem: str) -> str:
     """Render Market with the values of a form that was refused, and the reason."""
     return render_template("market.html", figures=_market_days(), site=the_site(), problem=problem)
+
+
+@bp.app_template_global()
+def may_feed_in(household: Household) -> bool:
+    """Tell whether a home may have energy to sell; also true if its devices or readings are not known."""
+    if household.battery is not None or household.feed_in_meter or not household.is_hosted:
+        return True
+    portal = the_portal()
+    days = [portal.today() - timedelta(days=ago) for ago in range(FEED_IN_DAYS, 0, -1)]
+    calendar = portal.town.settings.calendar
+    has_devices = household.allows(Purpose.DEVICES)
+    by_day = energy_by_day(household, portal.records, calendar, days, has_devices=has_devices)
+    totals = sum_of_days(by_day)
+    return totals is None or bool(totals.fed_in_wh or totals.sun_wh)
 
 
 def _market_days() -> MarketDays:

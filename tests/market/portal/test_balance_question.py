@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from market.households.consent import Purpose
 from market.portal.people.accounts import Role
 from market.town.settings import TradingSettings
-from tests.market.portal.conftest import PASSWORD, QUICK_HASH
+from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
 
 QUESTION = "May your battery and car follow the live balance?"
@@ -61,6 +61,27 @@ def test_neither_a_guest_nor_a_family_without_devices_answers(own_portal, browse
     join(browser, address, balance="yes")
     assert not own_portal.records.household(home).allows(Purpose.BALANCE)
     assert QUESTION not in browser.get("/today").text
+
+
+def test_home_has_the_consent_only_where_it_can_apply_or_is_given(own_portal, sign_in):
+    checkbox = 'type="checkbox" name="purpose" value="balance"'
+    assert checkbox in sign_in(WITH_BATTERY).get("/home").text
+    family = sign_in(WITHOUT)
+    assert checkbox not in family.get("/home").text
+    family.post("/home/balance")
+    assert f"{checkbox} checked" in family.get("/home").text
+
+
+def test_a_form_without_the_consent_neither_withdraws_nor_gives_it(own_portal, sign_in):
+    family = sign_in(WITHOUT)
+    form = {"purpose": ["devices"], "omitted": hidden_fields(family.get("/home"))["omitted"]}
+    family.post("/home/consent", data=form)
+    assert not own_portal.records.household(WITHOUT).allows(Purpose.BALANCE)
+    family.post("/home/balance")  # in another tab
+    family.post("/home/consent", data=form)
+    assert own_portal.records.household(WITHOUT).allows(Purpose.BALANCE)
+    family.post("/home/consent", data={"purpose": ["devices"]})
+    assert not own_portal.records.household(WITHOUT).allows(Purpose.BALANCE)
 
 
 def test_a_family_that_has_said_no_is_not_asked_at_its_next_device_and_can_still_agree(own_portal, sign_in):

@@ -43,6 +43,19 @@ def test_today_shows_the_real_price_of_the_running_slots_trade(sign_in, portal, 
     assert f"{words} <b>{real_cents:.1f} ct" in sign_in(home).get("/today").text
 
 
+@pytest.mark.parametrize(("home", "has_panels"), [("home0001", True), ("home0002", False)])
+def test_only_a_home_that_can_feed_in_is_told_what_a_kwh_earns(sign_in, portal, home, has_panels):
+    battery = portal.records.household(home).battery
+    portal.records.change_household(home, battery=None)
+    try:
+        page = sign_in(home).get("/market").text
+    finally:
+        portal.records.change_household(home, battery=battery)  # the file's tests share the town
+    assert "One more kWh now costs you about" in page
+    assert ("or earns you" in page) is has_panels
+    assert ('<li class="gets">' in page) is has_panels
+
+
 def test_a_home_sees_what_it_trades_today(sign_in, portal):
     browser = sign_in("home0001")
     today = browser.get("/market.json").json["today"]
