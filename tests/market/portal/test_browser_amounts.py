@@ -114,8 +114,8 @@ def check_trade_row(page, amounts):
     assert cents(page, f"{TRADE_ROW} .sum", r"\+") == about(amounts.trade)
     if amounts.adjustment:
         assert cents(page, ".entry:has(.traded-energy) .sum", "you get") == about(amounts.adjustment)
-    assert cents(page, ".entry .gained", "loss") == about(amounts.trading_gain)
-    assert cents(page, ".day-gain", "loss") == about(amounts.trading_gain)
+    assert cents(page, ".entry .gained", "worse off") == about(amounts.trading_gain)
+    assert cents(page, ".day-gain", "worse off") == about(amounts.trading_gain)
 
 
 def check_totals(page, path, amounts, earlier_ct=0):

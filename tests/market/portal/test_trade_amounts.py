@@ -109,6 +109,15 @@ def test_money_pages_lead_with_the_energy_from_neighbours_and_its_price(with_sta
     assert "estimate" not in text
 
 
+@pytest.mark.parametrize(("home", "words"), [("ann", "better off"), ("bob", "worse off")])
+def test_the_list_and_money_have_the_same_words_for_the_result_of_trading(billed, home, words):
+    street, _ = billed
+    browser = street.browser(home)
+    listed = re.search(f"day-gain[^>]*>([\\d.]+) ct {words}<", browser.get("/market/trades").text)
+    in_money = re.search(f"€([\\d.]+) {words}", text_of(browser, f"/money/day/{DAY}"))
+    assert float(listed[1]) == pytest.approx(100 * float(in_money[1]), abs=0.5)
+
+
 def test_a_loss_is_red(billed):
     street, _ = billed
     assert red_parts(street.browser("bob"), "/market/trades")

@@ -69,7 +69,7 @@ def test_the_ways_are_compared_in_money_and_a_predicted_loss_is_the_one_on_the_b
     street.go_on_until(14)
     street.bill(DAY)
     assert cid.get(f"/money/day/{DAY}.json").json["total_nano"] == 2 * CENT_NANO
-    assert re.search(r'gained" [^>]*>2 ct loss<', cid.get("/market/trades").text)
+    assert re.search(r'gained" [^>]*>2 ct worse off<', cid.get("/market/trades").text)
 
 
 def test_the_verdict_weighs_the_gain_its_range_and_the_chance_of_a_partner(street):
@@ -216,8 +216,8 @@ def test_orders_a_request_and_an_answer_are_made_on_market_and_followed_to_their
             (ann, "Your request", r"31.2 ct.*2.00 kWh.*Partly traded", r"€0.31.*2.00 kWh"),
             (cid, "Purchase", r"14.4 ct.*Traded in full", r"€0.14.*1.00 kWh"),
             # Sharing would have paid Bob 11.9375 ct for each kWh, so his two trades of that slot have lost.
-            (bob, "Your answer", r"\+18 ct.*Traded in full.*5.9 ct loss", r"€0.26.*3.00 kWh"),
-            (bob, "Sale", r"\+8 ct.*Traded in full.*3.9 ct loss", r"€0.26.*3.00 kWh"),
+            (bob, "Your answer", r"\+18 ct.*Traded in full.*5.9 ct worse off", r"€0.26.*3.00 kWh"),
+            (bob, "Sale", r"\+8 ct.*Traded in full.*3.9 ct worse off", r"€0.26.*3.00 kWh"),
         ):
             page.goto("/market/trades")
             line = page.locator(".entry", has_text=title)
