@@ -13,6 +13,7 @@ from market.service.duties.bills import bill_day
 from tests.market.portal.key_forms import confirm
 from tests.market.portal.request_street import CENT_NANO, CENT_NANO_PER_WH, DAY, NOON_S, request_street
 from tests.market.portal.stored_trades import declared, paid_trade, text_of
+from tests.market.service.town import FIRST
 
 
 def billed_street(folder, *, stand_ins, drawn_kwh=4, fed_in_kwh=2):
@@ -147,6 +148,19 @@ def test_a_seller_sees_what_it_has_supplied_in_place_of_a_neighbour(tmp_path, mo
         assert "2.00 kWh to neighbours" in listed
         assert "plus: supplied in place of other sellers 1.000 kWh" in listed
         assert "in place of other sellers" not in text_of(street.browser("cid"), "/market/trades")
+
+
+@pytest.mark.parametrize("page", ["/money?period=day", f"/money/month/{DAY:%Y-%m}", f"/money/day/{DAY}"])
+def test_the_amount_for_energy_says_that_it_includes_the_trade_adjustment(billed, page):
+    street, _ = billed
+    text = text_of(street.browser("bob"), page)
+    assert "Energy and trade adjustment, before VAT" in text
+    assert "Energy, before VAT" not in text
+
+
+def test_a_day_without_trades_names_no_trade_adjustment(billed):
+    street, _ = billed
+    assert "Energy, before VAT" in text_of(street.browser("bob"), f"/money/day/{FIRST}")
 
 
 def test_one_large_amount_puts_the_whole_list_into_euros(billed):
