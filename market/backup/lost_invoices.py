@@ -90,7 +90,10 @@ def resume(
     gap = numbering.read_gap(folder)
     own = numbering.last_number(folder)
     if gap.held_since_s is None:
-        raise BackupError(f"{town.path}: its invoices are not held; the next one has the number {own + 1}")
+        problem = f"{town.path}: its invoices are not held; the next one has the number {own + 1}"
+        if copy is not None:
+            problem += "; to use --copy, restore again into a new folder, without --last-invoice"
+        raise BackupError(problem)
     found = [] if copy is None else _invoices_in(copy, town, after=own)
     known = max([own, *(each.number for each in found)])
     most_lost = count_lost(town, last_printed, found) if last_printed else 0

@@ -109,8 +109,10 @@ async def test_invoices_are_held_until_it_is_known_that_none_were_sent(lost, tmp
             "market resume-invoices --last-invoice 0", town.path
         )
         assert (await invoices_of(market, JULY))[1] == lost.issued
-    with pytest.raises(BackupError, match="are not held"):
+    with pytest.raises(BackupError, match=r"are not held; the next one has the number \d+$"):
         resume(town, 0)
+    with pytest.raises(BackupError, match="restore again into a new folder, without --last-invoice"):
+        resume(town, 0, copy=town.invoices)
 
 
 @pytest.mark.parametrize(
