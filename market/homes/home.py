@@ -19,7 +19,7 @@ from market.homes.own_sun import OwnSun
 class SlotTariff:
     """A home's tariff over the slots of a plan: energy prices per kWh, and a peak (demand) charge per kW.
 
-    `market.tariffs` has the tariffs that these numbers come from.
+    These numbers come from a tariff file.
 
     Source: the two-part tariff of Yang and Wang (2020), eq (3); feed-in as in Yang and Wang (2021), eq (11).
 

@@ -33,7 +33,7 @@ class HomeModel:
                     0 <= g[t] <= m h,  m0 <= m <= P_G            eqs (2), (3): m is the peak in kW
                     r[t] >= 0,  r[t] + g[t] <= B[t]              where demand response is paid for
                     n[t] >= 0,  n[t] >= x[t]                     bought from neighbours, where charged
-                    |x[t]| <= trade limit, the devices' own constraints, those of `OwnSun` and `Envelope`
+                    |x[t]| <= trade limit, the devices' own constraints, those of `own_sun` and `envelope`
 
     A slot has h hours. g is the energy drawn from the grid, f the energy fed in, and r the reduction that
     demand response pays for.
