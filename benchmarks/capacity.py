@@ -52,6 +52,10 @@ def size_tables(costs: sizing.Costs) -> dict[str, tables.Table]:
     return {
         "markets": market_sizes(costs),
         "towns": tables.town_sizes([size_town(Traffic(homes=each), town, hosted) for each in HOMES]),
+        "peers": tables.town_sizes(
+            [size_town(Traffic(homes=homes), town, costs.hosted_in("peer-to-peer")) for homes in HOMES[1:]]
+        ),
+        "orders": tables.sizes([sizing.size_for(each, costs) for each in HOMES]),
     }
 
 
@@ -125,7 +129,7 @@ def main(
     elif hosted or live:
         raise typer.BadParameter("give both --hosted and --live")
     sizing.OUR_COSTS.write_bytes(text := msgspec.json.format(msgspec.json.encode(costs)) + b"\n")
-    notes = {"towns": f"\nFitted on {costs.town.ledger}.\n"}
+    notes = {"towns": f"\nFitted on {costs.town.ledger}.\n", "orders": f"\nFitted on {costs.ledger}.\n"}
     for name, table in size_tables(costs).items():
         write_block(GUIDE, name, markdown(*table) + notes.get(name, ""))
     typer.echo(text, nl=False)
