@@ -14,7 +14,7 @@ from pathlib import Path
 
 from chaincode.installed import RULES
 from tests.identity.postgres import running_postgres
-from tests.releases import looks, making, making_consortia, making_markets, vectors
+from tests.releases import looks, making, making_changes, making_consortia, making_markets, vectors
 from tests.releases.shell import HERE, pack
 
 ROOT = HERE.parents[1]
@@ -69,6 +69,8 @@ def main(commit):
     store(stored, "batches", making_markets.batches, looks.batches)
     store(stored, "private", making_consortia.private, looks.private)
     store(stored, "staff", making_consortia.staff, looks.staff)
+    store(stored, "late", making_changes.late, looks.late)
+    store(stored, "moved", making_changes.moved, looks.moved)
     with running_postgres() as postgres:
         town = partial(making.on_postgres, making.town, postgres, "records", "views", "accounts")
         store(stored, "town-postgres", town, looks.town)

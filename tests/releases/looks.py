@@ -146,6 +146,27 @@ def office():
     return found | {"restored": books("restored")}
 
 
+def late():
+    invoices = read_issued(Path("town/invoices"))
+    with closing(Town(Path("town")).records()) as records:
+        undecided = {each.home: each.state for each in records.open_corrections()}
+    return {
+        "ledger": ledger("town/ledger"),
+        "invoices": [[each.number, each.home, each.asked_cents] for each in invoices],
+        "documents": documents(Path("town/invoices")),
+        "open corrections": undecided,
+    }
+
+
+def moved():
+    return {
+        "earlier ledger": ask("ledger verify town/ledger"),
+        "network": ask("ledger verify net"),
+        "proofs": [ask(f"bill check {each}.json --genesis net/genesis.json") for each in ("june", "day")],
+        "documents": documents(Path("town/invoices")),
+    }
+
+
 def dropped():
     return {
         "proof": proof(),

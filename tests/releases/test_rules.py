@@ -12,7 +12,7 @@ from network.solo.verify import verify_ledger
 from tests.releases import vectors
 from tests.releases.shell import RELEASES, unpack
 
-ONLY_IN_CALLS = {version: {"metering:drop_offer", "transactive:enter_joint"} for version in (4, 5, 6, 7)}
+ONLY_IN_CALLS = {version: {"metering:drop_offer", "transactive:enter_joint"} for version in (4, 5, 6, 7, 8)}
 ONLY_IN_LEDGERS = {
     4: {"accounts:book_debt_statement", "registry:record_log_head"},
     5: {"accounts:book_debt_statement", "registry:record_log_head", "governance:declare_packages"},
@@ -24,7 +24,7 @@ ONLY_IN_LEDGERS = {
         "governance:withdraw_reader",
     },
 }
-ONLY_IN_LEDGERS[7] = ONLY_IN_LEDGERS[6]
+ONLY_IN_LEDGERS[7] = ONLY_IN_LEDGERS[8] = ONLY_IN_LEDGERS[6]
 """By version of the rules, the functions that succeed in only one of the two kinds of record."""
 
 

@@ -7,8 +7,13 @@ from pathlib import Path
 import pytest
 
 from chaincode.api import Int64Array
+from chaincode.installed import RULES
 from market.at_home.store import HOME_STORE
+from network.application.rules import RuleBook
+from network.solo.folder import LedgerFolder
+from network.solo.verify import verify_ledger
 from tests.releases import looks
+from tests.releases.installations import RULES_OF_RELEASE
 from tests.releases.shell import RELEASES, run, unpack
 
 WITHOUT_THESE_PARTS = {"861bf0a"}
@@ -16,6 +21,7 @@ WITHOUT_AN_AGENT_ALONE = WITHOUT_THESE_PARTS | {"4b3a78b", "66c7cf1"}
 WITH_A_CONSORTIUM = sorted(set(RELEASES) - WITHOUT_AN_AGENT_ALONE - {"71083aa"})
 FROM_RULES_6 = sorted(set(WITH_A_CONSORTIUM) - {"4bca5c6", "28ee4b6"})
 FROM_RULES_7 = sorted(set(FROM_RULES_6) - {"8be2667"})
+FROM_RULES_8 = sorted(set(FROM_RULES_7) - {"9667574"})
 
 
 @pytest.fixture(params=[each for each in RELEASES if each not in WITHOUT_THESE_PARTS])
@@ -102,6 +108,36 @@ def test_a_market_with_batches_stand_ins_and_both_registers_shows_the_same(opene
     assert seen["book"]["volume_wh"] > 0
     assert any(Int64Array.unpack(seen["sums"]["stand_ins"]["sellers"]["charge_nano_per_kwh"]))
     assert sum(Int64Array.unpack(seen["both registers"]["two_way_wh"])) == 300
+
+
+@pytest.mark.parametrize("release", FROM_RULES_8)
+def test_late_corrections_keep_their_invoices_and_the_clerks_decisions(opened):
+    seen = opened("late")
+    assert list(looks.differences(seen, looks.late())) == []
+    assert seen["invoices"][-1] == [5, "ann", -36]
+    assert seen["open corrections"] == {"bob": "confirmed", "tom": "waiting"}
+
+
+@pytest.mark.parametrize("release", FROM_RULES_8)
+def test_a_ledger_from_which_paid_revenue_was_removed_verifies(opened, release):
+    opened("office")
+    version = RULES_OF_RELEASE[release]
+    called = set()
+    accounts = RULES[version]["accounts"].under(version)
+    accounts.after(lambda _, function, __: called.add(function))
+    rules = RuleBook({**RULES, version: {**RULES[version], "accounts": accounts}})
+    verify_ledger(LedgerFolder(Path("town/ledger")), rules=rules)
+    assert "burn" in called
+
+
+@pytest.mark.parametrize("release", FROM_RULES_8)
+def test_a_market_that_has_moved_to_a_network_proves_the_bills_of_both_ledgers(opened):
+    seen = opened("moved")
+    assert list(looks.differences(seen, looks.moved())) == []
+    before_move, after_move = seen["proofs"]
+    assert before_move["invoice_cents"] == before_move["invoice"]["total_cents"]
+    assert [bill["day"] for bill in after_move["bills"]] == ["2024-07-03"]
+    assert seen["network"]["transactions"] > 0
 
 
 @pytest.mark.long
