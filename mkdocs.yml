@@ -207,6 +207,7 @@ nav:
       - releases/index.md
       - CHANGELOG.md
       - Unreleased: reference/changes-for-programs.md
+      - releases/0.9.0.md
       - releases/0.8.0.md
       - releases/0.7.0.md
       - releases/0.6.0.md

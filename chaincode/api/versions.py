@@ -228,7 +228,7 @@ NEIGHBOURS_STAND_IN: Final = 7
 ORDER_BATCHES: Final = 7
 """A utility can send the orders of homes whose agents have delegated that to it, many in one transaction."""
 
-# Rules 8 (not released yet)
+# Rules 8 (release 0.9.0)
 
 POOLS_AT_USUAL_PRICE: Final = 8
 """A period's pools can charge at the usual price, so that a price concerns only those who agreed on it."""

@@ -26,21 +26,11 @@ print(json.dumps({subject: sorted(facts) for subject, facts in found.items()}))
 """
 """Prints results under the newest rules as in `surface/contracts.txt`, and events, which that list lacks."""
 
-ONLY_AFTER_CONSENT = (
-    "metering:read_sums result.stand_ins.usual_margin_nano_per_kwh",
-    "metering:list_periods result.items[].at_usual_price",
-    "metering:open_late_period result.at_usual_price",
-    "metering:open_period result.at_usual_price",
-    "metering:read_period result.at_usual_price",
-    "metering:set_prices result.at_usual_price",
-    "metering:period_changed event.at_usual_price",
-    "metering:period_opened event.at_usual_price",
-)
+ONLY_AFTER_CONSENT = ()
 """New fields that a utility's records get only after it has upgraded its own market.
 
-`at_usual_price` changes bills, so an earlier release must stop at it and ask for an upgrade. Without the
-field, it would call a right bill wrong. An earlier agent skips it when it plans, and keeps ordering; see
-`test_stand_in_agents.py`. `read_period` leaves it out for other organisations.
+List a field here only if it changes bills. The last release must then stop at it and ask for an upgrade,
+because without the field it would call a right bill wrong.
 """
 
 

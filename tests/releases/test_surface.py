@@ -43,7 +43,7 @@ FOLLOW_NEWEST_RULES = {
 }
 """Their default is the newest rules, as that of a new ledger."""
 
-NEW_NAMES = {"network.state.errors:StorageDamaged"}
+NEW_NAMES = set()
 """Python names that were made public on purpose since the last release."""
 
 
