@@ -13,6 +13,7 @@ Lanes = Mapping[str, Sequence[str]]
 LANES: dict[bool, Lanes] = {
     False: {
         "market": ("tests/market",),
+        "billing": ("tests/market/billing", "tests/market/data", "tests/market/office"),
         "contracts": ("tests/chaincode",),
         "others": ("tests", "examples"),
     },
@@ -69,6 +70,18 @@ CHEAP_CPU_S = 3.0
 UNDIVIDED_LANE = "engines"
 """Its last tests look back on what all the others have done, so its cheap files stay with them."""
 
+TURNS = 8
+"""The optional tests are divided into this many turns, and each CI run begins with one of them.
+
+A turn should take about half of the time that CI has for optional tests.
+"""
+
+LONGEST_FILE_CPU_S = 500.0
+"""A quarter of a turn, because four processes share it. Split a file whose long tests take longer."""
+
+UNMEASURED_CPU_S = 5.0
+"""The time that is assumed for a file that was never measured. Most of these have only quick tests."""
+
 RECENT_S = 4 * 3_600
 """A change is recent if it was committed this long before the newest commit, or later."""
 
@@ -109,8 +122,9 @@ def split_required(groups: Sequence[Group], times_s: Mapping[str, float], releas
     split = [
         Group(name, sorted(chosen.intersection(files)), is_required=True) for name, files in PROMISES.items()
     ]
-    split.append(Group(f"release-{release}", stored, release, is_required=True))
-    split.append(Group("older-releases", stored, f"not {release}"))
+    older = sorted(stored_releases() - {release})
+    split.append(Group(f"release-{release}", stored, f"not ({' or '.join(older)})", is_required=True))
+    split.extend(Group(f"release-{each}", stored, each) for each in older)
     of_promises = {file for group in split for file in group.files}
     for group in groups:
         if group.name == UNDIVIDED_LANE:
@@ -123,35 +137,72 @@ def split_required(groups: Sequence[Group], times_s: Mapping[str, float], releas
     return [group for group in split if group.files]
 
 
+def stored_releases() -> set[str]:
+    """Return the commits of the releases whose data is in `tests/releases`."""
+    return {archive.parent.name for archive in ROOT.glob("tests/releases/*/stored.tar.xz")}
+
+
 def newest_stored_release() -> str:
     """Return the commit of the newest release whose data is in `tests/releases`."""
     from tests.releases.installations import RULES_OF_RELEASE  # needs the packages of the long tests
 
-    return next(
-        commit for commit in reversed(RULES_OF_RELEASE) if (ROOT / "tests/releases" / commit).is_dir()
-    )
+    return next(commit for commit in reversed(RULES_OF_RELEASE) if commit in stored_releases())
 
 
-def changed_first(groups: Sequence[Group], changed_paths: Collection[str], commit: str) -> list[Group]:
-    """Return the required groups, then the tests of the changed folders, and then all others.
+def cpu_s_of(group: Group, times_s: Mapping[str, float]) -> float:
+    """Estimate a group's CPU time. A keyword selects one release's share of the files."""
+    files_s = sum(times_s.get(file, UNMEASURED_CPU_S) for file in group.files)
+    return files_s / len(stored_releases()) if group.keyword else files_s
 
-    The commit decides with which lane each part begins, and with which file each lane begins. Successive
-    commits therefore leave out different tests.
+
+def divide_into_turns(groups: Sequence[Group], times_s: Mapping[str, float]) -> list[list[Group]]:
+    """Divide groups into turns of about equal CPU time. Each turn's longest group comes first."""
+    pieces: list[Group] = []
+    for group in groups:
+        if group.keyword or group.name == UNDIVIDED_LANE:
+            pieces.append(group)
+        else:
+            pieces.extend(group._replace(files=[file]) for file in group.files)
+
+    def cost_s(group: Group) -> float:
+        return cpu_s_of(group, times_s)
+
+    turns: list[dict[str, Group]] = [{} for _ in range(TURNS)]
+    turns_s = [0.0] * TURNS
+    for piece in sorted(pieces, key=cost_s, reverse=True):
+        shortest = turns_s.index(min(turns_s))
+        turns_s[shortest] += cost_s(piece)
+        group = turns[shortest].setdefault(piece.name, piece._replace(files=[]))
+        group.files.extend(piece.files)
+    return [sorted(turn.values(), key=cost_s, reverse=True) for turn in turns]
+
+
+def order_for_deadline(
+    groups: Sequence[Group], times_s: Mapping[str, float], changed_paths: Collection[str], commit: str
+) -> list[Group]:
+    """Return the required groups, one turn, the tests of the changed folders, and then all others.
+
+    The commit chooses the turn, so every file has the same chance, whatever has changed. It also decides with
+    which lane the later parts begin, and with which file each of their lanes begins.
     """
-    turn = int(hashlib.sha256(commit.encode()).hexdigest(), 16)
-    changed_folders = {folder_of_tests(path) for path in changed_paths}
+    draw = int(hashlib.sha256(commit.encode()).hexdigest(), 16)
     always = [group for group in groups if group.is_required]
+    optional = [group for group in groups if not group.is_required]
+    draw, turn_number = divmod(draw, TURNS)
+    turn = divide_into_turns(optional, times_s)[turn_number]
+    in_turn = {(group.name, file) for group in turn for file in group.files}
+    changed_folders = {folder_of_tests(path) for path in changed_paths}
     recent, others = [], []
-    for name, files, keyword, is_required in groups:
-        if is_required:
-            continue
-        near = [file for file in files if PurePosixPath(file).parent in changed_folders]
-        far = [file for file in files if file not in near]
+    for name, files, keyword, _ in optional:
+        remaining = [file for file in files if (name, file) not in in_turn]
+        near = [file for file in remaining if PurePosixPath(file).parent in changed_folders]
+        far = [file for file in remaining if file not in near]
         if near:
-            recent.append(Group(f"{name}-changed", _rotated(near, turn), keyword))
+            recent.append(Group(f"{name}-changed", _rotated(near, draw), keyword))
         if far:
-            others.append(Group(name, _rotated(far, turn), keyword))
-    return always + _rotated(recent, turn) + _rotated(others, turn)
+            others.append(Group(name, _rotated(far, draw), keyword))
+    first = [group._replace(name=f"{group.name}-turn") for group in turn]
+    return always + first + _rotated(recent, draw) + _rotated(others, draw)
 
 
 def folder_of_tests(path: str) -> PurePosixPath:
@@ -178,8 +229,8 @@ def checked_out_version() -> str:
     return f"{commit}-{hashlib.sha256(changes.encode()).hexdigest()[:8]}" if changes else commit
 
 
-def _rotated(items: list[T], turn: int) -> list[T]:
-    start = turn % max(1, len(items))
+def _rotated(items: list[T], draw: int) -> list[T]:
+    start = draw % max(1, len(items))
     return items[start:] + items[:start]
 
 

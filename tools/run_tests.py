@@ -26,10 +26,10 @@ from tools.cpu_times import format_times, load_times, merge_times
 from tools.lanes import (
     LANES,
     Group,
-    changed_first,
     checked_out_version,
     group_by_lane,
     newest_stored_release,
+    order_for_deadline,
     recent_changes,
     split_required,
 )
@@ -262,7 +262,7 @@ def main() -> int:
         type=float,
         default=math.inf,
         metavar="UNIX_TIME",
-        help="begin with the promises, the cheap files and the changed folders, and stop at this time",
+        help="begin with the required tests, one turn and the changed folders, and stop at this time",
     )
     options, for_pytest = parser.parse_known_args()
     if options.write_times and not options.long:
@@ -277,7 +277,7 @@ def main() -> int:
     if has_deadline and options.long:
         groups = split_required(groups, times_s, newest_stored_release())
     if has_deadline:
-        groups = changed_first(groups, recent_changes(), checked_out_version())
+        groups = order_for_deadline(groups, times_s, recent_changes(), checked_out_version())
 
     kind = "long" if options.long else "quick"
     folder = Path("build") / f"tests-{kind}-{platform.python_version()}"
