@@ -32,6 +32,7 @@ LISTED: Final = (
     "invoices/restored.json",
     "invoices/last-run.json",
     "invoices/late-corrections.json",
+    "invoices/decisions.json",
     "invoices/bank/waiting.json",
     "invoices/reminders/*.json",
     "identity/FORMAT",

@@ -33,6 +33,8 @@ QUICK = (
     "tests/market/billing/bills/",
     "tests/market/billing/invoicing/test_corrections.py",
     "tests/market/billing/invoicing/test_home_month.py",
+    "tests/market/billing/invoicing/test_late_changes.py",
+    "tests/market/billing/invoicing/test_late_readings.py",
     "tests/market/billing/invoicing/test_metered_invoices.py",
     "tests/market/billing/invoicing/test_off_ledger_days.py",
     "tests/market/billing/invoicing/test_payment.py",

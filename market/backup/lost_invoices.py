@@ -28,7 +28,8 @@ from market.billing.letters.outbox import MAIL, doubt_unsent
 from market.billing.letters.reminders import REMINDERS
 from market.local_time import local_time
 from market.office.homes.lost_homes import misnamed_homes
-from market.office.invoice_runs.after_restore import of_lost_homes
+from market.office.invoice_runs import late_decisions
+from market.office.invoice_runs.after_restore import end_credit_requests, of_lost_homes
 from market.office.invoice_runs.report import last_run
 from market.town.agenda import INCOMPLETE, WAITS, Duty, agenda
 from market.town.folder import Town
@@ -42,7 +43,9 @@ class Resumed(NamedTuple):
     wait until they are released. `earnings_cents` are earnings that were left in the homes' accounts, and
     that lost invoices may already have paid out. `unknown_homes` have invoices in the copy, but are missing
     from the records. `credits_cents` are the credits in the customers' accounts, by the accounts' homes,
-    which lost invoices may already have set off.
+    which lost invoices may already have set off. `decided_homes` have a late correction that a clerk decided
+    on lost readings or moves, and `lacks_decisions` tells that no copy has brought such decisions.
+    `ended_requests` asked for credits that may have been approved since the backup.
     """
 
     next_number: int
@@ -55,6 +58,9 @@ class Resumed(NamedTuple):
     unknown_homes: tuple[str, ...] = ()
     credits_cents: Mapping[str, int] = MappingProxyType({})
     next_printed: str = ""
+    decided_homes: tuple[str, ...] = ()
+    lacks_decisions: bool = False
+    ended_requests: tuple[int, ...] = ()
 
 
 def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
@@ -95,6 +101,7 @@ def resume(
             problem += "; to use --copy, restore again into a new folder, without --last-invoice"
         raise BackupError(problem)
     found = [] if copy is None else _invoices_in(copy, town, after=own)
+    decisions = [] if copy is None else late_decisions.read_decisions(copy)
     known = max([own, *(each.number for each in found)])
     most_lost = count_lost(town, last_printed, found) if last_printed else 0
     if last_invoice is None:
@@ -114,6 +121,9 @@ def resume(
         )
     unknown = {each.home for each in of_lost_homes(town, found, homes)}
     earnings_cents = _earnings_cents(folder, found) if last_invoice > known else {}
+    with closing(town.records()) as records:  # before the merge, after which no invoice counts as new
+        decided_homes = late_decisions.restore_decisions(town, records, decisions, found)
+        ended_requests = end_credit_requests(records, found, has_lost=last_invoice > known)
     doubt_waiting(folder, copy)
     if copy is not None:
         is_solo = not town.settings.ledger.gateways
@@ -154,6 +164,9 @@ def resume(
         unknown_homes=tuple(sorted(unknown)),
         credits_cents=credits_cents,
         next_printed=next_printed(town, last_invoice + 1, restored_on.year),
+        decided_homes=tuple(decided_homes),
+        lacks_decisions=copy is None or not late_decisions.has_decisions(copy),
+        ended_requests=tuple(ended_requests),
     )
 
 

@@ -28,6 +28,7 @@ from market.billing.invoicing import numbering, terms
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.letters.reminders import read_reminder
 from market.office.invoice_runs.late_corrections import read_late_corrections
+from market.office.invoice_runs.late_decisions import read_decisions
 from market.office.invoice_runs.report import last_run
 from market.tariffs.stored_prices import Stage, StoredPrices
 from market.town.folder import Town
@@ -163,6 +164,7 @@ KINDS: Final = (
     Kind("invoices", r"restored\.json", lambda town, _: numbering.read_gap(town.invoices)),
     Kind("invoices", r"last-run\.json", lambda town, _: last_run(town)),
     Kind("invoices", r"late-corrections\.json", lambda town, _: read_late_corrections(town)),
+    Kind("invoices", r"decisions\.json", lambda town, _: read_decisions(town.invoices)),
     Kind("invoices", r"raised-credit\.json", _json),
     Kind("invoices/issued", r"\d+\.json", _invoice),
     Kind("invoices/reminders", r"\d+\.json", _reminder),

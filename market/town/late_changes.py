@@ -66,14 +66,20 @@ def mark_late(
     *,
     needs_clerk: bool = False,
     move_ins: Container[tuple[str, date]] = (),
+    is_certain: bool = True,
 ) -> None:
-    """Let each home's changed months wait for a clerk, and also those of members who pay for its meter."""
+    """Let each home's changed months wait for a clerk, and also those of members who pay for its meter.
+
+    If it is not certain that a home's own readings have changed, its correction keeps an earlier rule until
+    `review` finds a difference.
+    """
     by_month = defaultdict[date, dict[str, set[date]]](lambda: defaultdict(set))
     for home, days in changed.items():
         for day in days:
             by_month[day.replace(day=1)][home].add(day)
     for month, homes in by_month.items():
         payers = set[str]()
+        with_new_readings = set(homes) if is_certain else set()
         for meter, weights in weights_in(read_weights(town.invoices), month).items():
             for payer in _payers(transaction, weights) if meter in homes else ():
                 homes[payer] |= homes[meter]
@@ -91,6 +97,7 @@ def mark_late(
                 is_move_in=old.is_move_in or (home, month) in move_ins,
                 amounts=None,
                 problem="",
+                keeps_gain=old.keeps_gain and home not in with_new_readings,
             )
             corrections.append(new)
         transaction.put_late_corrections(corrections)

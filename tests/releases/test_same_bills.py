@@ -8,6 +8,9 @@ better plans may move the community price, and that is no change of billing.
 
 Releases up to 0.8.0 rounded half a cent of income towards zero, which was wrong. A new invoice with such an
 amount pays one cent more; none of these has one.
+
+Release 0.9.0 left a home its gain on energy that a late reading no longer showed, which was wrong too.
+`test_late_corrections.py` compares those corrections.
 """
 
 import json

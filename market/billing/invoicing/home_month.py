@@ -56,7 +56,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     returned_nano : takes back what the ledger has moved for such days, and for days that are not the home's
     late_prices_nano : what spot prices add that came after the ledger had billed by a substitute
     corrected_nano : what prices add that were corrected after the ledger had billed
-    late_readings_nano : what readings add, at the tariff, that came after the ledger had closed their days
+    late_readings_nano : what readings add that came after the ledger had closed their days
     settled_nano : takes off the late corrections that a clerk has settled in another way, with their VAT
     discount_nano, shared_fees_nano : the discounts (negative), and the home's shares of the common fees
     other_meters_nano : its shares of common and further meters

@@ -257,6 +257,7 @@ class Issuer:
         if correction.state is not LateState.DONE:
             correction = review(late, before, price, is_due=self.is_due(home, correction.month))
             self.reviewed[home, correction.month] = correction
+            late = replace(late, correction=correction)
         if before is not None:
             return (True, late) if correction.state is LateState.DONE else (False, None)
         if not correction.is_move_in:  # a first invoice does not wait for late readings

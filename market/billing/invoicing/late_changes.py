@@ -1,11 +1,10 @@
 """Price the changes of days whose bills the ledger has closed, and decide whether a run may invoice them.
 
-The home keeps its bill of such a day, with its sharing and its trades. The invoice adds what the new readings
-cost at the tariff, less what the billed readings would cost there. A move needs no price of its own, because
-`off_ledger_days` returns the old tenant's bills, and bills the new tenant by the tariff.
+`late_readings` prices new readings. A move needs no price of its own, because `off_ledger_days` returns the
+old tenant's bills, and bills the new tenant by the tariff.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import date
 from decimal import Decimal
@@ -13,14 +12,13 @@ from enum import StrEnum
 from typing import Final
 
 import msgspec
-import numpy as np
-from msgspec import UNSET
 from msgspec.structs import replace as change
 
 from market.billing.invoicing.corrections import TOTALS, InvoicedMonth
-from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone, with_changed_invoice
+from market.billing.invoicing.home_month import HomeMonth
+from market.billing.invoicing.late_readings import with_readings
 from market.billing.invoicing.off_ledger_days import TariffDay
-from market.tariffs.invoice_lines import NANO_PER_CENT, Delivered, InvoiceLine, invoice_of
+from market.tariffs.invoice_lines import NANO_PER_CENT, InvoiceLine
 from market.tariffs.tariff import Tariff
 
 SETTLED: Final = "Already settled"
@@ -55,6 +53,15 @@ class LateAmounts(msgspec.Struct, frozen=True):
         return LateAmounts(*(getattr(self, name) + sign * getattr(other, name) for name in TOTALS))
 
 
+class RestoredDecision(msgspec.Struct, frozen=True, kw_only=True):
+    """A clerk's decision that a restore has recovered, and that waits for the readings with this digest."""
+
+    state: LateState
+    amounts: LateAmounts | None
+    changes: int
+    readings: str
+
+
 class LateCorrection(msgspec.Struct, frozen=True, kw_only=True):
     """The changes of a home's month that came after the ledger's deadline.
 
@@ -66,6 +73,8 @@ class LateCorrection(msgspec.Struct, frozen=True, kw_only=True):
     is_move_in : whether the home had no day in the month before
     amounts : what the correction adds; None until it is computed, or while `problem` prevents that
     settled : the sum of the amounts that clerks have settled in another way
+    decisions : how often a clerk has confirmed or settled it
+    keeps_gain : whether release 0.9.0 has priced it, which left the home all of its sharing and trades
     """
 
     home: str
@@ -78,6 +87,14 @@ class LateCorrection(msgspec.Struct, frozen=True, kw_only=True):
     amounts: LateAmounts | None = None
     problem: str = ""
     settled: LateAmounts = LateAmounts()
+    decisions: int = 0
+    keeps_gain: bool = False
+    restored: RestoredDecision | None = None
+
+    @property
+    def lacks_changes(self) -> bool:
+        """Whether a restore has lost changes on which a clerk decided, and none has been entered since."""
+        return self.restored is not None and self.changes < self.restored.changes
 
     @property
     def can_be_confirmed(self) -> bool:
@@ -99,7 +116,7 @@ class LateMonth:
     Attributes
     ----------
     readings : the present readings of its days
-    problem : which of its days have no readings
+    problem : which of its days have no readings, or that a restore has lost them
     is_routine : whether the run would invoice or correct this home's month anyway
     """
 
@@ -121,6 +138,23 @@ def review(
     `price` computes the home's month with or without late readings, and `is_due` tells whether the month's
     invoice period is over.
     """
+    if late.correction.keeps_gain:
+        # The earlier rule holds only as long as it leaves nothing to invoice.
+        waiting = change(late.correction, state=LateState.WAITING)
+        unchanged = _review(replace(late, correction=waiting), before, price, is_due=is_due)
+        if unchanged.state is LateState.DONE or unchanged.amounts is None:
+            return unchanged
+        late = replace(late, correction=change(late.correction, keeps_gain=False))
+    return _review(late, before, price, is_due=is_due)
+
+
+def _review(
+    late: LateMonth,
+    before: InvoicedMonth | None,
+    price: Callable[[LateMonth | None], HomeMonth | list[str]],
+    *,
+    is_due: bool,
+) -> LateCorrection:
     correction = late.correction
     now = price(late)
     if late.problem or (isinstance(now, list) and now):
@@ -152,31 +186,10 @@ def _is_on_ledger(correction: LateCorrection, before: InvoicedMonth | None, now:
 
 
 def with_late_readings(tariff: Tariff, month: HomeMonth, late: LateMonth) -> HomeMonth:
-    """Add to a month the changed energy of its days on the ledger, priced by the tariff."""
+    """Add to a month the changed energy of its days on the ledger."""
     if late.correction.needs_clerk:
         month = replace(month, late_days=late.correction.days)
-    billed = month.delivered
-    metered_wh = billed.metered_wh.copy()
-    two_way_wh = billed.billed_two_way_wh.copy()
-    days = {each.day: each for each in month.days}
-    for day, found in late.readings.items():
-        if day not in days or days[day].by_tariff_nano is not None:
-            continue
-        slots = (found.slots.start <= billed.starts_s) & (billed.starts_s < found.slots.stop)
-        registers = found.metered_wh, found.delivered.billed_two_way_wh
-        if not np.array_equal(registers, (metered_wh[slots], two_way_wh[slots])):
-            metered_wh[slots], two_way_wh[slots] = registers
-            days[day] = _day_with_readings(days[day], found)
-    if np.array_equal((metered_wh, two_way_wh), (billed.metered_wh, billed.billed_two_way_wh)):
-        return month
-    delivered = replace(billed, metered_wh=metered_wh, two_way_wh=two_way_wh)
-    invoices = month.invoice, invoice_alone(tariff, delivered), invoice_alone(tariff, billed)
-    charges = _added_lines(*(each.charges for each in invoices))
-    income = _added_lines(*(each.income for each in invoices))
-    invoice = invoice_of(tariff.taxed_as_on(min(days)), charges, income)
-    by_tariff_nano = {**month.by_tariff_nano, **dict(_added_costs(tariff, billed, delivered))}
-    month = replace(month, delivered=delivered, days=tuple(days.values()), by_tariff_nano=by_tariff_nano)
-    return with_changed_invoice(month, replace(invoice, private=month.invoice.private), "late_readings_nano")
+    return with_readings(tariff, month, late.readings, keeps_gain=late.correction.keeps_gain)
 
 
 def less_settled(month: HomeMonth, settled: LateAmounts) -> HomeMonth:
@@ -196,47 +209,3 @@ def less_settled(month: HomeMonth, settled: LateAmounts) -> HomeMonth:
 
 def _settled_line(part: str, cents: int) -> list[InvoiceLine]:
     return [InvoiceLine(part, SETTLED, Decimal(0), "", None, -cents * NANO_PER_CENT, -cents)] if cents else []
-
-
-def _added_lines(
-    billed: Sequence[InvoiceLine], added: Sequence[InvoiceLine], removed: Sequence[InvoiceLine]
-) -> list[InvoiceLine]:
-    """Add and subtract quantities and amounts of the lines that have the same name, price and days."""
-    lines = dict[InvoiceLine, InvoiceLine]()
-    for sign, group in ((1, billed), (1, added), (-1, removed)):
-        for line in group:
-            empty = replace(line, quantity=Decimal(0), amount_nano=0, cents=0)
-            known = lines.get(empty, empty)
-            quantity = known.quantity + sign * line.quantity
-            amount_nano = known.amount_nano + sign * line.amount_nano
-            lines[empty] = replace(known, quantity=quantity, amount_nano=amount_nano)
-    return [line for line in lines.values() if line.quantity or line.amount_nano]
-
-
-def _added_costs(tariff: Tariff, old: Delivered, new: Delivered) -> Iterator[tuple[int, int]]:
-    """Yield the start of each slot whose cost changes, with that change in nano."""
-    prices = tariff.prices(old.starts_s)
-    costs_nano = (new.import_wh - old.import_wh) * prices.utility
-    costs_nano -= (new.export_wh - old.export_wh) * prices.feed_in
-    for start_s, nano in zip(old.starts_s.tolist(), costs_nano.tolist(), strict=True):
-        if nano:
-            yield start_s, nano
-
-
-def _day_with_readings(billed: DayFigures, found: TariffDay) -> DayFigures:
-    """Return a day's figures with new readings; it shows no more shared energy than the meter counted."""
-    import_wh = int(found.delivered.import_wh.sum())
-    export_wh = int(found.delivered.export_wh.sum())
-    from_neighbours_wh = min(billed.from_neighbours_wh, import_wh)
-    to_neighbours_wh = min(billed.to_neighbours_wh, export_wh)
-    return change(
-        billed,
-        metered_wh=import_wh - export_wh,
-        from_neighbours_wh=from_neighbours_wh,
-        to_neighbours_wh=to_neighbours_wh,
-        from_utility_wh=import_wh - from_neighbours_wh,
-        to_utility_wh=export_wh - to_neighbours_wh,
-        two_way_wh=int(found.delivered.billed_two_way_wh.sum()) or UNSET,
-        estimated=found.estimated,
-        signed=UNSET,
-    )

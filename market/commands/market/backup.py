@@ -324,6 +324,14 @@ def _resumed(resumed: "Resumed") -> Iterator[str]:
     if resumed.copied:
         yield f"{resumed.copied} invoices are back from the copy; hand in no bank file that the bank has had"
         yield "before the next run, repeat later meter files, moves and prices; else it corrects them back"
+    if resumed.decided_homes:
+        homes = _all(resumed.decided_homes)
+        yield f"decisions on late corrections are back; repeat the late readings or moves of: {homes}"
+    if resumed.lacks_decisions:
+        yield "if a late correction was marked as settled after the backup, mark it again; do not confirm it"
+    if resumed.ended_requests:
+        numbers = _all(resumed.ended_requests)
+        yield f"requests for credits that may have been granted are rejected; ask again if not: {numbers}"
     if resumed.unknown_homes:
         homes = _all(resumed.unknown_homes)
         yield f"enter again, with their moves, the homes that the copy has and the backup lacks: {homes}"

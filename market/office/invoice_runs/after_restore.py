@@ -7,10 +7,13 @@ from msgspec.structs import replace
 
 from market.billing.customers import Customers
 from market.billing.invoicing.corrections import standing_of
-from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.issuer import Issuer
 from market.billing.invoicing.numbering import Gap
 from market.billing.invoicing.terms import InvoiceTerms
+from market.office.approval_requests.actions import Credit
+from market.office.approval_requests.store import close_request, waiting_requests
+from market.office.changes.change_log import author_of
 from market.office.invoice_runs.months import TownMonth
 from market.town.folder import Town
 from market.town.records import Records
@@ -55,6 +58,20 @@ def of_lost_homes(town: Town, issued: Iterable[IssuedInvoice], homes: Container[
     Erased homes are not included. They are recognised by their key folder, which erasure leaves in place.
     """
     return [each for each in issued if each.home not in homes and not (town.keys / each.home).exists()]
+
+
+def end_credit_requests(records: Records, copied: Iterable[IssuedInvoice], *, has_lost: bool) -> list[int]:
+    """Reject the requests for credits that a `copied` or lost document may have granted, and return them.
+
+    The backup still has them as waiting, and a second approval would write a second credit note.
+    """
+    credited = {each.home for each in copied if each.kind is DocumentKind.CREDIT}
+    ended = []
+    for request in waiting_requests(records):
+        if isinstance(request.action, Credit) and (has_lost or request.action.home in credited):
+            close_request(records, author_of(""), request, "rejected")
+            ended.append(request.number)
+    return ended
 
 
 def before_lost_moves(lost: Sequence[IssuedInvoice], records: Records, month: date) -> dict[str, list[str]]:

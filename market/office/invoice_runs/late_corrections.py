@@ -23,11 +23,13 @@ from market.billing.bills.key import BillingError
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.late_changes import LateAmounts, LateCorrection, LateMonth, LateState
 from market.billing.invoicing.months import name_days
+from market.billing.invoicing.numbering import require_resumed
 from market.billing.invoicing.off_ledger_days import TariffDay
 from market.households.readings import Reading
 from market.office.approval_requests.actions import ConfirmedCorrections, LateDecision, SettledCorrections
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.changes.change_log import log_action
+from market.office.invoice_runs.late_decisions import LOST_CHANGES, store_decisions
 from market.office.invoice_runs.report import ask_for_run
 from market.town.folder import Town
 from market.town.late_changes import mark_late
@@ -111,7 +113,7 @@ def mark_again(town: Town, records: Records, day: date) -> None:
             for home, each in transaction.late_corrections(day.replace(day=1)).items()
             if day in each.days and each.state is not LateState.CONFIRMED
         }
-        mark_late(town, transaction, changed)
+        mark_late(town, transaction, changed, is_certain=False)
 
 
 def unmark(records: Records, day: date) -> None:
@@ -146,6 +148,8 @@ def read_late_months(
             else:
                 missing.append(day)
         problem = f"{name_days(missing)[0]}: {NO_READINGS}" if missing else ""
+        if corrections[home].lacks_changes:
+            problem = LOST_CHANGES
         found[home] = LateMonth(corrections[home], readings, problem, home in routine)
     return found
 
@@ -210,6 +214,7 @@ def preview_of(corrections: Sequence[LateCorrection]) -> Preview:
 
 def decide(town: Town, records: Records, action: LateDecision, by: ChangeAuthor, *, write: bool) -> Preview:
     """Return the amounts of a decision; with `write`, store it. May raise `BillingError`."""
+    require_resumed(town.invoices)  # a copy of the invoices may still bring this decision
     is_settled = isinstance(action, SettledCorrections)
     wanted = set(action.months)
     chosen = [each for each in records.open_corrections() if (each.home, each.month) in wanted]
@@ -220,21 +225,22 @@ def decide(town: Town, records: Records, action: LateDecision, by: ChangeAuthor,
         records.require_writable()
         if town.invoices.is_dir():
             ask_for_run(town)  # first, so that a crash leaves no confirmed amount without a run
-        stored = records.replace_corrections((each, _decided(each, is_settled=is_settled)) for each in chosen)
-        for each in stored:
+        pairs = [(each, _decided(each, is_settled=is_settled)) for each in chosen]
+        if not store_decisions(town, records, pairs):
+            raise BillingError(HAS_CHANGED)
+        for each in chosen:
             texts = {
                 "late_correction": "settled" if is_settled else "confirmed",
                 "changed_days": ", ".join(name_days(each.days)),
                 "amount": money(preview_of([each]).lines[0].cents),
             }
             log_action(records, by, ChangeSubject.DOCUMENT, each.home, {}, texts)
-        if len(stored) < len(chosen):
-            raise BillingError(HAS_CHANGED)
     return preview_of(chosen)
 
 
 def _decided(correction: LateCorrection, *, is_settled: bool) -> LateCorrection:
+    decided = replace(correction, needs_clerk=True, decisions=correction.decisions + 1, restored=None)
     if not is_settled:
-        return replace(correction, state=LateState.CONFIRMED, needs_clerk=True)
+        return replace(decided, state=LateState.CONFIRMED)
     settled = correction.settled.plus(correction.amounts or LateAmounts())
-    return replace(correction, state=LateState.DONE, needs_clerk=True, settled=settled, problem="")
+    return replace(decided, state=LateState.DONE, settled=settled, problem="")

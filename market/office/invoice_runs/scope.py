@@ -14,6 +14,7 @@ from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import Gap, require_resumed
 from market.billing.invoicing.terms import InvoiceTerms, read_terms
 from market.households.household import Household
+from market.office.invoice_runs.late_decisions import apply_restored_decisions
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.old_months import OldMonths, find_old_months
 from market.office.invoice_runs.report import RunReport
@@ -78,6 +79,7 @@ async def choose_months(
             {*months, *months_to_correct(town.path, last.today, last.through), *_reweighted(folder, last)}
         )
     gap = require_resumed(folder)
+    await asyncio.to_thread(apply_restored_decisions, town, office.records)
     late = office.records.open_corrections()
     since = min({months[0], *_months_to_review(late, through)})
     issued = await asyncio.to_thread(read_issued, folder, since=since)

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from datetime import date
 
 import msgspec
+from msgspec.structs import replace
 from sqlalchemy import ColumnElement, Connection, select
 
 from market.billing.invoicing.late_changes import LateCorrection, LateState
@@ -63,4 +64,15 @@ def _of_month(month: date) -> ColumnElement[bool]:
 
 def _select(connection: Connection, *conditions: ColumnElement[bool]) -> list[LateCorrection]:
     asked = select(late_corrections.c.correction).where(*conditions).order_by(*late_corrections.primary_key)
-    return [msgspec.json.decode(row, type=LateCorrection) for row in connection.scalars(asked)]
+    return list(map(_decode, connection.scalars(asked)))
+
+
+def _decode(row: bytes) -> LateCorrection:
+    fields = msgspec.json.decode(row)
+    correction = msgspec.convert(fields, LateCorrection)
+    if "keeps_gain" in fields:
+        return correction
+    # Release 0.9.0 has written this row. An amount that still waits for a clerk is computed again.
+    amounts = None if correction.state is LateState.WAITING else correction.amounts
+    keeps_gain = correction.state is LateState.DONE or correction.needs_clerk
+    return replace(correction, amounts=amounts, keeps_gain=keeps_gain)

@@ -1,6 +1,6 @@
 """Changes after the ledger's deadline wait for a clerk, and are then invoiced once; on a real ledger."""
 
-from contextlib import asynccontextmanager, closing
+from contextlib import closing
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from fractions import Fraction
@@ -8,141 +8,47 @@ from fractions import Fraction
 import pytest
 
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.late_changes import NOT_INVOICED, LateCorrection
 from market.billing.invoicing.meter_weights import MeterWeights, add_weights
 from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Language, Wording
 from market.households.household import Household
-from market.office.approvals.service import GuardedDocumentDesk
-from market.office.customers.lookup import customers_of
 from market.office.homes.moves import MeterChange, Move, change_meter, move
 from market.office.invoice_runs.late_corrections import (
     add_late_correction,
     choose,
-    decision_on,
     mark_outdated,
     marked_homes,
-    matching,
-    preview_of,
 )
-from market.office.invoice_runs.months import InvoiceRunContext
-from market.office.invoice_runs.plan import price_late_corrections
-from market.office.invoice_runs.run import write_run
 from market.service.duties.erasure import erase_due
-from market.town.agenda import DONE, Duty, Event
 from market.town.late_changes import mark_late
 from market.town.proofs import latest_invoice
-from market.town.readings.file_import import take_file
+from tests.market.office.invoice_runs.late_clerk import AUGUST, DECEMBER, JUNE, SECOND, clerk_on
 from tests.market.service.duties.invoiced_month import CUSTOMERS
-from tests.market.service.town import FIRST, ZONE, make_town, morning_after, opened, start_s
+from tests.market.service.town import FIRST, ZONE, make_town, start_s
 
 pytestmark = pytest.mark.long
 
-JUNE = FIRST.replace(day=1)
-SECOND = FIRST + timedelta(days=1)
-METERS = {"ann": "AT1", "bob": "AT2", "sun": "AT3"}
-NOON_WH = {"AT1": 2_000, "AT2": 1_000, "AT3": -4_000}
-"""The meters count nothing in other hours. A kWh then costs 20 cents and 4 of VAT, and feed-in earns 6."""
-
-AUGUST, DECEMBER = date(2024, 8, 20), date(2024, 12, 10)
-"""June is closed on both days. In August a run looks at it anyway, and in December it does not."""
-
-
-class Clerk:
-    """Works in a market whose three homes have shared energy on two days of June."""
-
-    def __init__(self, market):
-        self.market = market
-        self.town = market.town
-        self.records = market.records
-
-    @property
-    def office(self):
-        now_s = int(self.market.clock.seconds())
-        return InvoiceRunContext(
-            self.town, self.records, self.market.utility, self.market.member("bank"), now_s
-        )
-
-    def hand_in(self, day, **noon_wh):
-        rows = [
-            f"{day}T{hour:02d}:00+01:00,{meter},{max(wh, 0) * (hour == 12)},{max(-wh, 0) * (hour == 12)}"
-            for meter, wh in noon_wh.items()
-            for hour in range(24)
-        ]
-        file = self.town.path.parent / "meters.csv"
-        file.write_text("\n".join(["slot_start,home_id,import_wh,export_wh", *rows]))
-        return take_file(self.town, self.records, file)
-
-    async def go_to(self, day):
-        """Do a day's morning, as a service that has run all the time."""
-        at_s = start_s(day - timedelta(days=1)) + 8 * 3_600
-        self.records.note(Event(at_s, Duty.BILL, at_s, at_s), DONE, "")
-        await morning_after(self.market, day - timedelta(days=1))
-
-    async def invoice(self):
-        """Write a run, and return what its documents ask for, by home."""
-        self.run = await write_run(self.office)
-        assert len({each.home for each in self.run.invoices}) == len(self.run.invoices)
-        return {each.home: each.asked_cents for each in self.run.invoices}
-
-    async def waiting(self):
-        """Return the amount of each open correction, or why it has none."""
-        await price_late_corrections(self.office, customers_of(self.town, self.records), date(2024, 7, 1))
-        return {
-            each.home: each.problem or each.amounts.total_cents for each in self.records.open_corrections()
-        }
-
-    def decide(self, *homes, is_settled=False):
-        chosen = choose(matching(self.records.open_corrections(), homes, ""), is_settled=is_settled)
-        desk = GuardedDocumentDesk(self.town, self.records, self.office.today)
-        desk.decide_late(decision_on(chosen, is_settled=is_settled), preview_of(chosen).digest)
-
-    def latest(self, home):
-        return [each for each in read_issued(self.town.invoices) if each.home == home][-1]
-
-
-@asynccontextmanager
-async def clerk_on(folder, today, *, is_yearly=False):
-    homes = [Household(home=home, meter=meter, since=FIRST, until=SECOND) for home, meter in METERS.items()]
-    town = make_town(folder / "town", homes)
-    (town.path / "customers.yaml").write_text(
-        f"{CUSTOMERS}  sun: {{name: Sam Sun}}\n  cleo: {{name: Cleo Berg}}\n"
-    )
-    town.invoices.mkdir()
-    async with opened(town) as market:
-        clerk = Clerk(market)
-        if is_yearly:
-            market.records.change_household("ann", until=None)
-            GuardedDocumentDesk(town, market.records, FIRST).set_terms("ann", "year", 0, write=True)
-        for day in (FIRST, SECOND):
-            clerk.hand_in(day, **NOON_WH)
-            await morning_after(market, day)
-        await clerk.go_to(date(2024, 7, 5))
-        await clerk.invoice()
-        for _ in range(2):  # the first run after a pause looks at June again
-            await clerk.go_to(today)
-            await clerk.invoice()
-        yield clerk
-
 
 @pytest.mark.parametrize("today", [AUGUST, DECEMBER])
-async def test_late_readings_are_priced_by_the_tariff_and_invoiced_once_a_clerk_confirms(tmp_path, today):
+async def test_late_readings_are_invoiced_once_a_clerk_confirms(tmp_path, today):
     async with clerk_on(tmp_path, today) as clerk:
         before = clerk.latest("ann")
         imported = clerk.hand_in(FIRST, AT1=-1_000, AT2=1_000, AT3=-5_000)
         assert "closed, of ann (2024-06-02), sun (2024-06-02); a clerk" in imported.warnings[-1]
-        assert await clerk.waiting() == {"ann": -2 * 24 - 6, "sun": -6}
+        # Each day has cost Ann 28 cents after her rebate. She gets one day back, and 6 cents for feed-in.
+        assert before.invoice.total_cents == 2 * 28
+        assert await clerk.waiting() == {"ann": -34, "sun": -6}
         await clerk.go_to(today + timedelta(days=1))
         assert await clerk.invoice() == {}
-        assert "ann, 2024-06: a late correction of -0.54 waits for a clerk" in clerk.run.warnings
+        assert "ann, 2024-06: a late correction of -0.34 waits for a clerk" in clerk.run.warnings
 
         clerk.decide("ann")
-        assert await clerk.invoice() == {"ann": -54}
+        assert await clerk.invoice() == {"ann": -34}
         assert await clerk.invoice() == {}
         assert await clerk.waiting() == {"sun": -6}
         correction = clerk.latest("ann")
-        assert correction.rebate_nano == before.rebate_nano > 0
+        assert correction.rebate_nano == before.rebate_nano / 2
         assert correction.payment.ledger_nano == 0
         assert abs(correction.reconciliation.rounding_nano) <= 10**7
         assert [day.metered_wh for day in correction.days] == [-1_000, 2_000]
@@ -155,9 +61,9 @@ async def test_late_readings_are_priced_by_the_tariff_and_invoiced_once_a_clerk_
             FIRST, AT1=2_000, AT3=-6_000
         )  # this takes back one change, and overtakes a confirmation
         assert await clerk.invoice() == {}
-        assert await clerk.waiting() == {"ann": 54, "sun": -12}
+        assert await clerk.waiting() == {"ann": 34, "sun": -12}
         clerk.decide()
-        assert await clerk.invoice() == {"ann": 54, "sun": -12}
+        assert await clerk.invoice() == {"ann": 34, "sun": -12}
         assert clerk.records.open_corrections() == []
         with pytest.raises(BillingError, match="decided already"):
             clerk.decide()
