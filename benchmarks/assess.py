@@ -14,7 +14,7 @@ from pathlib import Path
 import pyarrow as pa
 from pyarrow import csv
 
-from tests.market.replay.monthly_files import ZONE, write_town
+from tests.market.assessment.monthly_files import ZONE, write_town
 
 
 def parsing_cpu_s(files: list[Path]) -> float:

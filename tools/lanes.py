@@ -30,7 +30,7 @@ LANES: dict[bool, Lanes] = {
         "engines": ("tests/conformance",),
         "ledgers": ("tests/network",),
         "loadtest": ("tests/loadtest",),
-        "replay": ("tests/market/replay",),
+        "replay": ("tests/market/assessment", "tests/market/replay"),
         "pages": ("tests/docs",),
         "consortium": ("tests/network/consortium",),
         "operation": ("tests/deploy", "tests/market/backup"),

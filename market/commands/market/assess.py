@@ -19,7 +19,7 @@ from market.tariffs.files import read_tariff
 from wattloom.terminal import AsJson, fail, require_folder, show_json, show_progress, show_table, tell, warn
 
 if TYPE_CHECKING:
-    from market.replay.assessment.report import Assessment
+    from market.assessment.report import Assessment
 
 PROGRESS_EVERY_S = 10
 SHOWN_FILE_WARNINGS = 5
@@ -105,10 +105,10 @@ def assess(
     spare_collector()
     with show_progress() as shown, shown.repeating(PROGRESS_EVERY_S), ExitStack() as stack:
         shown.begin(f"reading {_in_words(file)}")
-        from market.replay.assessment.cautions import GENERATED_HOMES
-        from market.replay.assessment.customers import read_customers
-        from market.replay.assessment.files import MeterFiles, are_small, list_files
-        from market.replay.assessment.report import assess_files, write_report
+        from market.assessment.cautions import GENERATED_HOMES
+        from market.assessment.customers import read_customers
+        from market.assessment.files import MeterFiles, are_small, list_files
+        from market.assessment.report import assess_files, write_report
 
         if file:
             files = list_files(file, but=[*own_files, *lists])

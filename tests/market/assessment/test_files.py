@@ -18,13 +18,13 @@ import pyarrow as pa
 import pytest
 from pyarrow import csv, parquet
 
+from market.assessment import files
+from market.assessment.files import MeterFiles, list_files, read_months
+from market.assessment.workers import Workers, describe_progress
 from market.data.curves.recording import Answers
 from market.data.large import parsing
 from market.data.tables import large_tables, table
 from market.data.tables.table import DataError, Unclear
-from market.replay.assessment import files
-from market.replay.assessment.files import MeterFiles, list_files, read_months
-from market.replay.assessment.workers import Workers, describe_progress
 
 VIENNA = ZoneInfo("Europe/Vienna")
 HEADER = "meter,start,import_kwh,export_kwh"

@@ -7,13 +7,13 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from market.assessment.readings import MeterReadings, PairedSlots
 from market.data.large.parsing import MAX_HOMES
 from market.data.meter_ids import ungrouped
 from market.data.tables.table import DataError
 from market.office.cells import CellProblem, read_id
 from market.office.customers.home_cells import read_connection_kw
 from market.office.customers.home_table import HomeTable, NoHomeTable, Row, read_home_table
-from market.replay.assessment.readings import MeterReadings, PairedSlots
 
 METER_COLUMNS: Final = ("meter", "feed_in_meter")
 TOTAL_LABELS: Final = ("total", "totals", "sum", "summe", "gesamt", "gesamtergebnis")

@@ -9,6 +9,10 @@ from tempfile import TemporaryDirectory, mkdtemp
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
+from market.assessment.customers import CustomerList, Pairing, WantedMeters, pair_meters
+from market.assessment.readings import MeterReadings, store_readings
+from market.assessment.selection import FEWEST_HOMES, Selection, select_months
+from market.assessment.workers import Workers
 from market.data.curves.misreads import unused_meaning_warning
 from market.data.curves.recording import Answers
 from market.data.large.checking import Reader, Summary
@@ -18,10 +22,6 @@ from market.data.meter_file import NO_ANSWERS
 from market.data.meter_ids import ByMeter, ungrouped
 from market.data.tables.table import DataError, reading
 from market.local_time import local_time
-from market.replay.assessment.customers import CustomerList, Pairing, WantedMeters, pair_meters
-from market.replay.assessment.readings import MeterReadings, store_readings
-from market.replay.assessment.selection import FEWEST_HOMES, Selection, select_months
-from market.replay.assessment.workers import Workers
 from wattloom import DAY_S
 
 FEW_BYTES: Final = 20_000_000

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from market.assessment.workers import Workers
 from market.data.curves.quality import Quality
 from market.data.large.checking import Piece, Summary
 from market.data.large.joining import JoinedHome, join_pieces
@@ -18,7 +19,6 @@ from market.data.large.shelf import Shelf, load_bucket, writing_temporary
 from market.data.meter_days import slots_of
 from market.data.tables.table import DataError
 from market.local_time import Ints, SlotCalendar, day_start_s
-from market.replay.assessment.workers import Workers
 
 SLOT_LENGTHS_S: Final = (900, 1_800, 3_600)
 SLOT_BYTES: Final = 8

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 import msgspec
 import numpy as np
 
+from market.assessment.invoices import Outcome
 from market.local_time import Ints
-from market.replay.assessment.invoices import Outcome
 from market.tariffs.charges import CENT_PER_KWH, EnergyFrom
 from market.tariffs.invoice_lines import rated_lines
 from market.tariffs.tariff import Tariff

@@ -7,14 +7,14 @@ from typing import Final
 
 import numpy as np
 
+from market.assessment.customers import CustomerList
+from market.assessment.files import Readings
+from market.assessment.invoices import Outcome
+from market.assessment.prices import shareable_wh
+from market.assessment.readings import MeterReadings
 from market.data.curves.recording import read_options
 from market.data.meter_file import NO_REGISTERS
 from market.local_time import local_time
-from market.replay.assessment.customers import CustomerList
-from market.replay.assessment.files import Readings
-from market.replay.assessment.invoices import Outcome
-from market.replay.assessment.prices import shareable_wh
-from market.replay.assessment.readings import MeterReadings
 from market.tariffs.cautions import Caution, cannot_pay, sharing_cautions
 from market.tariffs.mistakes import doubts, spot_unit_doubts
 from market.tariffs.tariff import Tariff

@@ -12,12 +12,9 @@ from typing import Final
 
 import msgspec
 
-from market.data.large.checking import MAX_WARNINGS
-from market.office.customers.home_table import write_table
-from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
-from market.replay.assessment import plots
-from market.replay.assessment.cases import simulate_cases
-from market.replay.assessment.cautions import (
+from market.assessment import plots
+from market.assessment.cases import simulate_cases
+from market.assessment.cautions import (
     EXAMPLE_PRICES,
     GRID_GAINS,
     likely_producers,
@@ -26,11 +23,14 @@ from market.replay.assessment.cautions import (
     tariff_cautions,
     without_options,
 )
-from market.replay.assessment.figures import CaseFigures, figures_of
-from market.replay.assessment.files import MeterFiles, Readings, read_months
-from market.replay.assessment.prices import MeanPrices, mean_prices
-from market.replay.assessment.simulation import TODAY
-from market.replay.assessment.workers import Workers
+from market.assessment.figures import CaseFigures, figures_of
+from market.assessment.files import MeterFiles, Readings, read_months
+from market.assessment.prices import MeanPrices, mean_prices
+from market.assessment.simulation import TODAY
+from market.assessment.workers import Workers
+from market.data.large.checking import MAX_WARNINGS
+from market.office.customers.home_table import write_table
+from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
 from market.replay.town import replay_settings, replay_tariff
 from market.tariffs.cautions import Caution
 from market.tariffs.files import read_tariff

@@ -10,11 +10,11 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
+from market.assessment.invoices import Outcome
+from market.assessment.months import StoredMonth
+from market.assessment.simulation import KINDS, Simulation
+from market.assessment.workers import Workers
 from market.data.large.parsing import Progress
-from market.replay.assessment.invoices import Outcome
-from market.replay.assessment.months import StoredMonth
-from market.replay.assessment.simulation import KINDS, Simulation
-from market.replay.assessment.workers import Workers
 
 FEW_HOME_DAYS: Final = 20_000
 """With fewer days of homes and no batteries, starting worker processes takes longer than the work itself."""

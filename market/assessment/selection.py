@@ -10,12 +10,12 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from market.assessment.months import Mask, StoredMonth
+from market.assessment.readings import MeterReadings, PairedSlots, Period, StoredSlots
+from market.assessment.workers import Workers
 from market.data.large.parsing import Progress
 from market.data.large.shelf import writing_temporary
 from market.data.tables.table import DataError
-from market.replay.assessment.months import Mask, StoredMonth
-from market.replay.assessment.readings import MeterReadings, PairedSlots, Period, StoredSlots
-from market.replay.assessment.workers import Workers
 from market.replay.result import by_month
 from market.replay.town import DAYS_BEFORE
 

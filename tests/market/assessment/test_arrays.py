@@ -8,11 +8,11 @@ from zoneinfo import ZoneInfo
 import numpy as np
 import pytest
 
+from market.assessment.batteries import BatteryMarket
+from market.assessment.months import Month
+from market.assessment.simulation import KINDS, TODAY, Simulation
 from market.billing.invoicing.home_month import bill_month, invoice_alone
 from market.local_time import SlotCalendar
-from market.replay.assessment.batteries import BatteryMarket
-from market.replay.assessment.months import Month
-from market.replay.assessment.simulation import KINDS, TODAY, Simulation
 from market.replay.town import DAYS_BEFORE
 from market.tariffs.invoice_lines import make_invoice
 

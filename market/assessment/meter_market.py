@@ -15,11 +15,11 @@ from market.agents.forecast.book_prices import expected_levels, level_of, sessio
 from market.agents.forecast.forecasts import LOAD_DAYS
 from market.agents.forecast.meter_only import MeterDay, expected_sums_kwh, scenarios_wh
 from market.agents.orders.ladder import Bidders, orders_of
+from market.assessment.months import Month
 from market.homes.checks import FloatArray
 from market.households.household import Household
 from market.local_time import Ints, day_start_s
 from market.replay.array_books import ClearedBook, clear_book
-from market.replay.assessment.months import Month
 from market.replay.town import START_HOUR, connection_kw_for
 from market.service.duties.registration import usual_mandate
 from market.tariffs.tariff import Tariff

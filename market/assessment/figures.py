@@ -11,8 +11,8 @@ import msgspec
 import numpy as np
 
 from market.agents.forecast.forecasts import by_clock
+from market.assessment.invoices import Outcome
 from market.local_time import Ints, local_time
-from market.replay.assessment.invoices import Outcome
 from market.tariffs.invoice_lines import cents_adding_up, to_cents
 from market.units import WH_PER_KWH
 

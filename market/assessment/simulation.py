@@ -11,12 +11,12 @@ import numpy as np
 from chaincode.metering.by_meter import NO_TRADE, HomeSlot
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import Period
+from market.assessment.invoices import MonthInvoices, Outcome
+from market.assessment.meter_market import MeterMarket
+from market.assessment.months import Month, StoredMonth
 from market.billing.bills.array_bills import in_blocks, map_arrays, period_terms, sum_up_arrays
 from market.billing.bills.itemised import itemise_homes
 from market.local_time import Ints
-from market.replay.assessment.invoices import MonthInvoices, Outcome
-from market.replay.assessment.meter_market import MeterMarket
-from market.replay.assessment.months import Month, StoredMonth
 from market.replay.periods import planned_period
 from market.replay.town import replay_settings, replay_tariff
 from market.town.settings import MarketKind
@@ -64,7 +64,7 @@ class Simulation:
 
     def _with_batteries(self, month: Month, kind: MarketKind, on_day: Callable[[], None]) -> list[Outcome]:
         # Only batteries need the solver, which takes seconds to import.
-        from market.replay.assessment.batteries import BatteryMarket
+        from market.assessment.batteries import BatteryMarket
 
         market = BatteryMarket(month, self.tariff, kind, self.battery_kwh, self.folder / kind)
         alone, in_market = MonthInvoices(month, market.tariff), MonthInvoices(month, market.tariff)

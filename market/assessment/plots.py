@@ -6,9 +6,9 @@ from typing import Final
 import numpy as np
 from matplotlib.axes import Axes
 
+from market.assessment.figures import CaseFigures
+from market.assessment.simulation import BATTERIES_ALONE, KINDS, TODAY
 from market.pages import ALONE, INK, MAX_NAMED_HOMES, SUN, TRADING, hour_axis, slot_middles, text_label
-from market.replay.assessment.figures import CaseFigures
-from market.replay.assessment.simulation import BATTERIES_ALONE, KINDS, TODAY
 from wattloom import DAY_S
 
 Cases = Mapping[str, CaseFigures]

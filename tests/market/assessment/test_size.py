@@ -5,7 +5,7 @@ import json
 import pytest
 
 from market.commands.market.assess import assess
-from tests.market.replay.monthly_files import write_town
+from tests.market.assessment.monthly_files import write_town
 
 pytestmark = pytest.mark.long
 

@@ -10,12 +10,12 @@ from typing import NamedTuple
 
 import numpy as np
 
+from market.assessment.months import Month
+from market.assessment.workers import AssessmentFailed
 from market.billing.bills.exact_array import NARROW
 from market.billing.bills.itemised import ItemisedBills
 from market.billing.invoicing.home_month import neighbours_amounts
 from market.local_time import Ints
-from market.replay.assessment.months import Month
-from market.replay.assessment.workers import AssessmentFailed
 from market.tariffs.charges import ChargePart, EnergyFrom
 from market.tariffs.invoice_lines import (
     INCOME,
