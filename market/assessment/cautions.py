@@ -1,6 +1,5 @@
 """The reasons to doubt an assessment. Its first page shows each finding, and the command adds the remedy."""
 
-import re
 from collections.abc import Iterator, Sequence
 from datetime import date
 from typing import Final
@@ -32,8 +31,6 @@ LEAST_IMPORT_SHARE: Final = 0.02
 """A meter imports almost nothing below this share of its export, or below `LEAST_IMPORT_WH_A_DAY`."""
 UNPAID_SHARE: Final = 0.25
 """There is a caution if sharing cannot pay for more than this share of the energy that could be shared."""
-OPTION_ADVICE: Final = re.compile(r";[^;]*\s(--\w|`wattloom)[^;]*")
-"""A clause of a warning that names an option or a command."""
 NAMED_ITEMS: Final = 3
 
 
@@ -135,11 +132,6 @@ def _imports_almost_nothing(meter: MeterReadings) -> bool:
     days = int(np.count_nonzero(meter.readings))
     least_wh = max(LEAST_IMPORT_WH_A_DAY * days, LEAST_IMPORT_SHARE * meter.export_wh)
     return meter.import_wh < min(least_wh, meter.export_wh)
-
-
-def without_options(warning: str) -> str:
-    """Remove the advice that names an option or a command, which a board cannot act on."""
-    return OPTION_ADVICE.sub("", warning)
 
 
 def _counted(names: Sequence[str]) -> str:

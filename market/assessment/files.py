@@ -1,6 +1,6 @@
 """Find and read the meter files of an assessment, and refuse too many homes or days."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import tzinfo
 from functools import partial
@@ -13,8 +13,8 @@ from market.assessment.customers import CustomerList, Pairing, WantedMeters, pai
 from market.assessment.readings import MeterReadings, store_readings
 from market.assessment.selection import FEWEST_HOMES, Selection, select_months
 from market.assessment.workers import Workers
-from market.data.curves.misreads import unused_meaning_warning
 from market.data.curves.recording import Answers
+from market.data.findings import WarningKind
 from market.data.large.checking import Reader, Summary
 from market.data.large.parsing import MAX_DAYS, MAX_HOMES, TOO_MANY_DAYS, TOO_MANY_HOMES
 from market.data.large.shelf import Shelf
@@ -30,8 +30,6 @@ BATCHES_PER_TASK: Final = 8
 BYTES_PER_BUCKET: Final = 2_000_000
 """All readings of a bucket's meters are in memory at once, and a file may be compressed a hundredfold."""
 MAX_BUCKETS: Final = 1_024
-USE_IN_DOUBT: Final = " is read as use, but "
-"""The reader's warnings about use that may be generation have these words, and begin with the meter ID."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +72,6 @@ def read_months(given: MeterFiles, zone: tzinfo | None, scratch: Path, workers: 
     reader = Reader(given.answers, connections_kw, zone, scratch, pieces, buckets)
     summary = _read_files(given.files, reader, workers, wanted)
     unwanted = sorted(meter for meter in summary.meters if meter not in wanted)
-    _forget_warnings_of_option(summary, set(ignored).intersection(unwanted))
     # A file without a clock change shows only an offset from UTC.
     zone = zone or max(summary.zones.values(), key=lambda each: isinstance(each, ZoneInfo))
     is_small = are_small(given.files)
@@ -85,7 +82,8 @@ def read_months(given: MeterFiles, zone: tzinfo | None, scratch: Path, workers: 
         pairing = pair_meters(meters, wanted)
         if given.customers and len(pairing.homes) < FEWEST_HOMES:
             raise _unmatched(given.customers, summary)
-        _forget_explained_warnings(summary, unwanted, pairing.feed_in_meters.values())
+        not_use = {*unwanted, *pairing.feed_in_meters.values()}
+        summary.drop_warnings(lambda each: each.kind is WarningKind.SOLAR_AS_USE and each.home in not_use)
         unlisted = list(filter(wanted.is_unlisted, unwanted))
         selection = select_months(
             given.source,
@@ -100,29 +98,15 @@ def read_months(given: MeterFiles, zone: tzinfo | None, scratch: Path, workers: 
     return Readings(summary, pairing.homes, selection, pairing, unwanted, unlisted)
 
 
-def _forget_explained_warnings(summary: Summary, unwanted: Iterable[str], feed_ins: Iterable[str]) -> None:
-    """Remove the warnings that a meter's use looks like solar power, unless its energy does count as use."""
-    explained = {*unwanted, *feed_ins}
-    summary.warnings = {
-        (file, text): None
-        for file, text in summary.warnings
-        if USE_IN_DOUBT not in text or text.partition(": ")[0] not in explained
-    }
-
-
 def _export_remedy(summary: Summary, customers: CustomerList | None, unlisted: Sequence[str]) -> str:
     """Say where the export may be, in case that no home has any."""
     if customers and unlisted:
         return f"the customer list lacks meters such as {unlisted[0]}; {customers.pairing_remedy()}"
-    if doubt := next((text for _, text in summary.warnings if USE_IN_DOUBT in text), None):
+    if doubt := next(
+        (each.text for _, each in summary.warnings if each.kind is WarningKind.SOLAR_AS_USE), None
+    ):
         return f"{doubt}, or pair export meters in the column feed_in_meter of a list for --customers"
     return "include the export of your solar homes; `wattloom readings check` shows how the file is read"
-
-
-def _forget_warnings_of_option(summary: Summary, meters: Collection[str]) -> None:
-    """Remove the reader's warning that `--read METER=ignore` has no effect, which knows only columns."""
-    void = set(map(unused_meaning_warning, meters))
-    summary.warnings = {(file, text): None for file, text in summary.warnings if text not in void}
 
 
 def _unmatched(customers: CustomerList, summary: Summary) -> DataError:

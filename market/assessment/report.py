@@ -21,13 +21,13 @@ from market.assessment.cautions import (
     price_cautions,
     reading_cautions,
     tariff_cautions,
-    without_options,
 )
 from market.assessment.figures import CaseFigures, figures_of
 from market.assessment.files import MeterFiles, Readings, read_months
 from market.assessment.prices import MeanPrices, mean_prices
 from market.assessment.simulation import TODAY
 from market.assessment.workers import Workers
+from market.data.findings import FileWarning
 from market.data.large.checking import MAX_WARNINGS
 from market.office.customers.home_table import write_table
 from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
@@ -62,6 +62,7 @@ class Assessment(msgspec.Struct, frozen=True, kw_only=True):
     solar_homes : the number of homes that export energy on any day of the files
     import_kwh, export_kwh : the totals of all homes on the assessed days, as they are billed today
     cautions, findings : reasons to doubt the whole result, with their remedies and without
+    file_warnings, file_findings : doubts about single files and meters, with their options and without
     feed_in_meters : the feed-in meters that the customer list has paired, by their home's main meter
     meters_left_out : those that are not in the customer list, or that the user has said to ignore
     likely_producers : the homes that import almost nothing
@@ -89,6 +90,7 @@ class Assessment(msgspec.Struct, frozen=True, kw_only=True):
     cautions: list[str]
     findings: list[str]
     file_warnings: list[str]
+    file_findings: list[str]
     days_left_out: list[DaysLeftOut]
     homes_left_out: dict[str, str]
     feed_in_meters: dict[str, str]
@@ -146,6 +148,7 @@ def assess_files(
     export_wh = billed_two_way_wh + sum(int(month.export_wh.sum()) for month in outcomes[TODAY])
     homes = [home for home in readings.meters if home.meter in selection.days_by_home]
     is_one_file = len(given.files) == 1
+    file_warnings = _file_warnings(readings, is_one_file=is_one_file)
     return Assessment(
         file=given.files[0].name
         if is_one_file
@@ -170,7 +173,8 @@ def assess_files(
         readings_used_percent=_used_percent(readings),
         cautions=[str(caution) for caution in found],
         findings=[caution.finding for caution in found],
-        file_warnings=_file_warnings(readings, is_one_file=is_one_file),
+        file_warnings=[warning.text for warning in file_warnings],
+        file_findings=[warning.finding for warning in file_warnings],
         days_left_out=_joined(selection.days_left_out),
         homes_left_out=selection.homes_left_out,
         feed_in_meters=readings.pairing.feed_in_meters,
@@ -197,20 +201,24 @@ def _read_as(readings: Readings) -> str:
     return ", ".join(parts)
 
 
-def _file_warnings(readings: Readings, *, is_one_file: bool) -> list[str]:
+def _file_warnings(readings: Readings, *, is_one_file: bool) -> list[FileWarning]:
     summary = readings.summary
     warnings = [
-        f"{reason.file.name} does not count: {reason.within_file()}" for reason in summary.skipped_files
+        FileWarning(f"{reason.file.name} does not count: {reason.within_file()}")
+        for reason in summary.skipped_files
     ]
-    warnings += [text if is_one_file else f"{file.name}: {text}" for file, text in summary.warnings]
+    for file, warning in summary.warnings:
+        warnings.append(warning if is_one_file else warning._replace(text=f"{file.name}: {warning.text}"))
     warnings += [
-        f"{meter.fault.file.name}: {meter.fault.within_file()}; this costs {meter.meter} no assessed day"
+        FileWarning(
+            f"{meter.fault.file.name}: {meter.fault.within_file()}; this costs {meter.meter} no assessed day"
+        )
         for meter in readings.meters
         if meter.fault and meter.meter not in readings.selection.homes_left_out
     ]
     if len(warnings) < MAX_WARNINGS:
         return warnings
-    return [*warnings[:MAX_WARNINGS], f"Only the first {MAX_WARNINGS:,} warnings are listed."]
+    return [*warnings[:MAX_WARNINGS], FileWarning(f"Only the first {MAX_WARNINGS:,} warnings are listed.")]
 
 
 def _joined(reasons: Mapping[date, str]) -> list[DaysLeftOut]:
@@ -229,7 +237,7 @@ def write_report(assessment: Assessment, page: Path) -> None:
         plot.__name__: as_svg(draw_figure(assessment.cases, plot, panel_inches=SMALL_PANEL_INCHES))
         for plot in (plots.savings_by_home, plots.savings_by_month, plots.mean_day, plots.daily_peaks)
     }
-    html = render_page(TEMPLATE, report=assessment, pictures=pictures, without_options=without_options)
+    html = render_page(TEMPLATE, report=assessment, pictures=pictures)
     page.write_text(html, encoding="utf-8")
     indent = 2 if assessment.homes <= MAX_INDENTED_HOMES else -1
     as_json = msgspec.json.format(msgspec.json.encode(assessment), indent=indent)

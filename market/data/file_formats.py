@@ -12,6 +12,7 @@ from market.data.curves.late_times import nearest_minute_s
 from market.data.curves.misreads import doubt_file
 from market.data.curves.recording import Answers, Recording, read_options
 from market.data.curves.series import STEPS_S, shown_label
+from market.data.findings import WarningKind
 from market.data.meter_table.layouts import OPEN, ColumnRole, Meaning, read_meaning
 from market.data.meter_table.part_names import PartName, other_medium, read_part_name
 from market.data.meter_table.reader import record_table
@@ -174,7 +175,7 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
             or "EDIFACT" in reason.problem
             or REPORTS.named in reason.part
         ):
-            findings.warn(f"{reason.part} does not count: {reason.problem}")
+            findings.warn(f"{reason.part} does not count: {reason.problem}", WarningKind.NOT_COUNTED)
 
 
 def _names(part: FilePart) -> tuple[str, ...]:
@@ -200,7 +201,8 @@ def _unwanted(recording: Recording, part: FilePart, said: Meaning | None) -> str
     medium, is_sure = other_medium(part.name)
     if medium and not is_sure:
         remedy = f"if it is electricity, give {read_options(part.name, 'energy')[0]}"
-        recording.findings.warn(f"{part.name} does not count, because its name says {medium}; {remedy}")
+        text = f"{part.name} does not count, because its name says {medium}"
+        recording.findings.warn(text, WarningKind.NOT_COUNTED, advice=remedy)
     return NOT_ELECTRICITY * bool(medium)
 
 

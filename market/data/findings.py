@@ -21,11 +21,41 @@ class Finding(NamedTuple):
     detail: str
 
 
+class WarningKind(StrEnum):
+    """What a warning is about. Code decides by this kind, and never by a warning's text."""
+
+    CLOCK = "clock"
+    DIRECTION = "direction"
+    DOUBLE_COUNT = "double count"
+    HIGH_POWER = "high power"
+    NOT_COUNTED = "not counted"
+    SOLAR_AS_USE = "solar as use"
+    UNUSED_MEANING = "unused meaning"
+    UNUSED_OPTION = "unused option"
+    OTHER = "other"
+
+
 class FileWarning(NamedTuple):
-    """A warning about values that were accepted; `home` is empty if it concerns the whole file."""
+    """A warning about values that were accepted.
+
+    Attributes
+    ----------
+    text : the whole warning, which ends with its `advice`
+    home : empty if it concerns the whole file
+    name : for `UNUSED_MEANING`, the name in the `--read` option
+    advice : the clause that offers an option; empty if there is none
+    """
 
     text: str
     home: str = ""
+    kind: WarningKind = WarningKind.OTHER
+    name: str = ""
+    advice: str = ""
+
+    @property
+    def finding(self) -> str:
+        """The text without its advice, for readers who do not run the command."""
+        return self.text.removesuffix(f"; {self.advice}") if self.advice else self.text
 
 
 @dataclass(slots=True)
@@ -65,6 +95,15 @@ class FileFindings:
         """Record a question that the user must answer."""
         self._entries[subject] = Finding(subject, Treatment.ASKED, question)
 
-    def warn(self, text: str, *, home: str = "") -> None:
-        """Add a warning; `text` is a whole sentence that names its home itself."""
-        self._warnings[FileWarning(text, home)] = None
+    def warn(
+        self,
+        text: str,
+        kind: WarningKind = WarningKind.OTHER,
+        *,
+        home: str = "",
+        name: str = "",
+        advice: str = "",
+    ) -> None:
+        """Add a warning; `text` is a whole sentence that names its home itself, and `advice` is appended."""
+        whole = f"{text}; {advice}" if advice else text
+        self._warnings[FileWarning(whole, home, kind, name, advice)] = None

@@ -167,7 +167,8 @@ def _generated_homes() -> Iterator[Path]:
 
 def _show_warnings(assessment: "Assessment") -> None:
     # A warning that offers an option can change the amounts, and the page does not show its option.
-    answerable = [warning for warning in assessment.file_warnings if " --" in warning]
+    pairs = zip(assessment.file_warnings, assessment.file_findings, strict=True)
+    answerable = [warning for warning, finding in pairs if warning != finding]
     for warning in (*assessment.cautions, *answerable[:SHOWN_FILE_WARNINGS]):
         warn(warning)
     if assessment.homes_left_out or assessment.file_warnings:

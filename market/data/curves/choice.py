@@ -12,7 +12,7 @@ from market.data.curves.double_counts import is_repeat, warn_of_double_counts
 from market.data.curves.meter_sides import Sides, sides_of, warn_of_mixed_sides
 from market.data.curves.misreads import doubt_directions
 from market.data.curves.recording import HOME_COLUMNS, RawSeries, Recording, read_options
-from market.data.findings import Treatment
+from market.data.findings import Treatment, WarningKind
 from market.data.meter_table.words import Name
 
 SAME_SUM = 0.02
@@ -63,7 +63,7 @@ def choose_series(recording: Recording, *, across_homes: bool = True) -> None:
         key: each for key, each in recording.series.items() if each.name is None or id(each) in counted
     }
     for home in homes.keys() - used if not recording.questions else ():
-        recording.findings.warn(f"{home} has no values, and is left out", home=home)
+        recording.findings.warn(f"{home} has no values, and is left out", WarningKind.NOT_COUNTED, home=home)
 
 
 def _name(raw: RawSeries) -> Name:

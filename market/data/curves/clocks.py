@@ -9,6 +9,7 @@ import numpy as np
 
 from market.data.columns import Label
 from market.data.curves.recording import NO_OFFSET, RawSeries, Recording
+from market.data.findings import WarningKind
 from market.data.tables.zones import Times, both_offsets_s, civil_times, is_shuffled
 from market.local_time import Ints, fixed_offset, time_zone
 from wattloom import DAY_S
@@ -108,7 +109,8 @@ def doubt_repeated_hour(recording: Recording, raw: RawSeries, at_s: Ints) -> Non
             recording.findings.warn(
                 "the clock repeats an hour in autumn, and the order of the rows does not show which is "
                 "earlier; the values of these two hours may be swapped; export the rows in the order of "
-                "time, or with offsets from UTC"
+                "time, or with offsets from UTC",
+                WarningKind.CLOCK,
             )
             return
 

@@ -7,6 +7,7 @@ from itertools import combinations
 import numpy as np
 
 from market.data.curves.recording import RawSeries, Recording
+from market.data.findings import WarningKind
 from market.homes.checks import FloatArray
 
 MAX_COMPARED = 12
@@ -40,7 +41,9 @@ def warn_of_double_counts(recording: Recording, series: Sequence[RawSeries]) -> 
         if is_repeat(one, other) or (are_added and _may_include(one, other)):
             problem = f"{one.subject} and {other.subject} both count, but may hold the same energy"
             remedy = "if one includes the other, ignore one of them"
-            recording.findings.warn(f"{one.home}: {problem}; {remedy}", home=one.home)
+            recording.findings.warn(
+                f"{one.home}: {problem}; {remedy}", WarningKind.DOUBLE_COUNT, home=one.home
+            )
 
 
 def _may_include(one: RawSeries, other: RawSeries) -> bool:

@@ -119,9 +119,8 @@ def warn_of_mixed_sides(recording: Recording, series: Sequence[RawSeries]) -> No
         replaced = register if read_name(ignored).channel is register.channel else behind
         remedy = f"read {ignored} in place of {replaced.label}"
     option = read_options(behind.label, f"{role}, register")[0]
-    recording.findings.warn(
-        f"{use.home}: {problem}; {effect}; {remedy}; if both are registers, give {option}", home=use.home
-    )
+    text = f"{use.home}: {problem}; {effect}; {remedy}"
+    recording.findings.warn(text, home=use.home, advice=f"if both are registers, give {option}")
 
 
 def _is_import_beside_generation(use: RawSeries, generation: RawSeries, *, has_other_side: bool) -> bool:

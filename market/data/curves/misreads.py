@@ -12,6 +12,7 @@ from market.data.curves.sunlight import (
     DayProfile,
     day_profile,
 )
+from market.data.findings import WarningKind
 from market.data.meter_table.part_names import other_medium, suggested
 from market.data.meter_table.words import read_name
 
@@ -110,8 +111,9 @@ def _doubt_given_direction(recording: Recording, raw: RawSeries, series: Sequenc
         if 2 * sums[NIGHT_HOURS].sum() > sums[NOON_HOURS].sum() > 0 and recording.zone:
             as_use, as_generation = read_options(raw.home_answer, "use", "generation")
             problem = f"{raw.subject} is read as generation by the layout, but has much energy at night"
+            advice = f"say which is true: {as_use}, or {as_generation}"
             recording.findings.warn(
-                f"{raw.home}: {problem}; say which is true: {as_use}, or {as_generation}", home=raw.home
+                f"{raw.home}: {problem}", WarningKind.DIRECTION, home=raw.home, advice=advice
             )
 
 
@@ -120,7 +122,7 @@ def _doubt_sign(recording: Recording, raw: RawSeries) -> None:
     if raw.channel is Channel.LOAD and _solar_sign(day_profile([raw], recording.zone), DARK_SHARE):
         problem = f"the positive values of {raw.subject} are read as use, but look like solar power"
         remedy = "if they are feed-in, reverse the signs in the file"
-        recording.findings.warn(f"{raw.home}: {problem}; {remedy}", home=raw.home)
+        recording.findings.warn(f"{raw.home}: {problem}; {remedy}", WarningKind.DIRECTION, home=raw.home)
 
 
 def _doubt_answered_use(recording: Recording, raw: RawSeries, series: Sequence[RawSeries]) -> None:
@@ -143,24 +145,20 @@ def _warn_of_use(recording: Recording, raw: RawSeries, problem: str, *, is_whole
     name = raw.label
     if is_whole_home:
         name = _answer_name(recording, raw, is_alone=not recording.is_one_of_several)
-    remedy = f"if it is generation, give {read_options(name, 'generation')[0]}"
+    text = f"{raw.home}: {raw.subject} is read as use, but {problem}"
+    advice = f"if it is generation, give {read_options(name, 'generation')[0]}"
     if any(other.label == name and other.home != raw.home for other in recording.series.values()):
-        remedy = "if it is generation, correct this home's rows"  # the option would change the other homes
-    recording.findings.warn(
-        f"{raw.home}: {raw.subject} is read as use, but {problem}; {remedy}", home=raw.home
-    )
-
-
-def unused_meaning_warning(name: str) -> str:
-    """Return the warning about a `--read` option that matches nothing."""
-    return f"--read {name}: no column, kind of row or part has this name"
+        text += "; if it is generation, correct this home's rows"
+        advice = ""  # the option would change the other homes
+    recording.findings.warn(text, WarningKind.SOLAR_AS_USE, home=raw.home, advice=advice)
 
 
 def doubt_file(recording: Recording) -> None:
     """Warn about options without effect, and about a file name that contradicts the content."""
     for name in recording.meanings:
         if name not in recording.used_meanings:
-            recording.findings.warn(unused_meaning_warning(name))
+            text = f"--read {name}: no column, kind of row or part has this name"
+            recording.findings.warn(text, WarningKind.UNUSED_MEANING, name=name)
     series = [each for each in recording.series.values() if each.channel in (Channel.LOAD, Channel.PV)]
     if not series:
         return
@@ -179,9 +177,8 @@ def _check_direction_option(recording: Recording, series: Sequence[RawSeries]) -
     if other is None:
         return
     warning = f"--direction {direction} has no effect, because the file states its directions"
-    if other.name:
-        warning += f"; to overrule it, give {read_options(other.label, direction)[0]}"
-    recording.findings.warn(warning)
+    advice = f"to overrule it, give {read_options(other.label, direction)[0]}" if other.name else ""
+    recording.findings.warn(warning, WarningKind.UNUSED_OPTION, advice=advice)
 
 
 def _check_unit_option(recording: Recording, series: Sequence[RawSeries]) -> None:
@@ -190,17 +187,17 @@ def _check_unit_option(recording: Recording, series: Sequence[RawSeries]) -> Non
         return
     first = series[0]
     warning = f"--unit {unit} has no effect, because the file states {first.unit}"
-    if first.name:
-        role = "use" if first.channel is Channel.LOAD else "generation"
-        warning += f"; to overrule it, give {read_options(first.column, f'{role}, {unit}')[0]}"
-    recording.findings.warn(warning)
+    role = "use" if first.channel is Channel.LOAD else "generation"
+    advice = f"to overrule it, give {read_options(first.column, f'{role}, {unit}')[0]}" if first.name else ""
+    recording.findings.warn(warning, WarningKind.UNUSED_OPTION, advice=advice)
 
 
 def _check_counter_options(recording: Recording, series: Sequence[RawSeries]) -> None:
     counters = {each.column for each in series if each.counter}
     for column in recording.given.counter:
         if column not in counters:
-            recording.findings.warn(f"--counter {column} has no effect: no column that counts has this name")
+            text = f"--counter {column} has no effect: no column that counts has this name"
+            recording.findings.warn(text, WarningKind.UNUSED_OPTION)
 
 
 def _check_file_name(recording: Recording, series: Sequence[RawSeries]) -> None:
@@ -215,6 +212,5 @@ def _check_file_name(recording: Recording, series: Sequence[RawSeries]) -> None:
         warn(f"the file's name says {medium}, but it is read as electricity; if it is that, rename it")
     elif suggested(name) == {Channel.PV} and channels == {Channel.LOAD} and not recording.given.direction:
         option = read_options(first.label, "generation")[0]
-        warn(
-            f"the file's name speaks of generation, but it is read as use; if it is generation, give {option}"
-        )
+        text = "the file's name speaks of generation, but it is read as use"
+        warn(text, WarningKind.DIRECTION, advice=f"if it is generation, give {option}")

@@ -15,6 +15,7 @@ import numpy as np
 from market.data.columns import Channel, Unit
 from market.data.curves.recording import NET_DIRECTION, RawSeries, Recording, read_options
 from market.data.curves.series import TimeSeries
+from market.data.findings import WarningKind
 from market.data.tables.table import DataError
 from market.local_time import Ints, day_start_s, local_time
 from wattloom.errors import WattloomError
@@ -35,8 +36,6 @@ HIGHEST_RATING_KW = 100.0
 """A higher PV rating is assumed to be in W, unless the connection or the generation supports it."""
 COUNTED = 12
 """A series that rises in this many intervals of a day, and never falls, is a running total."""
-RUNNING_TOTAL = "a running total, not energy per interval"
-"""How the question about such a column ends. The catalogue of translations needs its whole text."""
 MAX_IN_WHOLE_KWH = 100.0
 """A day of whole numbers above this many kWh is assumed to be in Wh, if the connection is unknown."""
 
@@ -108,14 +107,16 @@ def check_power(
             fault.home_id = home
             raise fault
         if peak_kw > connection_kw:
-            recording.findings.warn(f"line {line}: {beyond}; check the value and the connection", home=home)
+            text = f"line {line}: {beyond}; check the value and the connection"
+            recording.findings.warn(text, WarningKind.HIGH_POWER, home=home)
     elif peak_kw > max(HOUSE_KW, (pv_kw or 0.0) * PV_OVER_RATING):
         say_it = f"if it is right, give the home's connection: --connection-kw {home}=KW"
         usual_kw = float(np.median(series.values[series.values > 0])) * 3600 / series.step_s
         most_kw = min(LARGEST_CONNECTION_KW, max(SPIKE_KW, SPIKE_OVER_USUAL * usual_kw))
         if peak_kw > most_kw and home not in recording.specified:
             raise recording.fail(line, column, has, f"correct the value, or {by_unit}; {say_it}")
-        recording.findings.warn(f"line {line}: {has}, more than a house has; {say_it}", home=home)
+        text = f"line {line}: {has}, more than a house has"
+        recording.findings.warn(text, WarningKind.HIGH_POWER, home=home, advice=say_it)
 
 
 def _net_option(raw: RawSeries) -> str:
@@ -147,7 +148,9 @@ def check_meaning(
     if (grows := (np.minimum.reduceat(changes, firsts) >= 0) & (rises >= COUNTED)).any():
         line = int(series.lines[known[firsts[grows.argmax()]]])
         problem = f"{raw.home} never falls all day: a running total, not energy per interval"
-        raise recording.ask(line, raw.column, problem, f"--counter {shlex.quote(raw.column)}")
+        question = recording.ask(line, raw.column, problem, f"--counter {shlex.quote(raw.column)}")
+        question.concerns_one_day = True
+        raise question
     if connection_kw is not None or recording.states_connections or raw.unit is not Unit.KWH:
         return
     if not (large := np.add.reduceat(values, firsts) > MAX_IN_WHOLE_KWH).any():

@@ -2,7 +2,7 @@
 
 import zlib
 from collections import Counter
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import tzinfo
 from itertools import chain
@@ -15,11 +15,11 @@ import numpy as np
 from market.data.columns import Label
 from market.data.curves.choice import choose_series
 from market.data.curves.clocks import instants, zone_of
-from market.data.curves.misreads import doubt_file, unused_meaning_warning
-from market.data.curves.plausibility import RUNNING_TOTAL
+from market.data.curves.misreads import doubt_file
 from market.data.curves.quality import UNREADABLE
 from market.data.curves.recording import Answers, RawSeries, Recording
 from market.data.curves.series import TimeSeries
+from market.data.findings import FileWarning, WarningKind
 from market.data.large.parsing import HomeBatch, Progress, parse_file
 from market.data.large.shelf import Shelf
 from market.data.meter_file import MeteredHome, check_home, energy_of, format_in_words, require_series
@@ -60,7 +60,7 @@ class Summary:
     meters, usable_meters : all IDs, and those that have any checked readings
     first, last : when the first reading begins and the last one ends
     skipped_files : why some files do not count
-    warnings : the first `MAX_WARNINGS`, as pairs of a file and a text
+    warnings : the first `MAX_WARNINGS`, as pairs of a file and a warning
     used_meanings : the names in `--read` options that any of the files has
     """
 
@@ -72,7 +72,7 @@ class Summary:
     first: Edge | None = None
     last: Edge | None = None
     skipped_files: list[DataError] = field(default_factory=list)
-    warnings: dict[tuple[Path, str], None] = field(default_factory=dict)
+    warnings: dict[tuple[Path, FileWarning], None] = field(default_factory=dict)
     used_meanings: set[str] = field(default_factory=set)
     first_fault: DataError | None = None
     repeats: int = 0
@@ -90,11 +90,17 @@ class Summary:
         self.skipped_files += other.skipped_files
         self.warnings |= dict.fromkeys(list(other.warnings)[: MAX_WARNINGS - len(self.warnings)])
         self.used_meanings |= other.used_meanings
-        if void := set(map(unused_meaning_warning, self.used_meanings)):
-            self.warnings = {warning: None for warning in self.warnings if warning[1] not in void}
+        if self.used_meanings:
+            self.drop_warnings(
+                lambda each: each.kind is WarningKind.UNUSED_MEANING and each.name in self.used_meanings
+            )
         self.first_fault = self.first_fault or other.first_fault
         self.repeats += other.repeats
         self.may_be_behind_meter |= other.may_be_behind_meter
+
+    def drop_warnings(self, is_void: Callable[[FileWarning], bool]) -> None:
+        """Remove the warnings that other files, or the customer list, have explained."""
+        self.warnings = {(file, warning): None for file, warning in self.warnings if not is_void(warning)}
 
     def cover(self, first: Edge, last: Edge) -> None:
         """Extend the time that the files cover."""
@@ -189,7 +195,7 @@ class Reader:
     def _finish(self, recording: Recording, pieces: Mapping[str, Piece]) -> Summary:
         """Shelve the pieces and the faults of a recording's homes, and summarise them."""
         file = recording.file
-        summary = Summary(warnings={(file, warning.text): None for warning in recording.findings.warnings})
+        summary = Summary(warnings={(file, warning): None for warning in recording.findings.warnings})
         # An assessment leaves out the meters that `--read` ignores.
         ignored = {name for name, said in recording.meanings.items() if said.lower().startswith("ignore")}
         summary.used_meanings = recording.used_meanings | (ignored & pieces.keys())
@@ -260,7 +266,7 @@ class _HomeCheck:
         self.registers.clear()
         cell_days = [self._days_of(raw) for raw in self.series]
         days = np.unique(np.concatenate([each[0] for each in cell_days])).tolist()
-        is_question = isinstance(fault, Unclear) and not fault.problem.endswith(RUNNING_TOTAL)
+        is_question = isinstance(fault, Unclear) and not fault.concerns_one_day
         is_question &= all(fault is not raw.fault for raw in self.series)
         readings, rejected = ([], days) if is_question else self._search(days, cell_days)
         return piece._replace(readings=readings, rejected_days=rejected, fault=fault if rejected else None)

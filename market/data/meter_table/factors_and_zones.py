@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 
 from market.data.curves.recording import Recording
-from market.data.findings import FileFindings
+from market.data.findings import FileFindings, WarningKind
 from market.data.meter_table.header import Header
 from market.data.meter_table.words import fold
 from market.data.tables.times import TimeColumns, named_zone
@@ -74,7 +74,8 @@ def follow_stated_zone(recording: Recording, header: Header, columns: TimeColumn
         if found is None:
             if assumed and not LOCAL.search(fold(text)):
                 recording.findings.warn(
-                    f"line {line}: time zone {text!r} is unknown; times are read in {assumed}"
+                    f"line {line}: time zone {text!r} is unknown; times are read in {assumed}",
+                    WarningKind.CLOCK,
                 )
             continue
         name, is_whole = found
@@ -88,7 +89,8 @@ def follow_stated_zone(recording: Recording, header: Header, columns: TimeColumn
                 )
                 raise recording.fail(line, None, problem, remedy)
             recording.findings.warn(
-                f"line {line}: times are read in {name} as stated, not in the layout's {assumed}"
+                f"line {line}: times are read in {name} as stated, not in the layout's {assumed}",
+                WarningKind.CLOCK,
             )
             assumed = None
         if is_whole:
@@ -112,6 +114,7 @@ def _follow_column(recording: Recording, line: int, text: str, stated: StatedZon
         raise recording.fail(line, text, problem, "give that one with --time-zone, or correct the name")
     if stated.is_fixed and said != assumed:
         recording.findings.warn(
-            f"column {text}: times are read in {recording.zone}, with summer time; "
-            f"if they have none, give --time-zone={stated.name}"
+            f"column {text}: times are read in {recording.zone}, with summer time",
+            WarningKind.CLOCK,
+            advice=f"if they have none, give --time-zone={stated.name}",
         )

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from market.data.columns import Channel, FlowDirection
 from market.data.curves.recording import HOME_COLUMNS, NET_DIRECTION, Recording, read_options
+from market.data.findings import WarningKind
 from market.data.meter_table.header import Header
 from market.data.meter_table.layouts import ColumnRole, Meaning, key_for, read_meaning
 from market.data.meter_table.roles import Roles, ValueColumn, described_name
@@ -131,9 +132,8 @@ class Meanings:
                 return False
             findings.ignored(column.subject, "numbers without a unit of energy")
             warning = f"column {column.label} holds numbers of unknown meaning, which do not count"
-            findings.warn(
-                f"{warning}; give {HOME_COLUMNS}" if self._recording.may_have_home_columns else warning
-            )
+            advice = f"give {HOME_COLUMNS}" if self._recording.may_have_home_columns else ""
+            findings.warn(warning, WarningKind.NOT_COUNTED, advice=advice)
             return False
         if self._has_energy and _is_derived(name) and not name.unknown:
             findings.ignored(column.subject, "a counter or power beside the energy of each interval")
@@ -145,7 +145,8 @@ class Meanings:
         others = {each.name.unknown for each in self._energy if each.name.channel and not each.name.net}
         is_named_apart = column.name.unknown and all(others) and column.name.unknown not in others
         if is_named_apart and self._recording.may_have_home_columns:
-            self._recording.findings.warn(f"column {column.label} does not count; give {HOME_COLUMNS}")
+            text = f"column {column.label} does not count"
+            self._recording.findings.warn(text, WarningKind.NOT_COUNTED, advice=f"give {HOME_COLUMNS}")
 
     def _source(
         self, column: ValueColumn, kinds: tuple[str, ...], unit: str, line: int, home: str
@@ -265,7 +266,8 @@ class Meanings:
             if not column.described:
                 return "has another direction than the title above it, or the name of its part"
             self._recording.findings.warn(
-                f"column {column.label} is read as described, against the title above it"
+                f"column {column.label} is read as described, against the title above it",
+                WarningKind.DIRECTION,
             )
         if is_open and not column.described and (other := self._against(name)):
             return f"has another direction than {other}"
@@ -284,12 +286,14 @@ class Meanings:
             return replace(name, directions=self._titles.whole.directions)
         if said:
             if other := self._against(Name(directions=DIRECTIONS[said])):
-                self._recording.findings.warn(f"column {column.label} is read as {said}, against {other}")
+                text = f"column {column.label} is read as {said}, against {other}"
+                self._recording.findings.warn(text, WarningKind.DIRECTION)
             is_assumed = self._recording.given.direction is None and not layout.home_columns
             for label in self._roles.possible_kinds[:MAX_OFFERED]:
                 option = read_options(label, ColumnRole.KIND)[0]
+                advice = f"if column {label} names their direction, give {option}"
                 self._recording.findings.warn(
-                    f"all rows are read as {said}; if column {label} names their direction, give {option}"
+                    f"all rows are read as {said}", WarningKind.DIRECTION, advice=advice
                 )
             is_answer = self._recording.given.direction is not None or self._recording.has_own_layout
             is_net = name.net or said is FlowDirection.NET

@@ -6,6 +6,7 @@ from itertools import chain, islice
 
 from market.data.columns import Channel
 from market.data.curves.recording import Recording
+from market.data.findings import WarningKind
 from market.data.meter_table.factors_and_zones import follow_stated_zone
 from market.data.meter_table.header import Header, find_header
 from market.data.meter_table.layouts import Meaning
@@ -105,7 +106,8 @@ def _choose_time_label(recording: Recording, times: RowTimes) -> None:
     given = recording.given.label
     if given and times.label not in (None, given):
         outcome = "has no effect, because" if times.is_certain else "is followed, although"
-        recording.findings.warn(f"--label {given} {outcome} the file says that times name the {times.label}")
+        text = f"--label {given} {outcome} the file says that times name the {times.label}"
+        recording.findings.warn(text, WarningKind.CLOCK)
 
 
 def _no_values_error(recording: Recording, header: Header) -> NoReadings:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from market.data.columns import Channel
 from market.data.curves.recording import Recording
+from market.data.findings import WarningKind
 from market.data.meter_table.factors_and_zones import names_factor, warn_of_factors
 from market.data.meter_table.header import Header
 from market.data.meter_table.layouts import ColumnRole, Meaning
@@ -285,7 +286,8 @@ class Columns:
             return None
         looks_like_energy = (name.unit and not name.unit.is_power) or self._home_columns
         if looks_like_energy and name.other == NO_ENERGY:  # as in max_load_kwh
-            self._recording.findings.warn(f"column {self._labels[at]} does not count: {other}")
+            text = f"column {self._labels[at]} does not count: {other}"
+            self._recording.findings.warn(text, WarningKind.NOT_COUNTED)
         return Meaning(ColumnRole.IGNORE, remark=other)
 
     def _energy_unless_ignored(self, sample: _Sample) -> Meaning:

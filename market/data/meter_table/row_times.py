@@ -14,6 +14,7 @@ from market.data.curves.clocks import ZONE_OPTION
 from market.data.curves.late_times import nearest_minute_s
 from market.data.curves.recording import NO_OFFSET, Recording
 from market.data.curves.series import STEPS_S
+from market.data.findings import WarningKind
 from market.data.meter_table.header import Header
 from market.data.meter_table.time_columns import header_times, no_intervals
 from market.data.tables.coded import Coded, row_keys
@@ -115,9 +116,10 @@ class RowTimes:
             name = self._header.names[self.start[-1]]
             problem = "00:00 may be the start or the end of its date; it is read as the start"
             remedy = "if it is the end, write it as 24:00"
-            if label is None:
-                remedy = f"{remedy}; if all times are starts, give --label start"
-            self._recording.findings.warn(f"column {name}: {problem}; {remedy}")
+            advice = "if all times are starts, give --label start" if label is None else ""
+            self._recording.findings.warn(
+                f"column {name}: {problem}; {remedy}", WarningKind.CLOCK, advice=advice
+            )
 
     def fault(self, line: int, cells: Sequence[str]) -> DataError:
         """Return the error that explains why a row's time is invalid."""

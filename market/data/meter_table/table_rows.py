@@ -9,6 +9,7 @@ import numpy.typing as npt
 
 from market.data.columns import Channel, Value
 from market.data.curves.recording import NO_OFFSET, Recording
+from market.data.findings import WarningKind
 from market.data.meter_table.cells import Cells, Memo
 from market.data.meter_table.header import Header
 from market.data.meter_table.meanings import Meanings, ValueSource
@@ -182,7 +183,8 @@ class RowReader:
         if SUMS.fullmatch(cell.lower()):
             self._recording.findings.ignored(f"rows of {cell}", "the sum of the homes")
             self._recording.findings.warn(
-                f"rows of {cell!r} are taken for the sum of the homes, and do not count"
+                f"rows of {cell!r} are taken for the sum of the homes, and do not count",
+                WarningKind.NOT_COUNTED,
             )
             return None
         return cell or self._one_home

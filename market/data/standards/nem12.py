@@ -15,6 +15,7 @@ import numpy as np
 
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
+from market.data.findings import WarningKind
 from market.data.standards.flows import Flow
 from market.data.standards.nem12_registers import Day, Stream, record_meter, stream_of
 from market.data.tables.moments import Moment
@@ -130,7 +131,8 @@ class Nem12:
         """Return the file's UTC offset; the user's zone overrides it if that has no daylight saving."""
         recording = self._recording
         if recording.zone is None and any(map(WESTERN.match, self._meters)):
-            self._findings.warn("times are read as UTC+10; for Western Australia say --time-zone +08:00")
+            advice = "for Western Australia say --time-zone +08:00"
+            self._findings.warn("times are read as UTC+10", WarningKind.CLOCK, advice=advice)
         recording.zone = recording.zone or MARKET_ZONE
         offsets = {datetime(2025, month, 1, tzinfo=time_zone(recording.zone)).utcoffset() for month in (1, 7)}
         offset = offsets.pop()

@@ -91,6 +91,8 @@ class Unclear(DataError):
     """The file is ambiguous and the user must answer a question; `findings` has what is known so far."""
 
     findings: FileFindings | None = None
+    concerns_one_day: bool = False
+    """Whether a single day's values have raised the question, so that the other days may be clear."""
 
 
 class NoReadings(DataError):

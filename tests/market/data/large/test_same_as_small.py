@@ -88,7 +88,7 @@ def described(home):
 
 def read_as_small(file, answers):
     found = read_meter_file(file, answers)
-    warnings = {warning.text for warning in found.findings.warnings}
+    warnings = set(found.findings.warnings)
     return {home.home_id: described(home) for home in found.homes}, found.zone, warnings
 
 
@@ -99,7 +99,7 @@ def read_as_large(file, answers):
     pieces = [piece for files in shelf.buckets().values() for piece in load_bucket(files, delete=True)]
     if fault := next((piece.fault for piece in pieces if piece.fault), None):
         raise fault
-    warnings = {text for _, text in summary.warnings}
+    warnings = {warning for _, warning in summary.warnings}
     return {piece.meter: described(*piece.readings) for piece in pieces}, summary.zones[file], warnings
 
 
