@@ -39,6 +39,8 @@ class BatteryMarket:
         self._kind = kind
         first = month.days[0] - timedelta(days=DAYS_BEFORE)
         net_kwh = _without_gaps_wh(month, first) / WH_PER_KWH
+        if len(net_kwh) == 1:  # a town needs two homes, so this one gets a neighbour without any energy
+            net_kwh = np.vstack([net_kwh, np.zeros_like(net_kwh)])
         measured = MeasuredDays(
             file=folder / "homes.csv",
             day=first,
@@ -56,7 +58,7 @@ class BatteryMarket:
             measured,
             days=len(month.days),
             tariff=tariff,
-            most_homes=len(month.meters),
+            most_homes=len(net_kwh),
             kind=kind,
             batch_orders=kind == "peer-to-peer",
             battery_kwh=battery_kwh,
@@ -71,10 +73,12 @@ class BatteryMarket:
     def days(self) -> Iterator[LivedDay]:
         """Simulate the days one by one."""
         market = self._market
-        for day, bills in market.billed_days(also_alone=self._kind == "sharing"):
+        homes = len(self._month.meters)
+        for day, all_bills in market.billed_days(also_alone=self._kind == "sharing"):
+            bills = all_bills[:homes]
             is_present = self._month.day(day).is_known
             slots = self._month.calendar.slots_of(day)
-            alone = [market.day_alone(home, slots) for home in market.homes]
+            alone = [market.day_alone(home, slots) for home in market.homes[:homes]]
             present = [own for own, is_there in zip(alone, is_present, strict=True) if is_there]
             traded_wh = np.array([bill.trades.energy_wh.values for bill in bills])
             paid_nano = np.array([bill.trades.paid_nano.values for bill in bills])

@@ -4,53 +4,85 @@ Every month begins afresh from its own days of history. The simulations can ther
 their results do not depend on the number of cores.
 """
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from itertools import count
+from itertools import count, product
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
-from market.assessment.invoices import Outcome
+from market.assessment.invoices import Outcome, join_outcomes
 from market.assessment.months import StoredMonth
 from market.assessment.simulation import KINDS, Simulation
-from market.assessment.workers import Workers
+from market.assessment.workers import Workers, in_words
 from market.data.large.parsing import Progress
 
 FEW_HOME_DAYS: Final = 20_000
 """With fewer days of homes and no batteries, starting worker processes takes longer than the work itself."""
 
-BATTERY_COST: Final = 1_000
-"""About how many times as long a simulation takes with batteries."""
+METER_HOME_CPU_MS: Final = 0.2
+"""The CPU time of a home's day in quarter hours without batteries, in both kinds of market."""
+AREA_CPU_MS, BATTERY_HOME_CPU_MS, OTHER_HOME_CPU_MS = 1_700, 330, 10
+"""The same with batteries, for an area itself and for each of its homes. Measured on a 2-core server."""
+LONG_RUN_S: Final = 600
+
+
+class _Run(NamedTuple):
+    """Some homes of a month to simulate, and the CPU time that one of their days is expected to take."""
+
+    month: StoredMonth
+    battery_kwh: float
+    area: str | None
+    daily_cpu_ms: float
 
 
 def simulate_cases(
-    months: Sequence[StoredMonth], tariff: str, *, battery_kwh: float, scratch: Path, workers: Workers
+    months: Sequence[StoredMonth],
+    tariff: str,
+    *,
+    battery_kwh: float,
+    scratch: Path,
+    workers: Workers,
+    announce: Callable[[str], None],
 ) -> dict[str, list[Outcome]]:
-    """Return the months of each case, beginning with today's."""
+    """Return one outcome for each calendar month of each case, beginning with today's."""
+    runs = [_Run(month, 0.0, None, METER_HOME_CPU_MS * month.homes) for month in months]
+    if battery_kwh:
+        runs += [run for month in months for run in _battery_runs(month, battery_kwh)]
     # A month's two markets share its forecasts, so they run apart only to keep more cores busy.
     groups = [KINDS] if len(months) >= workers.jobs else [(kind,) for kind in KINDS]
-    simulations = [
-        Simulation(month, tariff, kinds, kwh, scratch / f"{month.days[0]}-{kinds[0]}-{kwh}")
-        for kwh in sorted({0.0, battery_kwh})
-        for kinds in groups
-        for month in months
-    ]
-    tasks = [partial(_simulate, simulation) for simulation in simulations]
-    sizes = [_size(simulation) for simulation in simulations]
+    tasks = []
+    cpu_ms = []
+    for (month, kwh, area, daily_cpu_ms), kinds in product(runs, groups):
+        simulation = Simulation(month, tariff, kinds, kwh, scratch / f"simulation-{len(tasks)}", area)
+        tasks.append(partial(_simulate, simulation))
+        cpu_ms.append(round(daily_cpu_ms * len(month.days) * 900 / month.calendar.slot_s / len(groups)))
+    if battery_kwh:
+        announce(_battery_forecast(cpu_ms, workers.jobs))
     is_small = not battery_kwh and sum(month.homes * len(month.days) for month in months) < FEW_HOME_DAYS
-    cases: dict[str, list[Outcome]] = {}
-    for outcomes in workers.run(
-        "simulating the markets (step 3 of 3)", tasks, is_small=is_small, sizes=sizes
-    ):
+    parts = defaultdict[str, dict[int, list[Outcome]]](dict)
+    step = "simulating the markets (step 3 of 3)"
+    for outcomes in workers.run(step, tasks, is_small=is_small, sizes=cpu_ms):
         for outcome in outcomes:
-            cases.setdefault(outcome.case, []).append(outcome)
-    return cases
+            parts[outcome.case].setdefault(outcome.slots.stop, []).append(outcome)
+    return {case: list(map(join_outcomes, by_month.values())) for case, by_month in parts.items()}
 
 
-def _size(simulation: Simulation) -> int:
-    """Return a number that is in proportion to a simulation's run time."""
-    home_days = simulation.month.homes * len(simulation.month.days)
-    return home_days * (BATTERY_COST if simulation.battery_kwh else 1)
+def _battery_runs(month: StoredMonth, battery_kwh: float) -> Iterator[_Run]:
+    loaded = month.load()
+    batteries_by_area = loaded.areas.sums(loaded.has_surplus).tolist()
+    for (area, homes), batteries in zip(month.homes_by_area.items(), batteries_by_area, strict=True):
+        daily_cpu_ms = AREA_CPU_MS + BATTERY_HOME_CPU_MS * batteries + OTHER_HOME_CPU_MS * (homes - batteries)
+        yield _Run(month, battery_kwh, area, daily_cpu_ms if batteries else METER_HOME_CPU_MS * homes)
+
+
+def _battery_forecast(cpu_ms: Sequence[int], jobs: int) -> str:
+    """Say how long some simulations will take. A single one cannot use several cores."""
+    duration_s = max(sum(cpu_ms) / jobs, *cpu_ms) / 1_000
+    text = f"with batteries, the simulation will take roughly {in_words(duration_s)} with --jobs {jobs}"
+    if duration_s > LONG_RUN_S:
+        text += "; to shorten it, press Ctrl+C, and choose areas with --areas and --only-area"
+    return text
 
 
 def _simulate(simulation: Simulation, progress: Progress) -> list[Outcome]:

@@ -1,5 +1,7 @@
 """The reasons to doubt an assessment. Its first page shows each finding, and the command adds the remedy."""
 
+import re
+import shlex
 from collections.abc import Iterator, Sequence
 from datetime import date
 from typing import Final
@@ -13,6 +15,7 @@ from market.assessment.prices import shareable_wh
 from market.assessment.readings import MeterReadings
 from market.data.curves.recording import read_options
 from market.data.meter_file import NO_REGISTERS
+from market.data.meter_table.words import fold
 from market.local_time import local_time
 from market.tariffs.cautions import Caution, cannot_pay, sharing_cautions
 from market.tariffs.mistakes import doubts, spot_unit_doubts
@@ -31,6 +34,13 @@ LEAST_IMPORT_SHARE: Final = 0.02
 """A meter imports almost nothing below this share of its export, or below `LEAST_IMPORT_WH_A_DAY`."""
 UNPAID_SHARE: Final = 0.25
 """There is a caution if sharing cannot pay for more than this share of the energy that could be shared."""
+AREA_HEADING: Final = re.compile(
+    r"\b(areas?|zones?|ons|ts)\b|transform|trafo|station|feeder|district|neighbou?rhood|community|region|cluster"
+    r"|ortsnetz|umspann|abgang|strang|gebiet|bereich|bezirk|quartier|gemeinde|gemeinschaft|ortsteil|stadtteil"
+)
+PRICE_HEADING: Final = re.compile(
+    r"tarif|price|preis|\b(rates?|cents?|ct|rp|plan)\b|produ[ck]t\b|vergue?tung"
+)
 NAMED_ITEMS: Final = 3
 
 
@@ -94,13 +104,32 @@ def reading_cautions(readings: Readings, customers: CustomerList | None) -> Iter
             customers.pairing_remedy() if customers else remedy,
         )
     if left_out := readings.selection.homes_left_out:
+        percent = 100 * readings.selection.left_out_share
+        share = f"{percent:.1f} %" if percent >= 0.1 else "less than 0.1 %"
         yield Caution(
-            f"the amounts leave out {len(left_out):,} of the {len(homes):,} homes on some or all days. "
-            "With all homes, savings and losses are probably higher"
+            f"the amounts leave out {share} of the homes' days, which belong to {len(left_out):,} of the "
+            f"{len(homes):,} homes. With all days, savings and losses are probably higher"
+        )
+
+
+def _unused_column_cautions(customers: CustomerList) -> Iterator[Caution]:
+    """Yield a caution if unread columns of the list look like areas, and another if some look like prices."""
+    prices = [heading for heading in customers.unread_columns if PRICE_HEADING.search(fold(heading))]
+    others = [heading for heading in customers.unread_columns if heading not in prices]
+    if areas := [heading for heading in others if AREA_HEADING.search(fold(heading))]:
+        yield Caution(
+            f"columns of the customer list that look like areas, and were not used: {', '.join(areas)}",
+            f"if homes may share only within such an area, give --areas {shlex.quote(areas[0])}",
+        )
+    if prices:
+        yield Caution(
+            f"columns of the customer list that look like prices, and were not used: {', '.join(prices)}",
+            "if homes have different prices, assess each group with its own list and its own --tariff",
         )
 
 
 def _list_cautions(readings: Readings, customers: CustomerList) -> Iterator[Caution]:
+    yield from _unused_column_cautions(customers)
     pairing = readings.pairing
     if pairing.without_readings:
         yield Caution(

@@ -1,7 +1,8 @@
-"""Decide which meters form a home, from the customer list that `market import-homes` reads."""
+"""Find each home's meters and its area in the customer list that `market import-homes` reads."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -10,14 +11,16 @@ import numpy as np
 from market.assessment.readings import MeterReadings, PairedSlots
 from market.data.large.parsing import MAX_HOMES
 from market.data.meter_ids import ungrouped
+from market.data.tables.numbers import GAPS
 from market.data.tables.table import DataError
-from market.office.cells import CellProblem, read_id
+from market.office.cells import SCIENTIFIC, CellProblem, read_id, read_text, rounded
 from market.office.customers.home_cells import read_connection_kw
 from market.office.customers.home_table import HomeTable, NoHomeTable, Row, read_home_table
 
 METER_COLUMNS: Final = ("meter", "feed_in_meter")
 TOTAL_LABELS: Final = ("total", "totals", "sum", "summe", "gesamt", "gesamtergebnis")
 """A spreadsheet's row of totals has one of these in place of a meter ID."""
+MAX_AREA_CHARACTERS: Final = 100
 STRAY_EXPORT_SHARE: Final = 0.01
 """A main meter may export this share of its feed-in meter's energy without a caution."""
 
@@ -32,6 +35,8 @@ class CustomerList:
     meters : the main meter of the home to which each meter belongs
     connections_kw : the connection limits that the list states, by meter
     unread_columns : the headings that mean nothing to an import
+    area_column, areas : the heading of the column of areas, and each home's area; empty for one pool
+    other_areas_meters, homes_in_other_areas : the meters and the number of homes that were not chosen
     """
 
     file: Path
@@ -39,6 +44,32 @@ class CustomerList:
     homes: dict[str, str] = field(default_factory=dict)
     meters: dict[str, str] = field(default_factory=dict)
     connections_kw: dict[str, float] = field(default_factory=dict)
+    area_column: str = ""
+    areas: dict[str, str] = field(default_factory=dict)
+    other_areas_meters: Collection[str] = ()
+    homes_in_other_areas: int = 0
+
+    def in_areas(self, names: Sequence[str]) -> "CustomerList":
+        """Return the list with the homes of some areas only. Raises `DataError` for an unknown area."""
+        known = {_area_key(area): area for area in self.areas.values()}
+        if unknown := next((name for name in names if _area_key(name) not in known), None):
+            closest = get_close_matches(_area_key(unknown), known, cutoff=0)
+            remedy = f"give --only-area one of its names, such as {', '.join(known[key] for key in closest)}"
+            raise DataError(
+                file=self.file, column=self.area_column, problem=f"has no area {unknown}", remedy=remedy
+            )
+        chosen = {known.get(_area_key(name)) for name in names}
+        areas = {main: area for main, area in self.areas.items() if area in chosen}
+        meters = {meter: main for meter, main in self.meters.items() if main in areas}
+        homes = {main: self.homes[main] for main in areas}
+        return replace(
+            self,
+            homes=homes,
+            meters=meters,
+            areas=areas,
+            other_areas_meters=self.meters.keys() - meters.keys(),
+            homes_in_other_areas=len(self.homes) - len(homes),
+        )
 
     def pairing_remedy(self) -> str:
         """Say how the list should name a home's further meters."""
@@ -62,6 +93,10 @@ class WantedMeters:
         key = ungrouped(str(meter))
         return key not in self.ignored and (self.customers is None or key in self.customers.meters)
 
+    def is_in_other_area(self, meter: str) -> bool:
+        """Tell whether a meter is left out because its area was not chosen."""
+        return self.customers is not None and ungrouped(meter) in self.customers.other_areas_meters
+
     def is_unlisted(self, meter: str) -> bool:
         """Tell whether a meter is left out only because the customer list lacks it."""
         return meter not in self and ungrouped(meter) not in self.ignored
@@ -83,37 +118,45 @@ class Pairing(NamedTuple):
     exporting_twice: list[str]
 
 
-def read_customers(file: Path) -> CustomerList:
-    """Read the meters and connection limits of a customer list. May raise `DataError`."""
+def read_customers(file: Path, area_column: str = "") -> CustomerList:
+    """Read a customer list's meters and connection limits, and any column of areas. May raise `DataError`."""
     try:
-        table = _read_table(file)
+        table = _read_table(file, area_column)
     except NoHomeTable as problem:
         remedy = "write the heading meter above the meter IDs, and feed_in_meter above separate export meters"
         raise DataError(file=file, problem="has no column of meter IDs", remedy=remedy) from problem
     except CellProblem as problem:
         raise _as_error(problem, file) from problem
-    customers = CustomerList(file, table.ignored)
+    heading = table.headings.get("area", "")
+    if area_column and not heading:
+        headings = ", ".join([*table.ignored, *table.headings.values()])
+        problem = f"has no column {area_column}, or has several"
+        raise DataError(file=file, problem=problem, remedy=f"give --areas one of its headings: {headings}")
+    customers = CustomerList(file, [each for each in table.ignored if each != heading], area_column=heading)
+    spellings: dict[str, str] = {}
     for row in table.rows:
         if row.cells.get("meter", "").rstrip(":").casefold() in TOTAL_LABELS:
             continue
         try:
-            _add_row(customers, row)
+            main = _add_row(customers, row)
+            if heading:
+                _add_area(customers, main, row, spellings)
         except CellProblem as problem:
             raise _as_error(problem, file, row.line, table.headings.get(problem.column)) from problem
     return customers
 
 
-def _read_table(file: Path) -> HomeTable:
+def _read_table(file: Path, area_column: str) -> HomeTable:
     """Read the table that an import would read. Only if there is none, a column of meter IDs is enough."""
     try:
-        return read_home_table(file, most_rows=MAX_HOMES)
+        return read_home_table(file, most_rows=MAX_HOMES, areas=area_column)
     except NoHomeTable:
-        return read_home_table(file, most_rows=MAX_HOMES, meters_suffice=True)
+        return read_home_table(file, most_rows=MAX_HOMES, meters_suffice=True, areas=area_column)
 
 
-def _add_row(customers: CustomerList, row: Row) -> None:
-    """Add a home. Successive tenants have rows with the same meter, and count as one home."""
-    damage = (problem for problem in row.damage if problem.column in METER_COLUMNS)
+def _add_row(customers: CustomerList, row: Row) -> str:
+    """Add a home, and return its main meter. The rows of successive tenants count as one home."""
+    damage = (problem for problem in row.damage if problem.column in (*METER_COLUMNS, "area"))
     if problem := row.problem or next(damage, None):
         raise problem
     main, feed_in = (ungrouped(read_id(row.cells.get(column, ""), column)) for column in METER_COLUMNS)
@@ -133,6 +176,23 @@ def _add_row(customers: CustomerList, row: Row) -> None:
         if meter and connection_kw:
             customers.connections_kw[meter] = connection_kw
     customers.homes[main] = earlier or feed_in
+    return main
+
+
+def _add_area(customers: CustomerList, main: str, row: Row, spellings: dict[str, str]) -> None:
+    """Put a home into its row's area. `spellings` has the first spelling of each area so far."""
+    name = read_text(row.cells.get("area", ""), "area", longest=MAX_AREA_CHARACTERS)
+    if name.lower() in GAPS:
+        raise CellProblem("names no area; write the home's area in every row, or remove the row", "area")
+    if SCIENTIFIC.fullmatch(name):
+        raise rounded(name, "area")
+    area = spellings.setdefault(_area_key(name), name)
+    if customers.areas.setdefault(main, area) != area:
+        raise CellProblem("an earlier row puts this home into another area; leave one", "area")
+
+
+def _area_key(name: str) -> str:
+    return " ".join(name.split()).casefold()
 
 
 def _as_error(

@@ -1,7 +1,7 @@
 """Add up an assessment's invoices and energy. Money is in the tariff's currency, rounded to the cent."""
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import date, tzinfo
 from itertools import compress
 from statistics import median
@@ -11,13 +11,16 @@ import msgspec
 import numpy as np
 
 from market.agents.forecast.forecasts import by_clock
-from market.assessment.invoices import Outcome
+from market.assessment.invoices import Outcome, sum_by_part
+from market.assessment.readings import MeterReadings
+from market.assessment.simulation import TODAY
 from market.local_time import Ints, local_time
 from market.tariffs.invoice_lines import cents_adding_up, to_cents
 from market.units import WH_PER_KWH
 
 PAYEES: Final = {"grid": "grid", "peak": "grid", "levy": "state", "duty": "state"}
 """Who receives each part of an invoice. The utility keeps the rest, after it has paid the producers."""
+DAYS_PER_MONTH: Final = 365 / 12
 
 
 class Bill(msgspec.Struct, frozen=True, kw_only=True):
@@ -37,6 +40,8 @@ class CaseFigures(msgspec.Struct, frozen=True, kw_only=True):
     saving_percent : of today's bills before VAT; None if the homes earn more than they pay today
     median_saving : that of a typical home, before VAT
     utility_loss, grid_loss, tax_loss : these add up to the customers' saving before VAT
+    fee_per_home_month : the fee before VAT that would cover the utility's loss; 0 if it loses nothing
+    saving_after_fee, homes_worse_off_after_fee : what customers would then keep, and how many would lose
     missed_trades : the charges for missed trades less the compensation, which the bills include
     local_kwh : the energy that homes got from their neighbours
     mean_flow_kw, mean_local_kw : all homes' import less export, and local energy, in the slots of a mean day
@@ -50,6 +55,9 @@ class CaseFigures(msgspec.Struct, frozen=True, kw_only=True):
     grid_loss: float
     tax_loss: float
     homes_worse_off: int
+    fee_per_home_month: float
+    saving_after_fee: float
+    homes_worse_off_after_fee: int
     missed_trades: float
     battery_wear: float
     local_kwh: float
@@ -61,8 +69,33 @@ class CaseFigures(msgspec.Struct, frozen=True, kw_only=True):
     daily_peak_kw: dict[str, float]
 
 
+class AreaCase(msgspec.Struct, frozen=True, kw_only=True):
+    """An area's result in one case. The peaks are the highest net import and export of all its homes."""
+
+    bill: float
+    saving: float
+    utility_loss: float
+    fee_per_home_month: float
+    local_kwh: float
+    peak_import_kw: float
+    peak_export_kw: float
+
+
+class AreaFigures(msgspec.Struct, frozen=True, kw_only=True):
+    """An area's assessed homes, those of them that export, and its result in each case."""
+
+    name: str
+    homes: int
+    solar_homes: int
+    cases: dict[str, AreaCase]
+
+
 def figures_of(
-    months: Sequence[Outcome], today: Sequence[Outcome], zone: tzinfo, days: Collection[date]
+    months: Sequence[Outcome],
+    today: Sequence[Outcome],
+    zone: tzinfo,
+    days: Collection[date],
+    days_by_home: Mapping[str, int],
 ) -> CaseFigures:
     """Compare the months of a case with the same months as they are billed today, on the assessed `days`."""
     meters = sorted({meter for month in months for meter in month.meters})
@@ -72,12 +105,7 @@ def figures_of(
     paid_nano = _by_part(months)
     lost_nano = _by_part(today)
     lost_nano.subtract(paid_nano)
-    by_payee = {"utility": 0, "grid": 0, "state": 0}
-    for part, nano in lost_nano.items():
-        by_payee[PAYEES.get(part, "utility")] += nano
-    utility_cents, grid_cents, tax_cents = cents_adding_up(
-        list(by_payee.values()), to_cents(lost_nano.total())
-    )
+    utility_cents, grid_cents, tax_cents = _losses_cents(lost_nano)
     slot_days = [local_time(start_s, zone).date() for month in months for start_s in month.slots]
     is_assessed = np.array([day in days for day in slot_days])
     places = np.concatenate([by_clock(month.slots, zone) for month in months])[is_assessed]
@@ -86,14 +114,21 @@ def figures_of(
     slot_s = months[0].slots.step
     daily_peak_kw = _daily_peaks_kw(list(compress(slot_days, is_assessed)), flow_wh, slot_s)
     todays_nano = _sums(today).net_nano
+    total = _compare(_sums(months), _sums(today))
+    daily_fee = _daily_fee(utility_cents, sum(days_by_home.values()))
     return CaseFigures(
-        total=_compare(_sums(months), _sums(today)),
+        total=total,
         saving_percent=round(100 * lost_nano.total() / todays_nano, 1) if todays_nano > 0 else None,
         median_saving=round(median(home.saving for home in homes.values()), 2),
         utility_loss=utility_cents / 100,
         grid_loss=grid_cents / 100,
         tax_loss=tax_cents / 100,
         homes_worse_off=sum(home.saving < 0 for home in homes.values()),
+        fee_per_home_month=round(daily_fee * DAYS_PER_MONTH, 2),
+        saving_after_fee=round(total.saving - max(utility_cents, 0) / 100, 2),
+        homes_worse_off_after_fee=sum(
+            home.saving < round(daily_fee * days_by_home[meter], 2) for meter, home in homes.items()
+        ),
         missed_trades=to_cents(paid_nano["trades"]) / 100,
         battery_wear=to_cents(sum(month.wear_nano for month in months)) / 100,
         local_kwh=int(local_wh.sum()) / WH_PER_KWH,
@@ -107,6 +142,52 @@ def figures_of(
         mean_local_kw=_mean_day_kw(places, local_wh, slot_s),
         daily_peak_kw=daily_peak_kw,
     )
+
+
+def rank_areas(
+    outcomes: Mapping[str, Sequence[Outcome]],
+    homes_by_area: Mapping[str, Sequence[MeterReadings]],
+    days_by_home: Mapping[str, int],
+) -> list[AreaFigures]:
+    """Return the areas, beginning with the one in which sharing saves most."""
+    areas = []
+    for name, homes in homes_by_area.items():
+        home_days = sum(days_by_home[home.meter] for home in homes)
+        cases = {case: _area_case(name, own, outcomes[TODAY], home_days) for case, own in outcomes.items()}
+        solar_homes = sum(home.export_wh > 0 for home in homes)
+        areas.append(AreaFigures(name=name, homes=len(homes), solar_homes=solar_homes, cases=cases))
+    return sorted(areas, key=lambda area: (-area.cases["sharing"].saving, area.name))
+
+
+def _area_case(name: str, months: Sequence[Outcome], today: Sequence[Outcome], home_days: int) -> AreaCase:
+    own = [month.areas[name] for month in months if name in month.areas]
+    paid_nano = sum_by_part(own)
+    lost_nano = sum_by_part(month.areas[name] for month in today if name in month.areas)
+    lost_nano.subtract(paid_nano)
+    utility_cents, _, _ = _losses_cents(lost_nano)
+    slot_s = months[0].slots.step
+    return AreaCase(
+        bill=to_cents(paid_nano.total()) / 100,
+        saving=to_cents(lost_nano.total()) / 100,
+        utility_loss=utility_cents / 100,
+        fee_per_home_month=round(_daily_fee(utility_cents, home_days) * DAYS_PER_MONTH, 2),
+        local_kwh=sum(month.local_wh for month in own) / WH_PER_KWH,
+        peak_import_kw=_to_kw(max(month.peak_import_wh for month in own), slot_s),
+        peak_export_kw=_to_kw(max(month.peak_export_wh for month in own), slot_s),
+    )
+
+
+def _losses_cents(lost_nano: Counter[str]) -> Sequence[int]:
+    """Return what the utility, the grid and the state lose. These add up to the rounded saving."""
+    by_payee = {"utility": 0, "grid": 0, "state": 0}
+    for part, nano in lost_nano.items():
+        by_payee[PAYEES.get(part, "utility")] += nano
+    return cents_adding_up(list(by_payee.values()), to_cents(lost_nano.total()))
+
+
+def _daily_fee(utility_loss_cents: int, home_days: int) -> float:
+    """Return the fee for a home's day that covers the utility's loss."""
+    return max(utility_loss_cents, 0) / 100 / home_days
 
 
 class _Sums(NamedTuple):
@@ -130,10 +211,7 @@ def _sums_by_home(months: Sequence[Outcome], meters: Sequence[str]) -> dict[str,
 
 
 def _by_part(months: Sequence[Outcome]) -> Counter[str]:
-    amounts_nano = Counter[str]()
-    for month in months:
-        amounts_nano.update(month.by_part)
-    return amounts_nano
+    return sum_by_part(area for month in months for area in month.areas.values())
 
 
 def _compare(sums: _Sums, today: _Sums) -> Bill:

@@ -46,7 +46,8 @@ class MeterFiles:
 class Readings(NamedTuple):
     """All that is known about the readings before a market is simulated.
 
-    `meters` has an entry for each home. The `unwanted` meters are `unlisted`, or are ignored on request.
+    `meters` has an entry for each home, and `area_of` its area, if there are areas. The `unwanted` meters
+    are `unlisted`, or are ignored on request.
     """
 
     summary: Summary
@@ -55,6 +56,7 @@ class Readings(NamedTuple):
     pairing: Pairing
     unwanted: Sequence[str]
     unlisted: Sequence[str]
+    area_of: Mapping[str, str]
 
 
 def read_months(given: MeterFiles, zone: tzinfo | None, scratch: Path, workers: Workers) -> Readings:
@@ -71,7 +73,9 @@ def read_months(given: MeterFiles, zone: tzinfo | None, scratch: Path, workers: 
     connections_kw = ByMeter({**listed_kw, **given.connections_kw})
     reader = Reader(given.answers, connections_kw, zone, scratch, pieces, buckets)
     summary = _read_files(given.files, reader, workers, wanted)
-    unwanted = sorted(meter for meter in summary.meters if meter not in wanted)
+    unwanted = sorted(
+        meter for meter in summary.meters if meter not in wanted and not wanted.is_in_other_area(meter)
+    )
     # A file without a clock change shows only an offset from UTC.
     zone = zone or max(summary.zones.values(), key=lambda each: isinstance(each, ZoneInfo))
     is_small = are_small(given.files)
@@ -85,17 +89,20 @@ def read_months(given: MeterFiles, zone: tzinfo | None, scratch: Path, workers: 
         not_use = {*unwanted, *pairing.feed_in_meters.values()}
         summary.drop_warnings(lambda each: each.kind is WarningKind.SOLAR_AS_USE and each.home in not_use)
         unlisted = list(filter(wanted.is_unlisted, unwanted))
+        areas = given.customers.areas if given.customers else {}
+        area_of = {home.meter: areas[ungrouped(home.meter)] for home in pairing.homes if areas}
         selection = select_months(
             given.source,
             period,
             pairing.homes,
             scratch,
             workers,
+            area_of=area_of,
             skipped=summary.skipped_files,
             export_remedy=_export_remedy(summary, given.customers, unlisted),
             is_small=is_small,
         )
-    return Readings(summary, pairing.homes, selection, pairing, unwanted, unlisted)
+    return Readings(summary, pairing.homes, selection, pairing, unwanted, unlisted, area_of)
 
 
 def _export_remedy(summary: Summary, customers: CustomerList | None, unlisted: Sequence[str]) -> str:

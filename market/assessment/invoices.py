@@ -3,8 +3,8 @@
 The amounts are those of `make_invoice`, but a tariff's lines are priced once for all homes.
 """
 
-from collections import defaultdict
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -29,15 +29,24 @@ from market.tariffs.invoice_lines import (
 from market.tariffs.tariff import SlotPrices, Tariff
 
 
+class AreaSums(NamedTuple):
+    """An area's nano by the part of the invoice, its energy from neighbours, and its highest net flows."""
+
+    by_part: dict[str, int]
+    local_wh: int
+    peak_import_wh: int
+    peak_export_wh: int
+
+
 class Outcome(NamedTuple):
     """One month in one case.
 
     Attributes
     ----------
     net_nano, total_cents : (N,), each home's sum of invoice lines before VAT, and its total with VAT
-    by_part : the nano of all homes, by the part of the invoice
     flow_wh, local_wh : (T,), all homes' import less export, and the energy that they got from neighbours
     import_wh : (T,), the sum of the homes that import
+    shareable_wh : (T,), the smaller of import and export, added up over the areas
     to_neighbours_nano : what producers earned from neighbours
     wear_nano : the wear of all batteries
     """
@@ -47,10 +56,11 @@ class Outcome(NamedTuple):
     meters: Sequence[str]
     net_nano: Ints
     total_cents: Ints
-    by_part: dict[str, int]
+    areas: dict[str, AreaSums]
     flow_wh: Ints
     local_wh: Ints
     import_wh: Ints
+    shareable_wh: Ints
     to_neighbours_nano: int
     wear_nano: int
 
@@ -58,6 +68,42 @@ class Outcome(NamedTuple):
     def export_wh(self) -> Ints:
         """The sum of the homes that export, (T,)."""
         return self.import_wh - self.flow_wh
+
+    @property
+    def by_part(self) -> Counter[str]:
+        """The nano of all homes, by the part of the invoice."""
+        return sum_by_part(self.areas.values())
+
+
+def sum_by_part(areas: Iterable[AreaSums]) -> Counter[str]:
+    """Add up the amounts of some areas, or of an area's months."""
+    amounts_nano = Counter[str]()
+    for area in areas:
+        amounts_nano.update(area.by_part)
+    return amounts_nano
+
+
+def join_outcomes(parts: Sequence[Outcome]) -> Outcome:
+    """Join the outcomes of different areas in one month and case. All end on the same day."""
+    slots = max((part.slots for part in parts), key=len)
+
+    def added(rows: Iterable[Ints]) -> Ints:
+        return np.asarray(sum(np.pad(row, (len(slots) - len(row), 0)) for row in rows))
+
+    return Outcome(
+        parts[0].case,
+        slots,
+        [meter for part in parts for meter in part.meters],
+        net_nano=np.concatenate([part.net_nano for part in parts]),
+        total_cents=np.concatenate([part.total_cents for part in parts]),
+        areas={name: sums for part in parts for name, sums in part.areas.items()},
+        flow_wh=added(part.flow_wh for part in parts),
+        local_wh=added(part.local_wh for part in parts),
+        import_wh=added(part.import_wh for part in parts),
+        shareable_wh=added(part.shareable_wh for part in parts),
+        to_neighbours_nano=sum(part.to_neighbours_nano for part in parts),
+        wear_nano=sum(part.wear_nano for part in parts),
+    )
 
 
 class MonthInvoices:
@@ -80,7 +126,21 @@ class MonthInvoices:
         self._highest_wh = {peak.energy_from: np.zeros(homes, dtype=np.int64) for peak in tariff.peak}
         self._neighbours_nano = {side: np.zeros(homes, dtype=np.int64) for side in (1, -1)}
         self._has_neighbours = {side: np.zeros(homes, dtype=bool) for side in (1, -1)}
-        self._flow_wh, self._local_wh, self._import_wh = np.zeros((3, slots), dtype=np.int64)
+        self._flow_wh, self._local_wh, self._import_wh, self._shareable_wh = np.zeros(
+            (4, slots), dtype=np.int64
+        )
+        self._local_wh_by_home = np.zeros(homes, dtype=np.int64)
+        self._peak_import_wh, self._peak_export_wh = np.zeros((2, len(month.areas)), dtype=np.int64)
+
+    def add_flows(self, places: slice, metered_wh: Ints) -> None:
+        """Add the energy of all homes in some slots of the month to the sums and peaks of their areas."""
+        flow_wh = self._month.areas.sums(metered_wh)
+        import_wh = self._month.areas.sums(metered_wh.clip(0))
+        self._flow_wh[places] = flow_wh.sum(axis=0)
+        self._import_wh[places] = import_wh.sum(axis=0)
+        self._shareable_wh[places] = np.minimum(import_wh, import_wh - flow_wh).sum(axis=0)
+        self._peak_import_wh = np.maximum(self._peak_import_wh, flow_wh.max(axis=1))
+        self._peak_export_wh = np.maximum(self._peak_export_wh, -flow_wh.min(axis=1))
 
     def add_alone(self, homes: slice, places: slice, metered_wh: Ints) -> None:
         """Add some slots of the month, in which some homes neither trade nor share."""
@@ -119,8 +179,7 @@ class MonthInvoices:
             self._by_part[part][homes] += energy_wh[source] @ nano_per_wh[places]
         for source, highest_wh in self._highest_wh.items():
             highest_wh[homes] = np.maximum(highest_wh[homes], delivered.peak_wh(source).max(axis=1))
-        self._flow_wh[places] += metered_wh.sum(axis=0)
-        self._import_wh[places] += metered_wh.clip(0).sum(axis=0)
+        self._local_wh_by_home[homes] += energy_wh[EnergyFrom.NEIGHBOURS].sum(axis=1)
         self._local_wh[places] += energy_wh[EnergyFrom.NEIGHBOURS].sum(axis=0)
 
     def outcome(self, case: str, wear_nano: int = 0) -> Outcome:
@@ -134,10 +193,8 @@ class MonthInvoices:
                 _, amount_nano = peak_charge(peak, self._highest_wh[peak.energy_from], month.calendar.slot_s)
                 lines.append(("peak", amount_nano))
 
-        by_part = defaultdict[str, int](int)
         charges_nano, income_nano = np.zeros((2, len(month.meters)), dtype=np.int64)
         for part, amount_nano in lines:
-            by_part[part] += sum(amount_nano.tolist())
             total_nano = income_nano if part in (INCOME, TRADES) else charges_nano
             total_nano += amount_nano
         vat_percent = self._tariff.taxed_as_on(month.days[0]).vat_percent
@@ -148,12 +205,25 @@ class MonthInvoices:
             month.meters,
             net_nano=charges_nano + income_nano,
             total_cents=np.array([sum(cents_with_vat(*own, vat_percent)) for own in totals]),
-            by_part=dict(by_part),
+            areas=self._area_sums(lines),
             flow_wh=self._flow_wh,
             local_wh=self._local_wh,
             import_wh=self._import_wh,
+            shareable_wh=self._shareable_wh,
             to_neighbours_nano=-sum(self._neighbours_nano[-1][self._has_neighbours[-1]].tolist()),
             wear_nano=wear_nano,
+        )
+
+    def _area_sums(self, lines: Sequence[tuple[str, Ints]]) -> dict[str, AreaSums]:
+        areas = self._month.areas
+        by_part = [Counter[str]() for _ in areas.sizes]
+        for part, amount_nano in lines:
+            # The sum of many homes may exceed 64 bits.
+            for own, nano in zip(by_part, areas.sums(amount_nano.astype(object)), strict=True):
+                own[part] += nano
+        energies_wh = areas.sums(self._local_wh_by_home), self._peak_import_wh, self._peak_export_wh
+        return dict(
+            zip(areas.sizes, map(AreaSums, by_part, *(each.tolist() for each in energies_wh)), strict=True)
         )
 
     def _fixed_nano(self) -> Ints:

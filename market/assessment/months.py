@@ -1,8 +1,8 @@
 """The readings of one calendar month, as a simulation gets them."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, timedelta
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -11,6 +11,7 @@ import numpy as np
 from numpy.lib.format import write_array_header_1_0
 from numpy.typing import NDArray
 
+from market.assessment.areas import Areas
 from market.local_time import Ints, SlotCalendar
 from market.replay.town import DAYS_BEFORE
 
@@ -49,12 +50,32 @@ class Month:
     two_way_wh: Ints | None
     has_history: Mask
     is_assessed: Mask
+    areas: Areas
 
     @property
     def slots(self) -> range:
         """The start of each assessed slot."""
         first, last = map(self.calendar.slots_of, (self.days[0], self.days[-1]))
         return range(first.start, last.stop, first.step)
+
+    @property
+    def has_surplus(self) -> Mask:
+        """Whether each home exports in the month or its history, and would therefore get a battery, (N,)."""
+        return np.asarray((self.history_wh.min(axis=1) < 0) | (self.net_wh.min(axis=1) < 0))
+
+    def of_area(self, name: str) -> "Month":
+        """Return the same month with the homes of one area."""
+        rows = self.areas.rows(name)
+        return replace(
+            self,
+            meters=self.meters[rows],
+            history_wh=self.history_wh[rows],
+            net_wh=self.net_wh[rows],
+            two_way_wh=None if self.two_way_wh is None else self.two_way_wh[rows],
+            has_history=self.has_history[rows],
+            is_assessed=self.is_assessed[rows],
+            areas=Areas({name: self.areas.sizes[name]}),
+        )
 
     def places(self, day: date) -> slice:
         """Return where a day is in `net_wh`, or for a day of history, in `history_wh`."""
@@ -73,12 +94,17 @@ class Month:
 
 @dataclass(frozen=True, slots=True)
 class StoredMonth:
-    """A month on disk. This handle is small enough to be sent to a worker process."""
+    """A month of some areas on disk. This handle is small enough to be sent to a worker process."""
 
     folder: Path
     calendar: SlotCalendar
     days: Sequence[date]
-    homes: int
+    homes_by_area: Mapping[str, int]
+
+    @property
+    def homes(self) -> int:
+        """The number of homes in all its areas."""
+        return sum(self.homes_by_area.values())
 
     def load(self) -> Month:
         """Return the month, with its arrays mapped into memory."""
@@ -86,7 +112,7 @@ class StoredMonth:
         for file in self.folder.glob("*.npy"):
             arrays[file.stem] = np.asarray(np.load(file, mmap_mode="r"))
         meters = arrays.pop("meters").tolist()
-        return Month(self.calendar, self.days, meters, **arrays)
+        return Month(self.calendar, self.days, meters, areas=Areas(self.homes_by_area), **arrays)
 
     @contextmanager
     def writing(self, meters: Sequence[str], masks: Mask) -> Iterator[Callable[..., None]]:

@@ -42,8 +42,8 @@ class MeanPrices(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def shareable_wh(months: Sequence[Outcome]) -> Ints:
-    """Return the smaller of all homes' import and export in each slot."""
-    return np.concatenate([np.minimum(month.import_wh, month.export_wh) for month in months])
+    """Return the energy that could be shared in each slot."""
+    return np.concatenate([month.shareable_wh for month in months])
 
 
 def mean_prices(tariff: Tariff, sharing: Sequence[Outcome]) -> MeanPrices:

@@ -1,7 +1,7 @@
 """Assess meter files, and write the result as a page, as JSON, and as a table by meter ID."""
 
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from datetime import date, timedelta
@@ -22,9 +22,11 @@ from market.assessment.cautions import (
     reading_cautions,
     tariff_cautions,
 )
-from market.assessment.figures import CaseFigures, figures_of
+from market.assessment.customers import CustomerList
+from market.assessment.figures import AreaFigures, CaseFigures, figures_of, rank_areas
 from market.assessment.files import MeterFiles, Readings, read_months
 from market.assessment.prices import MeanPrices, mean_prices
+from market.assessment.readings import MeterReadings
 from market.assessment.simulation import TODAY
 from market.assessment.workers import Workers
 from market.data.findings import FileWarning
@@ -66,6 +68,10 @@ class Assessment(msgspec.Struct, frozen=True, kw_only=True):
     feed_in_meters : the feed-in meters that the customer list has paired, by their home's main meter
     meters_left_out : those that are not in the customer list, or that the user has said to ignore
     likely_producers : the homes that import almost nothing
+    area_column : the customer list's column of areas; None if all homes form one pool
+    areas, area_by_home : the assessed areas by their saving with sharing, and each home's area
+    areas_not_assessed : the listed areas that lack the readings for a market on all days
+    homes_in_other_areas : the number of listed homes whose areas were not chosen
     """
 
     file: str
@@ -99,6 +105,11 @@ class Assessment(msgspec.Struct, frozen=True, kw_only=True):
     days_by_month: dict[str, int]
     days_by_home: dict[str, int]
     cases: dict[str, CaseFigures]
+    area_column: str | None
+    areas: list[AreaFigures]
+    area_by_home: dict[str, str]
+    areas_not_assessed: list[str]
+    homes_in_other_areas: int
 
 
 def assess_files(
@@ -109,11 +120,13 @@ def assess_files(
     jobs: int | None,
     show: Callable[[str], None],
     announce: Callable[[str], None],
+    forewarn: Callable[[str], None],
     cautions: Sequence[Caution] = (),
 ) -> Assessment:
     """Compare today's bills with both kinds of market. Without a tariff, the example applies.
 
-    `show` gets the progress, and `announce` each download and wait. The report begins with `cautions`.
+    `show` gets the progress, and `announce` each download and wait. `forewarn` is told how long
+    batteries will take. The report begins with `cautions`.
     """
     source = tariff_name or str(ITEMISED_EXAMPLE)
     stated = read_tariff(source)
@@ -128,16 +141,21 @@ def assess_files(
         calendar = months[0].calendar
         # All simulations use this copy, so that spot prices are downloaded only once.
         settings = replay_settings(calendar, "sharing")
-        days = [day for month in months for day in month.days]
+        days = sorted({day for month in months for day in month.days})
         tariff = replay_tariff(source, scratch, days, settings, announce)
         outcomes = simulate_cases(
-            months, str(scratch / settings.tariff), battery_kwh=battery_kwh, scratch=scratch, workers=workers
+            months,
+            str(scratch / settings.tariff),
+            battery_kwh=battery_kwh,
+            scratch=scratch,
+            workers=workers,
+            announce=forewarn,
         )
         prices = mean_prices(tariff, outcomes["sharing"])
         found = [*cautions, *(tariff_cautions(stated, source, readings) if tariff_name else [EXAMPLE_PRICES])]
         found += list(price_cautions(tariff, outcomes[TODAY], found))
     cases = {
-        case: figures_of(own, outcomes[TODAY], calendar.zone, set(selection.days))
+        case: figures_of(own, outcomes[TODAY], calendar.zone, set(selection.days), selection.days_by_home)
         for case, own in outcomes.items()
     }
     if cases["sharing"].grid_loss < 0:
@@ -147,6 +165,10 @@ def assess_files(
     import_wh = billed_two_way_wh + sum(int(month.import_wh.sum()) for month in outcomes[TODAY])
     export_wh = billed_two_way_wh + sum(int(month.export_wh.sum()) for month in outcomes[TODAY])
     homes = [home for home in readings.meters if home.meter in selection.days_by_home]
+    homes_by_area = defaultdict[str, list[MeterReadings]](list)
+    for home in homes if readings.area_of else ():
+        homes_by_area[readings.area_of[home.meter]].append(home)
+    customers = given.customers or CustomerList(given.source)
     is_one_file = len(given.files) == 1
     file_warnings = _file_warnings(readings, is_one_file=is_one_file)
     return Assessment(
@@ -183,6 +205,11 @@ def assess_files(
         days_by_month=dict(Counter(f"{day:%Y-%m}" for day in selection.days)),
         days_by_home=selection.days_by_home,
         cases=cases,
+        area_column=customers.area_column or None,
+        areas=rank_areas(outcomes, homes_by_area, selection.days_by_home),
+        area_by_home=dict(readings.area_of),
+        areas_not_assessed=sorted(set(customers.areas.values()) - homes_by_area.keys()),
+        homes_in_other_areas=customers.homes_in_other_areas,
     )
 
 
@@ -232,7 +259,7 @@ def _joined(reasons: Mapping[date, str]) -> list[DaysLeftOut]:
 
 
 def write_report(assessment: Assessment, page: Path) -> None:
-    """Write the page, and beside it the JSON and CSV files of the same name."""
+    """Write the page, and beside it the JSON and CSV files of the same name, and any ranking of areas."""
     pictures = {
         plot.__name__: as_svg(draw_figure(assessment.cases, plot, panel_inches=SMALL_PANEL_INCHES))
         for plot in (plots.savings_by_home, plots.savings_by_month, plots.mean_day, plots.daily_peaks)
@@ -246,14 +273,41 @@ def write_report(assessment: Assessment, page: Path) -> None:
     note = "not in the customer list, or ignored"
     rows += [_row_of(assessment, meter) | {"note": note} for meter in assessment.meters_left_out]
     page.with_suffix(".csv").write_bytes(write_table(list(rows[0]), rows))
+    ranking = [_area_row(assessment, rank, area) for rank, area in enumerate(assessment.areas, 1)]
+    areas_file = page.with_name(f"{page.stem}-areas.csv")
+    if ranking:
+        areas_file.write_bytes(write_table(list(ranking[0]), ranking))
+    else:
+        areas_file.unlink(missing_ok=True)  # it would belong to an earlier report
+
+
+def _area_row(assessment: Assessment, rank: int, area: AreaFigures) -> dict[str, str | Decimal]:
+    row: dict[str, str | Decimal] = {
+        "rank": Decimal(rank),
+        "area": area.name,
+        "homes": Decimal(area.homes),
+        "solar_homes": Decimal(area.solar_homes),
+        "currency": assessment.currency,
+    }
+    for name, case in area.cases.items():
+        for kind, amount in msgspec.structs.asdict(case).items():
+            if name != TODAY or kind.startswith(("bill", "peak")):
+                row[_heading(name, kind)] = Decimal(f"{amount:.2f}")
+    return row
+
+
+def _heading(case: str, kind: str) -> str:
+    return f"{case}_{kind}".replace("-", "_").replace(" ", "_")
 
 
 def _row_of(assessment: Assessment, meter: str) -> dict[str, str | Decimal]:
     days = assessment.days_by_home.get(meter, 0)
     row: dict[str, str | Decimal] = {"meter": meter, "days": Decimal(days), "currency": assessment.currency}
     for name, case in assessment.cases.items() if days else ():
-        prefix = name.replace("-", "_").replace(" ", "_")
         for kind, amount in msgspec.structs.asdict(case.homes[meter]).items():
             if name != TODAY or kind.startswith("bill"):
-                row[f"{prefix}_{kind}"] = Decimal(f"{amount:.2f}")
-    return row | {"note": assessment.homes_left_out.get(meter, "")}
+                row[_heading(name, kind)] = Decimal(f"{amount:.2f}")
+    row["note"] = assessment.homes_left_out.get(meter, "")
+    if assessment.areas:
+        row["area"] = assessment.area_by_home.get(meter, "")
+    return row

@@ -8,13 +8,15 @@ from typing import Final
 
 import numpy as np
 
-from chaincode.metering.by_meter import NO_TRADE, HomeSlot
+from chaincode.metering.by_meter import HomeSlot
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import Period
+from market.assessment.area_terms import sharing_terms, trading_terms
 from market.assessment.invoices import MonthInvoices, Outcome
 from market.assessment.meter_market import MeterMarket
 from market.assessment.months import Month, StoredMonth
-from market.billing.bills.array_bills import in_blocks, map_arrays, period_terms, sum_up_arrays
+from market.billing.bills.array_bills import PeriodTerms, in_blocks, map_arrays, period_terms, sum_up_arrays
+from market.billing.bills.exact_array import Operand
 from market.billing.bills.itemised import itemise_homes
 from market.local_time import Ints
 from market.replay.periods import planned_period
@@ -24,24 +26,37 @@ from market.town.settings import MarketKind
 TODAY: Final = "today"
 BATTERIES_ALONE: Final = "batteries without a market"
 KINDS: Final[tuple[MarketKind, ...]] = ("sharing", "peer-to-peer")
+WITH_BATTERIES: Final = {TODAY: BATTERIES_ALONE} | {kind: f"{kind} with batteries" for kind in KINDS}
+
+BlockTerms = Callable[[slice, slice], PeriodTerms]
+"""Returns the terms of some homes in some slots of a day."""
 
 
 @dataclass(frozen=True, slots=True)
 class Simulation:
-    """One month in some kinds of market. `folder` is a scratch folder that does not exist yet."""
+    """One month in some kinds of market. `folder` is a scratch folder that does not exist yet.
+
+    With an `area`, only its homes take part. Batteries are simulated for one area at a time.
+    """
 
     month: StoredMonth
     tariff: str
     kinds: Sequence[MarketKind]
     battery_kwh: float
     folder: Path
+    area: str | None = None
 
     def run(self, on_day: Callable[[], None] = lambda: None) -> list[Outcome]:
         """Return the markets' outcomes. With sharing, that of the same homes without a market comes first."""
         month = self.month.load()
+        if self.area is not None:
+            month = month.of_area(self.area)
         self.folder.mkdir()
         if not self.battery_kwh:
             return self._as_they_are(month, on_day)
+        if not month.has_surplus.any():  # nobody gets a battery
+            outcomes = self._as_they_are(month, on_day)
+            return [outcome._replace(case=WITH_BATTERIES[outcome.case]) for outcome in outcomes]
         return [outcome for kind in self.kinds for outcome in self._with_batteries(month, kind, on_day)]
 
     def _as_they_are(self, month: Month, on_day: Callable[[], None]) -> list[Outcome]:
@@ -51,14 +66,23 @@ class Simulation:
         cases = [TODAY, *self.kinds] if "sharing" in self.kinds else self.kinds
         invoices = {case: MonthInvoices(month, tariff) for case in cases}
         for day in month.days:
-            metered_wh = month.day(day).net_wh.astype(np.int64)
+            places = month.places(day)
+            metered_wh: Operand = month.day(day).net_wh.astype(np.int64)
             if TODAY in invoices:
-                _add_alone(invoices[TODAY], month.places(day).start, metered_wh)
+                _add_without_market(invoices[TODAY], places, metered_wh)
             plan_nano_per_wh = market.plan_nano_per_wh(day)
             for kind in self.kinds:
-                period = planned_period(tariff, settings[kind], day, plan_nano_per_wh)
-                trades = market.trade(day, period) if kind == "peer-to-peer" else NO_TRADE
-                _add_bills(invoices[kind], month.places(day).start, period, metered_wh, trades)
+                # Each area has its own session prices, so the period has none.
+                period = planned_period(tariff, settings[kind], day, np.zeros(0, dtype=np.int64))
+                if kind == "sharing":
+                    energy = HomeSlot(metered_wh)
+                    terms = sharing_terms(month.areas, period, plan_nano_per_wh, metered_wh)
+                else:
+                    traded_wh, book_nano_per_wh = market.trade(day, period, plan_nano_per_wh)
+                    paid_nano = traded_wh * month.areas.for_homes(book_nano_per_wh)
+                    energy = HomeSlot(metered_wh, Trade(traded_wh, paid_nano))  # type: ignore[arg-type]
+                    terms = trading_terms(month.areas, period, book_nano_per_wh, metered_wh, traded_wh)
+                _add_bills(invoices[kind], places, energy, terms.for_block)
                 on_day()
         return [own.outcome(case) for case, own in invoices.items()]
 
@@ -70,14 +94,25 @@ class Simulation:
         alone, in_market = MonthInvoices(month, market.tariff), MonthInvoices(month, market.tariff)
         wear_alone_nano = wear_nano = 0
         for lived in market.days():
-            first = month.places(lived.day).start
-            _add_alone(alone, first, lived.alone_wh)
-            _add_bills(in_market, first, lived.period, lived.metered_wh, lived.trades)
+            places = month.places(lived.day)
+            _add_without_market(alone, places, lived.alone_wh)
+            energy = HomeSlot(lived.metered_wh, lived.trades)  # type: ignore[arg-type]
+            _add_bills(in_market, places, energy, _terms_by_contract(lived.period, energy))
             wear_alone_nano += lived.wear_alone_nano
             wear_nano += lived.wear_nano
             on_day()
-        outcome = in_market.outcome(f"{kind} with batteries", wear_nano)
+        outcome = in_market.outcome(WITH_BATTERIES[kind], wear_nano)
         return [alone.outcome(BATTERIES_ALONE, wear_alone_nano), outcome] if kind == "sharing" else [outcome]
+
+
+def _terms_by_contract(period: Period, energy: HomeSlot) -> BlockTerms:
+    common = period_terms(period, sum_up_arrays(period, energy))
+    return lambda _homes, slots: common.in_slots(slots)
+
+
+def _add_without_market(invoices: MonthInvoices, day: slice, metered_wh: Ints) -> None:
+    invoices.add_flows(day, metered_wh)
+    _add_alone(invoices, day.start, metered_wh)
 
 
 def _add_alone(invoices: MonthInvoices, first: int, metered_wh: Ints) -> None:
@@ -87,19 +122,21 @@ def _add_alone(invoices: MonthInvoices, first: int, metered_wh: Ints) -> None:
         invoices.add_alone(block, slice(first, first + slots), metered_wh[block])
 
 
-def _add_bills(invoices: MonthInvoices, first: int, period: Period, metered_wh: Ints, trades: Trade) -> None:
+def _add_bills(invoices: MonthInvoices, day: slice, energy: HomeSlot, terms: BlockTerms) -> None:
     """Add a day in a market. Before the first surplus or trade, and after the last, the tariff applies."""
-    has_neighbours = (metered_wh < 0) | (trades.energy_wh != 0)
+    metered_wh = np.asarray(energy.metered_wh)
+    invoices.add_flows(day, metered_wh)
+    has_neighbours = (metered_wh < 0) | (energy.firm.energy_wh != 0)
     places = np.flatnonzero(has_neighbours.any(axis=0)).tolist()
     start, stop = (places[0], places[-1] + 1) if places else (0, 0)
-    _add_alone(invoices, first, metered_wh[:, :start])
-    _add_alone(invoices, first + stop, metered_wh[:, stop:])
+    _add_alone(invoices, day.start, metered_wh[:, :start])
+    _add_alone(invoices, day.start + stop, metered_wh[:, stop:])
     if not places:
         return
-    energy = HomeSlot(metered_wh, trades)  # type: ignore[arg-type]
-    common = period_terms(period, sum_up_arrays(period, energy)).in_slots(slice(start, stop))
+    slots = slice(start, stop)
     for homes in in_blocks(len(metered_wh), stop - start):
-        block = map_arrays(itemgetter((homes, slice(start, stop))), energy)
+        block = map_arrays(itemgetter((homes, slots)), energy)
         block = map_arrays(np.ascontiguousarray, block)
         paid_nano = np.zeros_like(block.metered_wh) + block.firm.paid_nano
-        invoices.add_bills(homes, slice(first + start, first + stop), itemise_homes(common, block, paid_nano))
+        bills = itemise_homes(terms(homes, slots), block, paid_nano)
+        invoices.add_bills(homes, slice(day.start + start, day.start + stop), bills)

@@ -106,8 +106,14 @@ def describe_progress(step: str, share: float, elapsed_s: float) -> str:
     if elapsed_s < ESTIMATE_AFTER_S or not 0 < share < 1:
         return text
     left_s = elapsed_s * (1 - share) / share
-    left = f"{left_s / 60:.0f} min" if left_s > 90 else f"{left_s:.0f} s"
-    return f"{text}, about {left} left in this step"
+    return f"{text}, about {in_words(left_s)} left in this step"
+
+
+def in_words(duration_s: float) -> str:
+    """Return a rough duration, such as `40 s`, `3 min` or `15 h`."""
+    if duration_s > 2 * 3_600:
+        return f"{duration_s / 3_600:.0f} h"
+    return f"{duration_s / 60:.0f} min" if duration_s > 90 else f"{duration_s:.0f} s"
 
 
 def _run_in_worker(task: Task[ResultT], shares_file: Path, number: int) -> ResultT:

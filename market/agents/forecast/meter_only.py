@@ -107,20 +107,22 @@ def expected_kwh(days: Sequence[MeterDay], slots: range, homes: Ints) -> tuple[F
     return profile_of({day.slots: day.energy_kwh(homes) for day in days}, days[0].zone).at(slots)
 
 
-def expected_sums_kwh(days: Sequence[MeterDay], slots: range) -> tuple[FloatArray, FloatArray]:
-    """Return the sums of `expected_kwh` over all homes, (T,) each.
+def expected_sums_kwh(days: Sequence[MeterDay], slots: range, starts: Ints) -> tuple[FloatArray, FloatArray]:
+    """Return the sums of `expected_kwh` over G groups of homes that begin at the rows `starts`, (G, T) each.
 
     Use is a weighted mean of the days, so the homes that have neither gaps nor sun count as one large home.
     """
     is_single = np.any([day.has_gaps | day.has_sun for day in days], axis=0)
     summed_kwh = {}
     for day in days:
-        use_kwh = day.net_wh.sum(axis=1, where=~is_single, dtype=float)[None] / WH_PER_KWH
-        summed_kwh[day.slots] = use_kwh, np.zeros_like(use_kwh)
-    [load_kwh], [sun_kwh] = profile_of(summed_kwh, days[0].zone).at(slots)
+        use_wh = np.add.reduceat(np.where(is_single, 0, day.net_wh), starts, axis=1, dtype=float).T
+        summed_kwh[day.slots] = use_wh / WH_PER_KWH, np.zeros_like(use_wh)
+    load_kwh, sun_kwh = profile_of(summed_kwh, days[0].zone).at(slots)
     single = np.flatnonzero(is_single)
     for first in range(0, len(single), PROFILES_TOGETHER):
-        loads_kwh, suns_kwh = expected_kwh(days, slots, single[first : first + PROFILES_TOGETHER])
-        load_kwh += loads_kwh.sum(axis=0)
-        sun_kwh += suns_kwh.sum(axis=0)
+        homes = single[first : first + PROFILES_TOGETHER]
+        groups, firsts = np.unique(np.searchsorted(starts, homes, side="right") - 1, return_index=True)
+        loads_kwh, suns_kwh = expected_kwh(days, slots, homes)
+        load_kwh[groups] += np.add.reduceat(loads_kwh, firsts)
+        sun_kwh[groups] += np.add.reduceat(suns_kwh, firsts)
     return load_kwh, sun_kwh

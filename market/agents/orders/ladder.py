@@ -32,6 +32,9 @@ SPREAD: Final = 0.15
 POOLED_PROBABILITIES: Final = (0.2, 0.65)
 """How likely a Wh must be where neighbours stand in, at the best price for the home and at the worst."""
 
+Level = FloatArray | float
+"""A price level for all homes, or one for each home if they order in different books."""
+
 
 class Bidders(NamedTuple):
     """What bounds the orders of N homes in a slot. Each field is (N,), or one number for all homes.
@@ -91,9 +94,9 @@ class Orders(NamedTuple):
         return found
 
 
-def limit_levels(expected_level: float, side: Side, most_orders: int) -> list[float]:
+def limit_levels(expected_level: Level, side: Side, most_orders: int) -> list[Level]:
     """Return the levels of a home's limits, beginning with the one that is most likely to be matched."""
-    middle = min(max(expected_level, 1 - SURE_LEVEL + SPREAD), SURE_LEVEL - SPREAD)
+    middle = np.minimum(np.maximum(expected_level, 1 - SURE_LEVEL + SPREAD), SURE_LEVEL - SPREAD)
     if most_orders < 2:
         return [middle]
     if side is Side.BUY:
@@ -104,7 +107,7 @@ def limit_levels(expected_level: float, side: Side, most_orders: int) -> list[fl
 def orders_of(
     meters_wh: FloatArray,
     prices: Prices,
-    expected_level: float,
+    expected_level: Level,
     bidders: Bidders,
     *,
     slot_s: int,
@@ -133,8 +136,8 @@ def orders_of(
     ask_levels = limit_levels(expected_level, Side.SELL, most_orders)
     limits, energies_wh = np.zeros((2, len(bid_levels), len(buys)), dtype=np.int64)
     for step, (bid_level, ask_level) in enumerate(zip(bid_levels, ask_levels, strict=True)):
-        bid = np.minimum(price_at(bid_level, prices) + prices.fee, bidders.highest_nano_per_wh)
-        ask = np.maximum(price_at(ask_level, prices), bidders.lowest_nano_per_wh)
+        bid = np.minimum(_prices_at(bid_level, prices) + prices.fee, bidders.highest_nano_per_wh)
+        ask = np.maximum(_prices_at(ask_level, prices), bidders.lowest_nano_per_wh)
         is_possible = np.where(buys, bid >= prices.surplus + prices.fee, ask <= prices.highest)
         wanted_wh = _wanted_wh(scenarios, buys, bid_level, ask_level, stand_ins=stand_ins)
         energy_wh = np.minimum(np.rint(bidders.share * wanted_wh), most_wh) - ordered_wh
@@ -170,7 +173,7 @@ class _Scenarios:
 
 
 def _wanted_wh(
-    scenarios: _Scenarios, buys: Bools, bid_level: float, ask_level: float, *, stand_ins: bool
+    scenarios: _Scenarios, buys: Bools, bid_level: Level, ask_level: Level, *, stand_ins: bool
 ) -> FloatArray:
     """Return the energy that is worth buying or selling at the price level of each home's side, (N,)."""
     to_buy, to_sell = bid_level, 1 - ask_level
@@ -183,5 +186,10 @@ def _wanted_wh(
 
 def price_at(level: float, prices: Prices) -> int:
     """Return the seller's price at a level, rounded to the order book's steps."""
+    return int(_prices_at(level, prices))
+
+
+def _prices_at(level: Level, prices: Prices) -> Ints:
     price = prices.surplus + level * (prices.highest - prices.surplus)
-    return min(max(round(price / STEP_NANO_PER_WH) * STEP_NANO_PER_WH, prices.surplus), prices.highest)
+    rounded = np.rint(price / STEP_NANO_PER_WH).astype(np.int64) * STEP_NANO_PER_WH
+    return np.asarray(np.minimum(np.maximum(rounded, prices.surplus), prices.highest))

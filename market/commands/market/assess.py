@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 PROGRESS_EVERY_S = 10
 SHOWN_FILE_WARNINGS = 5
+SHOWN_AREAS = 10
 
 
 def assess(
@@ -73,6 +74,22 @@ def assess(
             "home."
         ),
     ] = None,
+    areas: Annotated[
+        str | None,
+        typer.Option(
+            metavar="COLUMN",
+            help="Column of the customer list that names each home's area, such as transformer. Homes then "
+            "share and trade only within their area. Default: all homes form one pool.",
+        ),
+    ] = None,
+    only_areas: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--only-area",
+            metavar="NAME",
+            help="Area to assess, such as Hill. Repeat it for several. Default: all areas.",
+        ),
+    ] = None,
 ) -> None:
     """Report what a market would bring to the homes of a meter file.
 
@@ -83,8 +100,13 @@ def assess(
     require_folder("--to", to)
     page = to / "assessment.html"
     own_files = [page.with_suffix(suffix) for suffix in (".html", ".json", ".csv")]
+    own_files.append(to / "assessment-areas.csv")
     if customers and not file:
         fail("--customers: needs the meter files of these customers; name them too")
+    if areas is not None and not (customers and areas):
+        fail("--areas: needs the heading of a column, and the customer list that has it in --customers")
+    if only_areas and not (areas and all(only_areas)):
+        fail("--only-area: needs an area's name, and the customer list's column of areas in --areas")
     lists = [customers] if customers else []
     for path in (*(file or ()), *lists):
         if path.resolve() in map(Path.resolve, own_files):
@@ -112,7 +134,9 @@ def assess(
 
         if file:
             files = list_files(file, but=[*own_files, *lists])
-            listed = read_customers(customers) if customers else None
+            listed = read_customers(customers, areas or "") if customers else None
+            if listed and only_areas:
+                listed = listed.in_areas(only_areas)
             given = MeterFiles(files, file[0], answers, connections_kw, listed)
             if not are_small(files) and not has_pyarrow():
                 warn(f"Large files are read several times faster with pyarrow; {INSTALL_PYARROW}.")
@@ -127,6 +151,7 @@ def assess(
                 jobs=jobs,
                 show=shown.show,
                 announce=shown.begin,
+                forewarn=tell,
                 cautions=[] if file else [GENERATED_HOMES],
             )
         shown.begin("writing the report")
@@ -191,3 +216,18 @@ def _show(assessment: "Assessment") -> None:
         ("case", "bills", "customers save", "utility loses", "grid loses", "levies lost", "homes worse off"),
         rows,
     )
+    if assessment.areas:
+        _show_areas(assessment)
+
+
+def _show_areas(assessment: "Assessment") -> None:
+    rows = []
+    for area in assessment.areas[:SHOWN_AREAS]:
+        today = area.cases["today"]
+        figures = area.cases["sharing"].saving, area.cases["peer-to-peer"].saving
+        peaks = f"{today.peak_import_kw:.1f}", f"{today.peak_export_kw:.1f}"
+        rows.append((area.name, area.homes, area.solar_homes, *(f"{each:z.2f}" for each in figures), *peaks))
+    headings = "area", "homes", "roofs", "sharing saves", "peer-to-peer saves", "import kW", "export kW"
+    show_table(headings, rows)
+    if len(assessment.areas) > SHOWN_AREAS:
+        typer.echo(f"assessment-areas.csv ranks all {len(assessment.areas):,} areas")

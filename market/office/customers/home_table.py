@@ -162,12 +162,18 @@ class HomeTable:
 
 
 def read_home_table(
-    file: Path, *, by_point: bool = False, most_rows: int | None = None, meters_suffice: bool = False
+    file: Path,
+    *,
+    by_point: bool = False,
+    most_rows: int | None = None,
+    meters_suffice: bool = False,
+    areas: str = "",
 ) -> HomeTable:
     """Read a CSV file, or the one sheet of a workbook that has homes.
 
     With `by_point`, a table that has the column direction has a row for each metering point of a member.
     `most_rows` replaces `MAX_ROWS`. With `meters_suffice`, a table needs no other column than meter.
+    If exactly one column has the heading `areas`, it is also returned as the column area.
 
     Raises
     ------
@@ -175,11 +181,15 @@ def read_home_table(
     CellProblem : it has no table of homes, or more than one
     ReaderAway : the process that reads files is not to be had
     """
-    return read_apart(file, partial(_read, file, by_point, most_rows, meters_suffice))
+    return read_apart(file, partial(_read, file, by_point, most_rows, meters_suffice, areas))
 
 
 def _read(
-    file: Path, by_point: bool = False, most_rows: int | None = None, meters_suffice: bool = False
+    file: Path,
+    by_point: bool = False,
+    most_rows: int | None = None,
+    meters_suffice: bool = False,
+    areas: str = "",
 ) -> HomeTable:
     table, found = None, []
     with reading(file):
@@ -188,7 +198,7 @@ def _read(
                 continue
             notes = list[CellProblem]()
             lines = as_own_table(_lines(part.content), notes, by_point=by_point)
-            if each := _table(lines, by_point, most_rows or MAX_ROWS, meters_suffice):
+            if each := _table(lines, by_point, most_rows or MAX_ROWS, meters_suffice, areas):
                 found += [part.name] if each.rows else []
                 table = replace(each, notes=notes) if each.rows or table is None else table
     if table is None:
@@ -212,7 +222,9 @@ def _lines(blocks: Iterable[Block]) -> Iterator[Line]:
                 yield line, cells
 
 
-def _table(lines: Iterator[Line], by_point: bool, most_rows: int, meters_suffice: bool) -> HomeTable | None:
+def _table(
+    lines: Iterator[Line], by_point: bool, most_rows: int, meters_suffice: bool, areas: str
+) -> HomeTable | None:
     known = _COLUMNS | _OF_MEMBERS if by_point else _COLUMNS
     for _, header in islice(lines, HEADER_WITHIN_LINES):
         keys = [_key(cell[:100]) for cell in header]
@@ -230,14 +242,15 @@ def _table(lines: Iterator[Line], by_point: bool, most_rows: int, meters_suffice
     if by_point := by_point and direction is not None:
         columns = [_OF_POINTS.get(key, column) for key, column in zip(keys, columns, strict=True)]
         direction = None
+    area_at = _place_of(areas, header)
     rows = [
-        _row(line, cells, columns, direction)
+        _row(line, cells, columns, direction, area_at)
         for line, cells in islice(lines, most_rows + 1)
         if cells != header
     ]
     if not rows:
         return HomeTable([], {}, [])
-    headings: dict[str, str] = {}
+    headings = {} if area_at is None else {"area": printable(header[area_at])}
     for column, heading in zip(columns, map(printable, header), strict=True):
         if column in headings:
             raise CellProblem(
@@ -257,7 +270,17 @@ def _table(lines: Iterator[Line], by_point: bool, most_rows: int, meters_suffice
     return HomeTable(rows, headings, ignored, by_point)
 
 
-def _row(line: int, cells: list[str], columns: Sequence[str], direction: int | None) -> Row:
+def _place_of(heading: str, header: Sequence[str]) -> int | None:
+    """Return the index of the only column that has a heading."""
+    places = [
+        at for at, cell in enumerate(header) if (_key(cell[:100]) or cell) == (_key(heading) or heading)
+    ]
+    return places[0] if heading and len(places) == 1 else None
+
+
+def _row(
+    line: int, cells: list[str], columns: Sequence[str], direction: int | None, area_at: int | None
+) -> Row:
     if any("\n" in cell and max(map(cell.count, ",;\t")) >= len(columns) for cell in cells):
         return Row(line, {}, CellProblem("a quotation mark is not closed, and hides other rows; remove it"))
     if any(cells[len(columns) :]):
@@ -274,6 +297,8 @@ def _row(line: int, cells: list[str], columns: Sequence[str], direction: int | N
         )
         return Row(line, {}, sentence)
     named = {column: cell for column, cell in zip(columns, cells, strict=False) if column}
+    if area_at is not None and area_at < len(cells):
+        named["area"] = cells[area_at]
     damage = [
         found for column, cell in named.items() if column not in VALUES and (found := damage_of(cell, column))
     ]
@@ -319,6 +344,6 @@ def write_table(
 def _as_text(cell: str | Decimal, column: str, separator: str) -> str:
     if isinstance(cell, Decimal):
         return f"{cell:f}".replace(".", "," if separator == ";" else ".")
-    if column in IDS and re.fullmatch(r"\d[\d./eE-]*", cell):
+    if column in (*IDS, "area") and re.fullmatch(r"\d[\d./eE-]*", cell):
         return f'="{cell}"'
     return re.sub(_CELL_START + _FORMULA, r"\1'", cell)

@@ -28,6 +28,13 @@ def write_town(folder: Path, homes: int, days: int, *, slot_s: int = 900) -> Non
         _write_month(folder / f"{name}.csv", homes, starts_s)
 
 
+def write_customers(file: Path, homes: int, areas: int) -> None:
+    """Write a customer list that divides the town's homes among transformers at random."""
+    numbers = np.random.default_rng(1).permutation(homes) % areas
+    rows = (f"M{home:07d},T{number:03d}\n" for home, number in enumerate(numbers))
+    file.write_text("meter,transformer\n" + "".join(rows))
+
+
 def _write_month(file: Path, homes: int, starts_s: range) -> None:
     starts = [datetime.fromtimestamp(start_s, ZONE) for start_s in starts_s]
     text = "".join(map(ROW.format, starts))

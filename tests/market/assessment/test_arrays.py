@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 import numpy as np
 import pytest
 
+from market.assessment.areas import ONE_POOL, Areas
 from market.assessment.batteries import BatteryMarket
 from market.assessment.months import Month
 from market.assessment.simulation import KINDS, TODAY, Simulation
@@ -71,7 +72,8 @@ def random_month():
     history_wh, net_wh = np.split(net_wh, [24 * DAYS_BEFORE], axis=1)
     two_way_wh = chance.integers(0, 50, net_wh.shape, dtype=np.int32)
     masks = np.ones((HOMES, DAYS_BEFORE), dtype=bool), np.ones((HOMES, len(DAYS)), dtype=bool)
-    return Month(CALENDAR, DAYS, [f"m{row}" for row in range(HOMES)], history_wh, net_wh, two_way_wh, *masks)
+    meters = [f"m{row}" for row in range(HOMES)]
+    return Month(CALENDAR, DAYS, meters, history_wh, net_wh, two_way_wh, *masks, Areas({ONE_POOL: HOMES}))
 
 
 def write_tariff(folder, text):

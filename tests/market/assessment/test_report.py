@@ -111,7 +111,10 @@ def test_the_report_names_what_it_left_out_and_keeps_meter_ids_as_text(tmp_path)
     page = (tmp_path / "assessment.html").read_text("utf-8")
     assert "2026-03-21 to 2026-03-28: history" in page
     assert "Meter AT3: left out on 2026-03-29 (readings are missing)" in page
-    assert "leave out 1 of the 3 homes" in page.partition("<figure")[0]
+    assert (
+        "leave out 33.3\N{NO-BREAK SPACE}% of the homes&#39; days, which belong to 1 of the 3 homes"
+        in page.partition("<figure")[0]
+    )
     assert "<b>$x$" not in page
     rows = csv.DictReader((tmp_path / "assessment.csv").read_text("utf-8-sig").splitlines())
     assert {row["meter"]: row["days"] for row in rows} == {"'=1+1": "1", "<b>$x$": "1", "AT3": "0"}
@@ -216,7 +219,7 @@ def test_the_report_warns_if_spot_prices_leave_sharing_nothing_to_save(tmp_path)
     (tmp_path / "prices.csv").write_text("start,eur_per_mwh\n" + "".join(rows))
     report = assessed(tmp_path, TARIFF + SPOT)
     assert report["cases"]["sharing"]["total"]["saving"] == 0
-    assert "Sharing cannot pay for 100 % of the energy" in first_page(tmp_path)
+    assert "Sharing cannot pay for 100\N{NO-BREAK SPACE}% of the energy" in first_page(tmp_path)
 
 
 def test_all_months_share_one_download_of_spot_prices(tmp_path, monkeypatch):

@@ -77,4 +77,6 @@ def test_a_session_learns_the_same_use_and_sun_as_from_the_agents(first):
     days, agents, today = week_from(first)
     own_kwh = np.array(agents[0].learned.expected.profile.at(today))
     assert np.array_equal(expected_kwh(days, today, np.arange(len(agents))), own_kwh)
-    assert np.array(expected_sums_kwh(days, today)) == pytest.approx(own_kwh.sum(axis=1), rel=1e-12)
+    sums_kwh = np.array(expected_sums_kwh(days, today, np.array([0, 2])))
+    assert sums_kwh[:, 0] == pytest.approx(own_kwh[:, :2].sum(axis=1), rel=1e-12)
+    assert sums_kwh[:, 1] == pytest.approx(own_kwh[:, 2:].sum(axis=1), rel=1e-12)
