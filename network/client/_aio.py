@@ -14,6 +14,7 @@ from chaincode.api.state import Change, HistoryRequest, Page
 from network.chain.validators import ValidatorSet
 from network.client import _answers
 from network.client._answers import Description, Event, LedgerBlock, ProvenValue, Receipt, TransactionStatus
+from network.client._attempts import LATE, Answer, Attempts
 from network.client._failover import (
     CANCELLED,
     CLOSED,
@@ -29,7 +30,7 @@ from network.client._streams import BlockCursor, Cursor, EventCursor, StreamRout
 from network.client.errors import CommitUnknown
 from network.proofs import Lineage, StateProof
 from network.transactions import Signer
-from network.wire.gateway_pb2 import SubmitRequest, SubmitResponse
+from network.wire.gateway_pb2 import SubmitRequest
 from network.wire.gateway_pb2_grpc import GatewayStub
 
 T = TypeVar("T")
@@ -185,6 +186,8 @@ class AsyncClient:
                 answer = await self._perform(steps.send(answer))
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
+        finally:
+            steps.close()  # a cancelled call gives up its attempts
 
     async def _perform(self, step: Call | Pause) -> object:
         if isinstance(step, Pause):
@@ -193,23 +196,39 @@ class AsyncClient:
         gateway = step.gateway
         if gateway is None:
             gateway = (self._route.current + step.further) % len(self._route.addresses)
-        if isinstance(step.request, SubmitRequest):
-            return await self._submit(gateway, step.request.transaction, step.timeout_s)
+        if step.attempts is not None and isinstance(step.request, SubmitRequest):
+            found = await self._submit(gateway, step.request.transaction, step.timeout_s, step.attempts)
+            if isinstance(found, Failure):
+                self._route.leave(gateway, found)
+            return found
         try:
             return await getattr(self._stubs[gateway], step.method)(step.request, timeout=step.timeout_s)
         except (*FOREIGN, asyncio.CancelledError) as error:
             return self._failed(gateway, error)
 
-    async def _submit(self, gateway: int, raw: bytes, timeout_s: float) -> SubmitResponse | Failure:
+    async def _submit(self, gateway: int, raw: bytes, timeout_s: float, attempts: Attempts) -> Answer:
+        """Send a transaction unless the gateway has it already, and wait for an answer to any attempt."""
+        news = asyncio.Event()
+        attempts.wake = news.set
+        while (answer := attempts.take_answer(gateway)) is None:
+            if attempts.at(gateway) is None:
+                if self._closed.is_set():
+                    return CLOSED
+                self._stream_to(gateway).send(raw, attempts.begin(gateway))
+            news.clear()
+            try:
+                async with asyncio.timeout(min(timeout_s, attempts.left_s())):
+                    await news.wait()
+            except TimeoutError:
+                if not attempts.answers and not attempts.is_worth_waiting(gateway):
+                    return LATE
+        return answer
+
+    def _stream_to(self, gateway: int) -> SubmissionStream:
         stream = self._streams.get(gateway)
         if stream is None or stream.ended:
-            if self._closed.is_set():
-                return CLOSED
             stream = self._streams[gateway] = SubmissionStream(self._stubs[gateway])
-        found = await stream.submit(raw, timeout_s)
-        if isinstance(found, Failure):
-            self._route.leave(gateway, found)
-        return found
+        return stream
 
     async def _follow(self, cursor: Cursor[T]) -> AsyncIterator[T]:
         route = StreamRoute(self._route, self._steps)

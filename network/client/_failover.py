@@ -201,18 +201,18 @@ class RetryBudget:
     """
 
     def __init__(self, patience_s: float, *, gateways: int) -> None:
-        self._ends_s = monotonic() + patience_s
+        self.ends_s = monotonic() + patience_s
         self.gateways = gateways
         self._failures = 0
         self._attempt_s = min(ATTEMPT_S, patience_s / 2) if gateways > 1 else ATTEMPT_S
 
     def attempt_s(self) -> float:
         """Return the time limit of the next try."""
-        return max(min(self._attempt_s, self._ends_s - monotonic()), 0.001)
+        return max(min(self._attempt_s, self.ends_s - monotonic()), 0.001)
 
     def is_spent(self) -> bool:
         """Tell whether no time is left for another try."""
-        return monotonic() + LEAST_ATTEMPT_S > self._ends_s
+        return monotonic() + LEAST_ATTEMPT_S > self.ends_s
 
     def pause_s(self, failure: Failure) -> float | None:
         """Count a failure and return how long to wait before the next try; None ends the call."""
@@ -223,7 +223,7 @@ class RetryBudget:
             whole = min(FIRST_PAUSE_S * 2 ** (rounds - 1), LONGEST_PAUSE_S)
             pause_s = whole * random.uniform(0.5, 1.0)  # noqa: S311 - spreads, and keeps no secret
         pause_s = max(pause_s, failure.retry_after_s or 0.0)
-        return None if monotonic() + pause_s + LEAST_ATTEMPT_S > self._ends_s else pause_s
+        return None if monotonic() + pause_s + LEAST_ATTEMPT_S > self.ends_s else pause_s
 
 
 OPTIONS: Final = (

@@ -33,6 +33,7 @@ from chaincode.governance.rules import LATER_NAMES, OWN_NAMES
 from chaincode.registry.errors import UnknownCreator
 from network.client import _answers as records
 from network.client._answers import Description, Receipt, TransactionStatus
+from network.client._attempts import Attempts
 from network.client._failover import BEHIND, Effect, Failure, RetryBudget
 from network.client._moved import successor_of
 from network.client._schemas import require_sealed_by_schema
@@ -96,6 +97,7 @@ class Call:
     """A step that calls `method` on the current gateway, or on the one `further` places after it.
 
     With `gateway`, the call goes to that place in the client's list, whichever gateway is the current one.
+    All steps that submit the same transaction have the same `attempts`.
     """
 
     method: str
@@ -103,6 +105,7 @@ class Call:
     timeout_s: float
     further: int = 0
     gateway: int | None = None
+    attempts: Attempts | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,9 +221,20 @@ def submit_until_settled(tx: SignedTransaction, budget: RetryBudget) -> Steps[wi
     ------
     NotSubmitted, Refused, CommitUnknown
     """
+    attempts = Attempts(ends_s=budget.ends_s, gateways=budget.gateways)
+    try:
+        return (yield from _attempt_until_settled(tx, budget, attempts))
+    finally:
+        attempts.end()
+
+
+def _attempt_until_settled(
+    tx: SignedTransaction, budget: RetryBudget, attempts: Attempts
+) -> Steps[wire.Committed]:
+    request = wire.SubmitRequest(transaction=tx.raw)
     in_doubt = False
     while True:
-        found = yield Call("Submit", wire.SubmitRequest(transaction=tx.raw), budget.attempt_s())
+        found = yield Call("Submit", request, budget.attempt_s(), attempts=attempts)
         if isinstance(found, wire.SubmitResponse):
             return found.committed
         in_doubt = in_doubt or found.effect is Effect.UNKNOWN

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import count
 from typing import Any, Final, Protocol, TypeVar
 
@@ -11,6 +12,7 @@ from google.rpc.status_pb2 import Status
 
 from network.client import _answers as records
 from network.client._answers import Event, LedgerBlock
+from network.client._attempts import Answer, Attempt
 from network.client._failover import (
     FOREIGN,
     Effect,
@@ -189,14 +191,9 @@ class StreamRoute:
         return next(iter(self._refusals.values()))
 
 
-LATE: Final = Failure(
-    Effect.UNKNOWN, retryable=True, code="DEADLINE_EXCEEDED", sentence="no answer in time", details={}
-)
 ENDED: Final = Failure(
     Effect.UNKNOWN, retryable=True, code="UNAVAILABLE", sentence="the gateway ended the call", details={}
 )
-
-Answer = wire.SubmitResponse | Failure
 
 
 class SubmissionStream:
@@ -206,27 +203,22 @@ class SubmissionStream:
         open_call: Any = stub.SubmitStream  # the stubs know only the blocking form
         self._call = open_call()
         self._numbers = count(1)
-        self._open: dict[int, asyncio.Future[Answer]] = {}
+        self._open: dict[int, Attempt] = {}
         self._unsent: list[wire.Submission] = []
         self._news = asyncio.Event()
         self._writing = asyncio.create_task(self._write())
         self._reading = asyncio.create_task(self._read())
         self.ended = False
+        self.committed_number = 0
 
-    async def submit(self, raw: bytes, timeout_s: float) -> Answer:
-        """Send a transaction and return its answer, as Submit would."""
+    def send(self, raw: bytes, attempt: Attempt) -> None:
+        """Send a transaction; the attempt gets the answer that Submit would give."""
         number = next(self._numbers)
-        answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
-        self._open[number] = answer
+        attempt.enter_stream(self, number)
+        attempt.release = partial(self._open.pop, number, None)
+        self._open[number] = attempt
         self._unsent.append(wire.Submission(number=number, transaction=raw))
         self._news.set()
-        try:
-            async with asyncio.timeout(timeout_s):
-                return await answer
-        except TimeoutError:
-            return LATE
-        finally:
-            self._open.pop(number, None)
 
     async def close(self) -> None:
         """Cancel the call; submissions still waiting for an answer get a failure."""
@@ -255,14 +247,14 @@ class SubmissionStream:
         finally:
             self.ended = True
             self._writing.cancel()
-            for answer in self._open.values():
-                if not answer.done():
-                    answer.set_result(failure)
+            for attempt in self._open.values():
+                attempt.settle(failure)
 
     def _settle(self, submitted: wire.Submitted) -> None:
-        answer = self._open.get(submitted.number)
-        if answer is not None and not answer.done():
-            answer.set_result(read_answer(submitted))
+        if not submitted.refusal:
+            self.committed_number = max(self.committed_number, submitted.number)
+        if (attempt := self._open.pop(submitted.number, None)) is not None:
+            attempt.settle(read_answer(submitted))
 
 
 def split_submissions(submissions: Sequence[wire.Submission]) -> Iterator[wire.SubmitStreamRequest]:

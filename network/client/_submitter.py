@@ -5,13 +5,15 @@ import threading
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import count
 from math import inf
 from time import monotonic
-from typing import Final
+from typing import Any, Final
 
+from network.client._attempts import LATE, Answer, Attempt, Attempts
 from network.client._failover import FOREIGN, Effect, Failure, failure_of
-from network.client._streams import ENDED, LATE, Answer, read_answer, split_submissions
+from network.client._streams import ENDED, read_answer, split_submissions
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
 
@@ -48,11 +50,15 @@ AFTER_FAILURE_S: Final = 60.0
 has no streams, or stand behind a proxy that does not pass them.
 """
 
+UNTAKEN: Final = replace(ENDED, effect=Effect.NOT_TAKEN)
+"""A stream's answer if the gateway certainly did not take the transaction, which then gets its own call."""
+
 
 class Submitter:
     """Sends the transactions of any number of threads to one gateway; without a policy, by single calls."""
 
-    def __init__(self, stub: GatewayStub, policy: StreamPolicy | None) -> None:
+    def __init__(self, gateway: int, stub: GatewayStub, policy: StreamPolicy | None) -> None:
+        self._gateway = gateway
         self._stub = stub
         self._policy = policy
         self._choosing = threading.Lock()
@@ -60,17 +66,52 @@ class Submitter:
         self._begun_s = -inf
         self._last_was_committed = False
 
-    def submit(self, request: wire.SubmitRequest, timeout_s: float) -> Answer:
-        """Make one attempt to submit a transaction; raise `FOREIGN` as a single call does."""
-        ends_s = monotonic() + timeout_s
-        stream = self._choose_stream()
-        answer = None if stream is None else stream.submit(request.transaction, timeout_s)
+    def submit(self, request: wire.SubmitRequest, timeout_s: float, attempts: Attempts) -> Answer:
+        """Send a transaction unless the gateway has it already, and wait for an answer to any attempt.
+
+        This may raise `FOREIGN`, as a single call does.
+        """
+        answer: Answer | None = None
         try:
-            if answer is None:
-                answer = self._stub.Submit(request, timeout=max(ends_s - monotonic(), 0.001))
+            answer = self._submit(request, timeout_s, attempts)
         finally:
             self._last_was_committed = isinstance(answer, wire.SubmitResponse)
         return answer
+
+    def _submit(self, request: wire.SubmitRequest, timeout_s: float, attempts: Attempts) -> Answer:
+        news: queue.SimpleQueue[None] = queue.SimpleQueue()
+        attempts.wake = partial(news.put, None)
+        stream = None
+        while (answer := attempts.take_answer(self._gateway)) is None or answer is UNTAKEN:
+            attempt = attempts.at(self._gateway)
+            if attempt is None:
+                stream = None if answer is UNTAKEN else self._choose_stream()
+                if stream is None and (call_s := _timeout_of_plain_call(attempts, timeout_s)):
+                    return self._stub.Submit(request, timeout=call_s)
+                attempt = attempts.begin(self._gateway)
+                if stream is None:
+                    self._begin_call(request, attempt, attempts.left_s())
+                else:
+                    stream.send(request.transaction, attempt)
+            try:
+                news.get(timeout=min(timeout_s, attempts.left_s()))
+            except queue.Empty:
+                if stream is not None:
+                    stream.note_late(attempt)
+                if not attempts.answers and not attempts.is_worth_waiting(self._gateway):
+                    return LATE
+        return answer
+
+    def _begin_call(self, request: wire.SubmitRequest, attempt: Attempt, timeout_s: float) -> None:
+        """Start a single call that goes on while other gateways are tried."""
+
+        def settle(call: Any) -> None:  # noqa: ANN401 - a future, a call and an exception in one
+            if not call.cancelled():
+                attempt.settle(call.result() if call.exception() is None else failure_of(call))
+
+        call = self._stub.Submit.future(request, timeout=timeout_s)
+        attempt.release = call.cancel
+        call.add_done_callback(settle)
 
     def _choose_stream(self) -> "ThreadedStream | None":
         with self._choosing:
@@ -98,43 +139,53 @@ class ThreadedStream:
     ----------
     is_open : whether it takes transactions; a stream never opens again
     failed_s : when it broke or left a transaction unanswered, by `time.monotonic`
+    has_answered : whether any answer has come over it
     """
 
     def __init__(self, stub: GatewayStub, policy: StreamPolicy) -> None:
         self.is_open = True
         self.failed_s = -inf
+        self.has_answered = False
+        self.committed_number = 0
         self._policy = policy
         # A lock and queues take far less CPU time than a condition and futures, above all under gevent.
         self._lock = threading.Lock()
         self._news: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._numbers = count(1)
-        self._waiting: dict[int, queue.SimpleQueue[Answer | None]] = {}
+        self._waiting: dict[int, Attempt] = {}
         self._unsent: list[wire.Submission] = []
         self._call = stub.SubmitStream(self._requests())
         threading.Thread(target=self._read, name="submissions", daemon=True).start()
 
-    def submit(self, raw: bytes, timeout_s: float) -> Answer | None:
-        """Return a transaction's answer as Submit would, or None if the gateway certainly did not take it."""
-        answer: queue.SimpleQueue[Answer | None] = queue.SimpleQueue()
+    def send(self, raw: bytes, attempt: Attempt) -> None:
+        """Send a transaction; the attempt gets the answer that Submit would give, or `UNTAKEN`."""
         with self._lock:
             if not self.is_open or len(self._waiting) >= self._policy.max_under_way:
-                return None
+                attempt.settle(UNTAKEN)
+                return
             number = next(self._numbers)
-            self._waiting[number] = answer
+            attempt.enter_stream(self, number)
+            attempt.release = partial(self._release, number)
+            self._waiting[number] = attempt
             self._unsent.append(wire.Submission(number=number, transaction=raw))
             if len(self._unsent) == 1:
                 self._news.put(None)
-        try:
-            return answer.get(timeout=max(timeout_s, 0.0))
-        except queue.Empty:
+
+    def note_late(self, attempt: Attempt) -> None:
+        """Let single calls take over if the stream has never answered, because a proxy may hold it back."""
+        if not self.has_answered and self._policy.opens_within_s is not None:
+            attempt.has_arrived = False
+            self._fail()
+
+    def _release(self, number: int) -> None:
+        with self._lock:
+            is_unanswered = self._waiting.pop(number, None) is not None
+        if is_unanswered:
             self._fail()  # the gateway counts the transaction against this stream until the stream ends
-            return LATE
-        finally:
-            with self._lock:
-                self._waiting.pop(number, None)
-                is_abandoned = not self._waiting and not self.is_open
-            if is_abandoned:
-                self._call.cancel()
+        with self._lock:
+            is_abandoned = not self._waiting and not self.is_open
+        if is_abandoned:
+            self._call.cancel()
 
     def _fail(self) -> None:
         """Take no more transactions; those under way may still be answered."""
@@ -158,30 +209,46 @@ class ThreadedStream:
                 yield from split_submissions(unsent)
 
     def _read(self) -> None:
-        failure: Failure | None = ENDED
-        has_answered = False
+        failure = ENDED
         try:
             for response in self._call:
-                has_answered = True
+                self.has_answered = True
                 with self._lock:
                     for submitted in response.submitted:
-                        if (answer := self._waiting.pop(submitted.number, None)) is not None:
-                            answer.put(read_answer(submitted))
-            failure = None  # a gateway ends a stream in order only after it has answered all that it took
+                        self._settle(submitted)
+            failure = UNTAKEN  # a gateway ends a stream in order only after it has answered all that it took
         except FOREIGN as error:
-            failure = _for_unanswered(failure_of(error), has_answered=has_answered)
+            failure = _for_unanswered(failure_of(error), has_answered=self.has_answered)
         finally:
             self._fail()
             with self._lock:
                 unsent = {submission.number for submission in self._unsent}
-                for number, answer in self._waiting.items():
-                    answer.put(None if number in unsent else failure)
+                for number, attempt in self._waiting.items():
+                    attempt.settle(UNTAKEN if number in unsent else failure)
                 self._unsent = []
 
+    def _settle(self, submitted: wire.Submitted) -> None:
+        if not submitted.refusal:
+            self.committed_number = max(self.committed_number, submitted.number)
+        if (attempt := self._waiting.pop(submitted.number, None)) is not None:
+            attempt.settle(read_answer(submitted))
 
-def _for_unanswered(failure: Failure, *, has_answered: bool) -> Failure | None:
-    """Return what a stream's failure means for a transaction that was sent; None if it was not taken."""
+
+def _timeout_of_plain_call(attempts: Attempts, timeout_s: float) -> float | None:
+    """Return the timeout of a call that blocks its thread, or None if the call must run in the background.
+
+    A call in the background costs a thread of gRPC. It is needed only if another attempt may answer first.
+    """
+    if attempts.gateways == 1 and not attempts.open:
+        return attempts.left_s()
+    return None if threading.main_thread().is_alive() else timeout_s
+
+
+def _for_unanswered(failure: Failure, *, has_answered: bool) -> Failure:
+    """Return what a stream's failure means for a transaction that was sent."""
     if failure.effect is Effect.UNKNOWN:
         return failure
     # A status such as UNIMPLEMENTED turns away a new stream. Later on, it says nothing about what was taken.
-    return replace(failure, effect=Effect.UNKNOWN, retryable=True, for_good=False) if has_answered else None
+    return (
+        replace(failure, effect=Effect.UNKNOWN, retryable=True, for_good=False) if has_answered else UNTAKEN
+    )

@@ -68,7 +68,7 @@ class Client:
         ]
         self._stubs = [GatewayStub(channel) for channel in self._channels]
         policy = None if own_calls else self._stream_policy
-        self._submitters = [Submitter(stub, policy) for stub in self._stubs]
+        self._submitters = [Submitter(gateway, stub, policy) for gateway, stub in enumerate(self._stubs)]
         self._closed = threading.Event()
 
     def close(self) -> None:
@@ -266,6 +266,8 @@ class Client:
                 answer = self._perform(steps.send(answer))
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
+        finally:
+            steps.close()  # an interrupted call gives up its attempts
 
     def _perform(self, step: Call | Pause) -> object:
         if isinstance(step, Pause):
@@ -275,11 +277,11 @@ class Client:
         if gateway is None:
             gateway = (self._route.current + step.further) % len(self._route.addresses)
         try:
-            if not isinstance(step.request, SubmitRequest):
+            if step.attempts is None or not isinstance(step.request, SubmitRequest):
                 return getattr(self._stubs[gateway], step.method)(step.request, timeout=step.timeout_s)
             if self._closed.is_set():
                 return CLOSED
-            answer = self._submitters[gateway].submit(step.request, step.timeout_s)
+            answer = self._submitters[gateway].submit(step.request, step.timeout_s, step.attempts)
         except FOREIGN as error:
             return self._failed(gateway, error)
         return self._leave(gateway, answer) if isinstance(answer, Failure) else answer

@@ -10,7 +10,7 @@ from loadtest.generator.arrivals import LoadError
 from loadtest.generator.tally import Tally
 from loadtest.testbed.community import Community, random_batch, random_order
 from loadtest.testbed.servers import HOMES_OF, Servers
-from network.client._streams import LATE
+from network.client._attempts import LATE
 from network.client._submitter import Submitter
 from tests.loadtest.votes import vote_for
 from wattloom import DAY_S

@@ -167,7 +167,7 @@ def test_a_timeout_ends_the_stream_and_leaves_the_outcome_unknown(connect, gatew
     engine.holds = True
     with monkeypatch.context() as hurried:
         give_up_at_first_failure(hurried)
-        hurried.setattr(RetryBudget, "attempt_s", lambda _: 0.05)
+        hurried.setattr(client._steps, "_patience_s", 0.05)
         with pytest.raises(CommitUnknown, match="DEADLINE_EXCEEDED") as raised:
             write(client)
     wait_for(lambda: not streams(gateway), "the end of the stream")
