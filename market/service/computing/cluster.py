@@ -25,6 +25,11 @@ ANSWER_WITHIN_S: Final = 20
 POLL_S: Final = 5
 RETRY_S: Final = 30
 
+GATHER_S: Final = 1
+"""How long a check waits for new workers to name their release, s. A later answer counts at the next one."""
+
+UNREACHABLE: Final = "cannot be reached from the scheduler; check its address, its port and the firewall"
+
 CLUSTER: Final = Task(
     Part.MARKET,
     "cluster",
@@ -152,6 +157,8 @@ class _Connection:
         self.workers = WorkerWatch()
         self._client = client
         self._releases: dict[str, str] = {}
+        self._questions: dict[str, asyncio.Task[None]] = {}
+        self._unreachable: set[str] = set()
         self._usable: dict[str, int] = {}
         self._restarting: asyncio.Task[None] | None = None
         self._running = 0
@@ -163,6 +170,8 @@ class _Connection:
             self.fault.set_result(reason)
         if self._restarting is not None:
             self._restarting.cancel()
+        for question in self._questions.values():
+            question.cancel()
 
     async def check_workers(self) -> int:
         """Restart stuck workers, check the release of new ones, and return the number of usable threads."""
@@ -176,24 +185,44 @@ class _Connection:
         if stuck and not is_restarting:
             self._restarting = asyncio.create_task(self._restart(stuck))
         self._releases = {worker: found for worker, found in self._releases.items() if worker in workers}
+        self._unreachable &= workers.keys()
         await self._ask_releases(sorted(self.workers.threads.keys() - self._releases.keys()))
         self._usable = {}
         for worker, threads in self.workers.threads.items():
-            found = self._releases.get(worker, "an unknown release")
+            found = self._releases.get(worker)
             if found == release():
                 self._usable[worker] = threads
-            else:
+            elif found is not None:
                 self.workers.faults[worker] = f"runs {found}, but the service runs {release()}"
+            elif worker in self._unreachable:
+                self.workers.faults[worker] = UNREACHABLE
         self._has_room.set()
         if not (self._usable or is_restarting or self.workers.may_recover):
             raise WorkersFailed(self.workers.first_fault() or "it has no workers")
         return sum(self._usable.values())
 
     async def _ask_releases(self, workers: list[str]) -> None:
-        if workers:
-            with suppress(TimeoutError):  # they are asked again, and the others go on
-                async with asyncio.timeout(ANSWER_WITHIN_S):
-                    self._releases |= await self._client.run(release, workers=workers, on_error="ignore")
+        """Ask each worker by itself. Wait for the answers only as long as no worker can take tasks."""
+        for worker in workers:
+            if worker not in self._questions:
+                self._questions[worker] = asyncio.create_task(self._ask_release(worker))
+        awaited = {self._questions[worker] for worker in workers if worker not in self._unreachable}
+        while awaited:
+            _, awaited = await asyncio.wait(awaited, timeout=GATHER_S)
+            if any(self._releases.get(worker) == release() for worker in self.workers.threads):
+                return
+
+    async def _ask_release(self, worker: str) -> None:
+        try:
+            async with asyncio.timeout(ANSWER_WITHIN_S):
+                answers = await self._client.run(release, workers=[worker])
+            self._releases[worker] = answers[worker]
+        except OSError:  # also a timeout; the next check asks again
+            self._unreachable.add(worker)
+        except Exception as error:  # noqa: BLE001 - Dask passes on whatever a worker raises
+            self._releases[worker] = f"an unknown release ({_describe(error)})"
+        finally:
+            del self._questions[worker]
 
     async def _restart(self, workers: list[str]) -> None:
         log.warning(

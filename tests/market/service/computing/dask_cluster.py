@@ -32,7 +32,7 @@ class DaskCluster:
         make_certificates(folder)
         shutil.copy(ROOT / "deploy/cluster/dask.yaml", folder)
 
-    def start(self, service: str) -> "subprocess.Popen[bytes]":
+    def start(self, service: str, options: str = "") -> "subprocess.Popen[bytes]":
         """Start the scheduler, or one worker."""
         compose = yaml.safe_load((ROOT / "deploy/cluster/compose.yaml").read_text())
         environment = os.environ | {
@@ -43,7 +43,7 @@ class DaskCluster:
             "WORKERS": "1",
             "TMPDIR": str(self.folder),
         }
-        command = ["sh", "-c", f"exec {compose['services'][service]['command']}"]
+        command = ["sh", "-c", f"exec {compose['services'][service]['command']} {options}"]
         with (self.folder / f"{service}.log").open("a") as log:
             process = subprocess.Popen(
                 command, cwd=self.folder, env=environment, stdout=log, stderr=log, process_group=0

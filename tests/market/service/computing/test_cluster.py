@@ -4,6 +4,7 @@ import asyncio
 import os
 import shutil
 import signal
+import socket
 import subprocess
 from contextlib import closing
 from functools import partial
@@ -25,6 +26,7 @@ from market.town.settings import SettingsError
 from tests.market.replay.days import write_days
 from tests.market.service.computing.dask_cluster import DaskCluster, make_certificates
 from tests.market.service.town import make_town
+from wattloom.ports import free_ports
 from wattloom.supervision import Supervisor
 
 
@@ -156,6 +158,30 @@ async def test_the_service_computes_by_itself_while_the_cluster_hangs_or_does_no
         assert await executor.run("session", os.getpid) == os.getpid()
     finally:
         await executor.close()
+
+
+async def test_a_worker_that_the_scheduler_cannot_reach_is_named_and_the_other_one_computes(
+    cluster, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(connections, "ANSWER_WITHIN_S", 4)
+    town = make_town(tmp_path / "town")
+    cluster.connect(town.path)
+    tasks = Supervisor()
+    executor = MarketExecutor(Town(town.path), tasks, list)
+    with socket.create_server(("127.0.0.1", 0)) as firewall:  # it never answers
+        unreachable = f"tls://127.0.0.1:{firewall.getsockname()[1]}"
+        [port] = free_ports(1)
+        cluster.start("scheduler")
+        cluster.start("worker", f"--listen-address tls://127.0.0.1:{port} --contact-address {unreachable}")
+        healthy = cluster.start("worker")
+        try:
+            executor.start(CollectorRegistry())
+            await until(check_says(tasks, f"the worker {unreachable} cannot be reached"))
+            await until(lambda: not check_says(tasks, "is not used")())
+            assert check_says(tasks, f"the worker {unreachable} cannot be reached")()
+            assert await executor.run("session", os.getpgrp) == healthy.pid
+        finally:
+            await executor.close()
 
 
 async def test_failed_hanging_and_abandoned_tasks_and_a_paused_worker_cost_no_other_task(
