@@ -22,8 +22,8 @@ from chaincode.governance.consensus import rules_at
 from chaincode.governance.plugin_rights import Grant, grant_key, usable_contracts
 from chaincode.governance.plugins import FirstRules, first_rules, first_rules_key
 from chaincode.governance.records import Rules
-from chaincode.governance.rules import FIRST_RULES
-from chaincode.governance.seats import GOVERNANCE
+from chaincode.governance.rules import FIRST_RULES, planned_rules
+from chaincode.governance.seats import GOVERNANCE, governance_of
 from chaincode.registry.records import Organisation
 from identity.certificates import Authority
 from network.application.rules import installed_rules, open_state
@@ -31,6 +31,7 @@ from network.chain.genesis import Genesis
 from network.consortium.create import Predecessor, Progress, create_network
 from network.consortium.errors import FolderError
 from network.consortium.layout import NetworkFolder
+from network.consortium.new_heights import converted, converted_plan, plan_entry
 from network.consortium.spec import NetworkSpec
 from network.private.files import PayloadFiles
 from network.solo.folder import LedgerFolder
@@ -43,7 +44,10 @@ FACTS = "facts"
 
 @dataclass(frozen=True, slots=True)
 class SoloState:
-    """A solo ledger's state, and the organisations in it with their CA certificates."""
+    """A solo ledger's state, and the organisations in it with their CA certificates.
+
+    `entries` and `planned`, the upgrade that has yet to begin, have the heights of the new chain.
+    """
 
     genesis: Genesis
     height: int
@@ -52,6 +56,7 @@ class SoloState:
     rules_version: int = 1
     payloads: PayloadFiles | None = None
     folder: LedgerFolder | None = None
+    planned: Rules | None = None
 
 
 def read_solo(folder: LedgerFolder) -> SoloState:
@@ -69,17 +74,24 @@ def read_solo(folder: LedgerFolder) -> SoloState:
         world.check()
         with store.snapshot() as snapshot:
             rules = rules_at(world.reader(snapshot), world.height + 1)
+            plan = planned_rules(governance_of(world.reader(snapshot)), world.height + 1)
             everything = list(world.export(snapshot))
             earlier_rights = list(_earlier_rights(world.reader(snapshot), rules))
         height = world.height
+    entries = [converted(entry, height) for entry in _carried(everything)]
+    entries += [*_rules_in_force(rules), *earlier_rights]
+    if plan is not None:
+        plan = converted_plan(plan, height)
+        entries.append(plan_entry(plan))
     return SoloState(
         genesis=genesis,
         height=height,
-        entries=[*_carried(everything), *_rules_in_force(rules), *earlier_rights],
+        entries=entries,
         organisations=dict(_organisations(everything)),
         rules_version=rules.version,
         payloads=PayloadFiles(folder.payloads_path),
         folder=folder,
+        planned=plan,
     )
 
 
