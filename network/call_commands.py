@@ -12,7 +12,7 @@ from chaincode.accounts.records import Account, Party
 from chaincode.api.contract import Kind
 from chaincode.api.records import MalformedRecord, Record, decode
 from chaincode.api.state import MAX_PAGE, Change
-from chaincode.governance.messages import CastVote, ProposalNumber, ProposalView, Propose
+from chaincode.governance.messages import CastVote, ProposalNumber, ProposalView, Propose, Status
 from chaincode.registry.membership import claimed_organisation
 from identity.parsing import parse
 from network.client import Client, ClientError, CommitUnknown, Receipt, whole
@@ -92,6 +92,8 @@ def submit(
             )
         if name == "governance:propose":
             _explain_proposal(client, json.loads(done.data)["number"])
+        if name == "governance:vote":
+            _warn_if_failed(json.loads(done.data))
         events = _events(client, done) if with_events else []
     if not with_events:
         _show(done.data, result_type, as_json=as_json, empty="done")
@@ -209,6 +211,14 @@ def _explain_proposal(client: Client, number: int) -> None:
         asked = ProposalNumber(number=number)
         view = client.evaluate("governance:read_proposal", asked, whole(ProposalView))
         explain(client, view.proposal).show()
+
+
+def _warn_if_failed(proposal: dict[str, Any]) -> None:
+    if proposal["status"] == Status.FAILED:
+        warn(
+            f"proposal {proposal['number']} has passed, but could not be carried out: {proposal['failure']}. "
+            "It has changed nothing; propose the action again to see the full reason"
+        )
 
 
 class _Call(NamedTuple):

@@ -73,6 +73,18 @@ def test_under_earlier_rules_the_voters_learn_what_another_proposal_would_undo(t
     assert "market.exchange_nano_per_wh: 90000 -> 60000" in voted.stderr
 
 
+def test_the_voter_learns_that_a_proposal_has_passed_but_failed(tmp_path):
+    upgrade = {"action": {"type": "upgrade", "version": 8, "from_height": 1_000}}
+    with operator_of(tmp_path, 7) as operator:
+        operator.run("submit", "propose", upgrade)
+        operator.run("submit", "propose", upgrade)
+        executed = operator.vote(1)
+        failed = operator.vote(2)
+    assert "could not" not in executed.stderr
+    assert "proposal 2 has passed, but could not be carried out: UPGRADE_PLANNED" in failed.stderr
+    assert json.loads(failed.stdout)["status"] == "failed"
+
+
 class Unvoted:
     """A ledger on which nobody has voted for the engine's limits."""
 
