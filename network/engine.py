@@ -63,6 +63,10 @@ class EngineStopped(WattloomError):
     """The engine accepts no more calls: it was stopped, or it stopped itself after a machine fault."""
 
 
+class Joining(EngineStopped):
+    """The node has no state yet, and accepts no calls until it has a snapshot or its first block."""
+
+
 class ProofUnavailable(ChaincodeError):
     """No proof can be given: no such key, or a height that is not kept or not signed yet."""
 
@@ -159,6 +163,8 @@ class Engine(ABC):
     name: ClassVar[str]
     node_name = ""
     """The name of a network's node."""
+    organisation = ""
+    """The organisation that runs a network's node."""
     hash_secret = ""
     """The fingerprint of the secret from which a network's node has its hash seed."""
     validator_health: Sequence[ValidatorHealth] = ()
@@ -214,6 +220,10 @@ class Engine(ABC):
     def is_stalled(self) -> bool:
         """Tell whether a block is long overdue at this node, so that clients should use another."""
         return False
+
+    def behind_blocks(self) -> int:
+        """Return how many blocks this node lacks if it is far behind its peers, and otherwise 0."""
+        return 0
 
     def checks(self) -> list[Check]:
         """Return the health checks that the gateway serves with its metrics."""

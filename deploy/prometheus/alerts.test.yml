@@ -132,6 +132,41 @@ tests:
               summary: soon has less than 30 days left
               description: Run `wattloom network status` on the machine of a, which names the remedy.
 
+  - name: a node that is behind, one that will stop, and a lasting backlog are named
+    interval: 1m
+    input_series:
+      - {series: 'wattloom_node_behind_blocks{instance="a"}', values: 1610x9}
+      - {series: 'wattloom_node_behind_blocks{instance="b"}', values: 0x9}
+      - {series: 'wattloom_node_stops_at_height{instance="a", node="west-1", lacks="rules 9"}', values: 1043200x9}
+      - {series: 'wattloom_node_waiting_transactions{instance="a"}', values: 0+1000x9}
+      - {series: 'wattloom_gateway_pending_transactions{instance="a"}', values: 0x9}
+      - {series: 'wattloom_gateway_pending_transactions{instance="solo"}', values: 4096x9}
+      - {series: 'wattloom_node_waiting_transactions{instance="b"}', values: 0x4 5000 0x3}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: WattloomNodeCatchesUp
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: the node at a is 1610 blocks behind its peers
+              description: Do not stop a validator until it has caught up. If the number grows, its machine is too slow.
+      - eval_time: 1m
+        alertname: WattloomNodeWillStop
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, node: west-1, lacks: rules 9}
+            exp_annotations:
+              summary: west-1 lacks rules 9, and stops at block 1043200
+              description: Install the release or the plug-in, and restart the node.
+      - eval_time: 5m
+        alertname: WattloomBacklog
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: 5000 transactions wait at a
+              description: &backlog The ledger gets more than it can commit. Its newest blocks show who sends them.
+          - exp_labels: {severity: warning, instance: solo}
+            exp_annotations: {summary: 4096 transactions wait at solo, description: *backlog}
+
   - name: faulty contracts are named
     interval: 1m
     input_series:

@@ -53,6 +53,32 @@ groups:
           summary: "the node at {{ $labels.instance }} waits in vain for a block"
           description: Run `wattloom network status` on its machine, which names the cause.
 
+      - alert: WattloomNodeCatchesUp
+        expr: wattloom_node_behind_blocks > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the node at {{ $labels.instance }} is {{ $value }} blocks behind its peers"
+          description: Do not stop a validator until it has caught up. If the number grows, its machine is too slow.
+
+      - alert: WattloomNodeWillStop
+        expr: wattloom_node_stops_at_height
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.node }} lacks {{ $labels.lacks }}, and stops at block {{ $value | printf \"%.0f\" }}"
+          description: Install the release or the plug-in, and restart the node.
+
+      - alert: WattloomBacklog
+        expr: max by (instance) (wattloom_node_waiting_transactions or wattloom_gateway_pending_transactions) >= 1000
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} transactions wait at {{ $labels.instance }}"
+          description: The ledger gets more than it can commit. Its newest blocks show who sends them.
+
       - alert: WattloomValidatorDoesNotSign
         expr: wattloom_validator_signs == 0
         for: 5m

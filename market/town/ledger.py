@@ -27,6 +27,7 @@ from network.solo.folder import LedgerFolderError
 from network.solo.local_client import LocalClient
 from network.solo.moved import EarlierLedger, find_earlier_ledger, note_path
 from network.solo.sequencer import SoloEngine
+from network.state.history import read_version
 from wattloom import DAY_S
 from wattloom.health import Part, reason_of
 from wattloom.logs import log
@@ -106,7 +107,7 @@ async def _start(stack: ExitStack, town: Town, clock: Clock, address: str) -> tu
         guard = clock.guard if isinstance(clock, LiveClock) else None
         engine = SoloEngine(folder, heartbeat_s=HEARTBEAT_S, guard=guard)
     stack.callback(engine.stop)  # even if the start fails, because the next attempt must open the store
-    await asyncio.to_thread(_require_newest_blocks, town, engine)
+    await asyncio.to_thread(_require_newest_blocks, town, engine.genesis_hash, engine.latest()[0])
     try:
         if notice := engine.take_up_rules():
             log.warning(notice)
@@ -117,6 +118,20 @@ async def _start(stack: ExitStack, town: Town, clock: Clock, address: str) -> tu
         await clock.drive(engine)
     gateway = stack.enter_context(GatewayThread(engine, tls=TlsFolder(folder.tls_path), address=address))
     return engine, gateway.address
+
+
+def require_stored_blocks(town: Town) -> None:
+    """Raise `LedgerFolderError` if a stopped market would refuse to start, because blocks are lost."""
+    _require_blocks(town)
+    folder = town.ledger()
+    version = None
+    if folder.has_store():
+        with folder.read_store() as store, store.snapshot() as view:
+            version = read_version(view)
+    height = 0 if version is None else version.height
+    if not height:
+        folder.require_unsigned()
+    _require_newest_blocks(town, folder.genesis().hash, height)
 
 
 def _require_blocks(town: Town) -> None:
@@ -138,14 +153,14 @@ def _require_blocks(town: Town) -> None:
         raise LedgerFolderError(f"{folder.path}: has lost its blocks; put them back, or restore a backup")
 
 
-def _require_newest_blocks(town: Town, engine: SoloEngine) -> None:
+def _require_newest_blocks(town: Town, genesis_hash: bytes, height: int) -> None:
     """Raise `LedgerFolderError` if the ledger has fewer blocks than the read model has already seen.
 
     This happens, for example, if only the ledger's folder was copied from a backup.
     """
     with closing(ViewDatabase(town.views_url)) as views:
-        seen = highest_height(views, engine.genesis_hash.hex())
-    if (height := engine.latest()[0]) < seen:
+        seen = highest_height(views, genesis_hash.hex())
+    if height < seen:
         raise LedgerFolderError(
             f"{town.ledger().path}: has lost its blocks after {height}, but the read model has block {seen}; "
             "put the newest ones back, or restore the whole market from a backup; "

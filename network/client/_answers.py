@@ -157,6 +157,7 @@ class Description:
     uses : for each of `plugins`, the other contracts that it declares
     python, hash_secret : the node's version of Python, and the fingerprint of its hash secret, or empty
     risks : for those of `plugins` that have not begun, the risks that an operator must accept
+    behind_blocks : how many blocks the node lacks if it is far behind its peers, and otherwise 0
     """
 
     chain_id: str
@@ -176,6 +177,7 @@ class Description:
     python: str = ""
     hash_secret: str = ""
     risks: Mapping[tuple[str, int], Sequence[str]] = field(default_factory=dict)
+    behind_blocks: int = 0
 
 
 Description.contracts = _DecodedOnUse()  # type: ignore[assignment]
@@ -338,6 +340,7 @@ def read_description(response: wire.DescribeResponse, contracts_json: bytes) -> 
         uses={(plugin.name, plugin.version): tuple(plugin.uses) for plugin in response.plugins},
         python=response.python,
         hash_secret=response.hash_secret,
+        behind_blocks=response.behind_blocks,
         risks={
             (plugin.name, plugin.version): tuple(plugin.risks) for plugin in response.plugins if plugin.risks
         },

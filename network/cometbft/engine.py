@@ -20,7 +20,7 @@ from network.cometbft.chain_reader import ChainReader
 from network.cometbft.idle import IdleController
 from network.cometbft.rpc import RpcClient, RpcError, RpcUnavailable
 from network.cometbft.snapshot_headers import HEADERS_AFTER, collect_headers
-from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
+from network.engine import Busy, Engine, EngineStopped, Joining, NewBlock, ProofUnavailable
 from network.state.store import Store
 from network.transactions import SignedTransaction
 from network.wire import gateway_pb2, ledger_pb2
@@ -217,7 +217,11 @@ class CometEngine(Engine):
 
     def is_stalled(self) -> bool:
         """Tell whether the ledger's time is far behind the clock: no quorum, cut off, or catching up."""
-        return time.time() - self.time_s() > STALLED_S
+        return time.time() - self.time_s() > STALLED_S or bool(self.behind_blocks())
+
+    def behind_blocks(self) -> int:
+        """Return how many blocks this node lacks if it is far behind its peers, and otherwise 0."""
+        return self.rest.behind_blocks
 
     def notice_time(self) -> None:
         """Ask for new blocks so that block time catches up with the clock; only a validator can."""
@@ -249,12 +253,12 @@ class CometEngine(Engine):
         self._followers.announce(block)
 
     def _require_time(self) -> None:
-        """Raise `EngineStopped` while the node is joining, so that callers try another gateway.
+        """Raise `Joining` while the node has no state, so that callers try another gateway.
 
         Without a block time, the node would refuse their calls, and such a refusal is final.
         """
         if not self.latest()[1]:
-            raise EngineStopped("this node joins the network: no block has told it the time yet")
+            raise Joining("this node joins the network: no block has told it the time yet")
 
     def enqueue(self, transaction: SignedTransaction) -> None:
         """Queue a checked transaction for the mempool. May raise `Busy` or `EngineStopped`."""

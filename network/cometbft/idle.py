@@ -11,20 +11,24 @@ observer has no vote. It adds a waiting member's signed request to the marker, w
 
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from math import inf
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from chaincode.api.errors import ChaincodeError
 from network.application.application import Application
 from network.cometbft.arrivals import EARLY_S, Arrivals
+from network.cometbft.peer_height import read_heights
 from network.cometbft.rpc import RpcClient, RpcError
 
 LOOK_S = 1.0
 """How often a node asks its engine for votes and peers."""
+
+COMPARE_S = 5.0
+"""How often a node that has kept up compares its height with its peers' again."""
 
 PACE_S = 0.05
 """The least time between two markers."""
@@ -76,6 +80,8 @@ class IdleController:
         clock: Callable[[], float] = time.time,
     ) -> None:
         self.arrivals = Arrivals(clock)
+        self.behind_blocks = 0
+        """How many blocks the node lacked at the last look, if it was far behind its peers."""
         self._application = application
         self._rpc = rpc
         self._clock = clock
@@ -83,6 +89,7 @@ class IdleController:
         self._has_unsettled = has_unsettled
         self._connected: set[str] | None = None  # None until the engine takes part in consensus
         self._signs = False
+        self._compare_at_s = 0.0
         self._looked_at_height = self._wanted_height = 0
         self._relayed = b""  # an observer's marker, until it is offered
         self._owed_since_s: float | None = 0.0  # nothing is known of the time before the start
@@ -183,17 +190,27 @@ class IdleController:
         """Tell whether CometBFT would learn of a new block; ask for blocks if its peers changed."""
         peers = self._rpc.call("net_info")["peers"]
         connected = self._peer_ids & {peer["node_info"]["id"] for peer in peers}
-        if connected != self._connected or height != self._looked_at_height:
+        if connected != self._connected or height != self._looked_at_height or height < self._wanted_height:
             status = self._rpc.call("status")
+            sync = status["sync_info"]
             self._signs = int(status["validator_info"]["voting_power"]) > 0
-            if status["sync_info"]["catching_up"]:
-                self._connected = None
+            if connected != self._connected or time.monotonic() >= self._compare_at_s:
+                self._compare_heights(sync, connected)
+            if sync["catching_up"] or self.behind_blocks:
+                with self._turn:
+                    self._connected = None
+                    self._owed_since_s = 0.0  # the ledger's time is that of the node's last block
                 return False
         if connected != self._connected and self._signs:
             # Blocks since the last look count: other validators may have seen the change first.
             self._want(max(self._looked_at_height + PROBING_BLOCKS, height + 1))
         self._connected = connected
         return self._signs or bool(peers)
+
+    def _compare_heights(self, sync: Mapping[str, Any], peer_ids: set[str]) -> None:
+        heights = read_heights(self._rpc, sync, trusted=peer_ids, now_s=self._clock())
+        self.behind_blocks = heights.behind_blocks
+        self._compare_at_s = time.monotonic() + (COMPARE_S if heights.peers else 0)
 
     def _is_deciding(self, height: int) -> bool:
         """Tell whether the engine or any validator is at work on the next block; join in if so."""

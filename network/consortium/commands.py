@@ -207,6 +207,12 @@ def from_solo_command(
     typer.echo(f"network {solo.genesis.chain_id} in {network}: {nodes}")
     typer.echo(f"its genesis holds {len(solo.entries)} entries, the ledger's state at height {solo.height}")
     typer.echo(f"genesis hash {folder.genesis().hash.hex()}")
+    if solo.planned is not None:
+        tell(
+            f"the upgrade that the members have voted for begins at the network's block "
+            f"{solo.planned.from_height}; it lapses unless they have declared their software by then, with "
+            "`wattloom network readiness --declare`"
+        )
 
 
 app = Commands(
@@ -316,14 +322,27 @@ def restart(network: Network, node: NodeName, ready_s: ReadyS = READY_S, grace_s
 
 
 @app.command()
-def status(network: Network, as_json: AsJson = False) -> None:
+def status(
+    network: Network,
+    as_json: AsJson = False,
+    wait_s: Annotated[
+        int | None,
+        typer.Option(
+            "--wait",
+            min=0,
+            metavar="SECONDS",
+            help="Wait up to this long, such as 600, until the nodes in this folder run and agree, and all "
+            "validators sign. The exit code then tells only whether they do. Default: do not wait.",
+        ),
+    ] = None,
+) -> None:
     """Show the health of each node in this folder, and which of the network's validators sign.
 
     The exit code is 1 if there is an alarm.
     """
-    from network.consortium.status import network_status, seat_row, status_row
+    from network.consortium.status import seat_row, status_row, wait_for_status
 
-    found = network_status(NetworkFolder.open(network))
+    found = wait_for_status(NetworkFolder.open(network), within_s=wait_s or 0, tell=tell)
     if as_json:
         typer.echo(msgspec.json.format(msgspec.json.encode(found)).decode())
     else:
@@ -340,7 +359,9 @@ def status(network: Network, as_json: AsJson = False) -> None:
             warn(warning)
         for alarm in found.alarms:
             typer.echo(f"alarm: {alarm}")
-    raise typer.Exit(1 if found.alarms else 0)
+    if wait_s is not None and found.obstacle():
+        fail(f"after {wait_s} s, {found.obstacle()}; do not stop another node", exit_code=1)
+    raise typer.Exit(1 if found.alarms and wait_s is None else 0)
 
 
 @app.command()

@@ -17,7 +17,7 @@ from network.cometbft.engine import CometEngine
 from network.cometbft.engine_process import EngineProcess
 from network.cometbft.rpc import RpcClient, RpcError
 from network.cometbft.socket_timeouts import ForgottenLinks, limit_silence
-from network.cometbft.survey import STALLED_AFTER_S, Survey, Surveyor, read_seats
+from network.cometbft.survey import Survey, Surveyor, read_seats
 from network.consortium.checks import resolves
 from network.consortium.errors import FolderError
 from network.consortium.layout import NodeFolder
@@ -104,8 +104,8 @@ class EngineSupervisor:
         self._engine.rest.expect_peers(self.peers)
         try:
             self.seats = read_seats(self._store)
-            is_stalled = time.time() - self._engine.time_s() > STALLED_AFTER_S
-            survey = self._surveyor.survey(self.seats, is_stalled=is_stalled)
+            overdue_s = time.time() - self._engine.time_s()
+            survey = self._surveyor.survey(self.seats, peers=self.peers, overdue_s=overdue_s)
         except (RpcError, MachineFault):  # it replays its blocks, or restores a snapshot
             self.survey = Survey()
             self._engine.validator_health = ()
@@ -118,7 +118,7 @@ class EngineSupervisor:
             if not survey.hears(node_id) and (node_id in survey.quiet_s or not self._dial(peer)):
                 stuck.append(peer)
         # Taking over a snapshot can take long, and shows no progress.
-        return [] if survey.is_catching_up and any(map(survey.hears, survey.quiet_s)) else stuck
+        return [] if survey.is_syncing and any(map(survey.hears, survey.quiet_s)) else stuck
 
     def _dial(self, peer: str) -> bool:
         """Ask the engine to dial a peer, and tell whether it can be asked."""

@@ -3,12 +3,8 @@
 import socket
 from collections.abc import Container
 from concurrent.futures import ThreadPoolExecutor
-from typing import Final
 
-from network.consortium.probe import TIMEOUT_S, Probe
-
-DIALLING_S: Final = 15
-"""A node that has just started gets this many seconds to connect to its peers."""
+from network.consortium.probe import DIALLING_S, TIMEOUT_S, Probe
 
 
 def link_alarms(probe: Probe, *, except_nodes: Container[str]) -> list[str]:

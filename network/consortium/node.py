@@ -32,7 +32,7 @@ from network.consortium.hash_seed import running_fingerprint
 from network.consortium.housekeeping import Housekeeping
 from network.consortium.layout import NodeFolder, write_whole
 from network.consortium.new_node import NodeKey, write_config
-from network.consortium.node_metrics import NodeMetrics, PluginMetrics
+from network.consortium.node_metrics import NodeMetrics, PluginMetrics, UpgradeMetrics
 from network.consortium.plugin_alarms import record_disagreement, record_installed
 from network.consortium.processes import (
     Stopped,
@@ -156,6 +156,7 @@ def _run(
             application, store, genesis, rpc_address=f"unix://{folder.rpc_socket}", peers=settings.peers
         )
         engine.node_name = settings.node
+        engine.organisation = settings.organisation
         engine.hash_secret = running_fingerprint(folder)
         ending.engine = engine
         stack.callback(engine.stop)
@@ -193,7 +194,11 @@ def _run(
             partial(_start_engine, program, folder, ending, store), folder, engine, store
         )
         stack.callback(process.stop)
-        engine.collectors = [NodeMetrics(folder, process), PluginMetrics(folder, store)]
+        engine.collectors = [
+            NodeMetrics(folder, process),
+            PluginMetrics(folder, store),
+            UpgradeMetrics(settings.node, store, application.rules),
+        ]
         gateway = serve_gateway(
             engine,
             tls=tls,

@@ -5,11 +5,13 @@ from collections.abc import Iterator
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
+from network.application.rules import RuleBook
 from network.application.watchdog import long_calls
 from network.consortium.engine_supervisor import EngineSupervisor
 from network.consortium.expiry import certificate_ends
 from network.consortium.layout import NetworkFolder, NodeFolder
 from network.consortium.plugin_alarms import disagreement_at
+from network.consortium.upgrade_alarms import lacking, planned_upgrade
 from network.signing import spare_validators
 from network.state.history import read_version
 from network.state.store import Store
@@ -36,6 +38,11 @@ class NodeMetrics(Collector):
             spare.add_metric([], spare_validators(survey.validators))
         yield spare
 
+        behind = "How many blocks the node lacks if it is far behind its peers; otherwise 0."
+        yield GaugeMetricFamily("wattloom_node_behind_blocks", behind, survey.heights.behind_blocks)
+        waiting = "Transactions that wait in the node's mempool."
+        yield GaugeMetricFamily("wattloom_node_waiting_transactions", waiting, survey.waiting)
+
         linked = GaugeMetricFamily(
             "wattloom_peer_connected",
             "1 if this node hears from a validator among its peers.",
@@ -55,6 +62,27 @@ class NodeMetrics(Collector):
         for certificate in certificate_ends(network, [self._folder]):
             ends.add_metric([certificate.name], certificate.end_s)
         yield ends
+
+
+class UpgradeMetrics(Collector):
+    """Reports the parts of a planned upgrade that the node lacks."""
+
+    def __init__(self, name: str, store: Store, rules: RuleBook) -> None:
+        self._name = name
+        self._store = store
+        self._rules = rules
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        """Yield the metric."""
+        stops = GaugeMetricFamily(
+            "wattloom_node_stops_at_height",
+            "The block at which the node stops, because it lacks planned rules or a planned plug-in.",
+            labels=["node", "lacks"],
+        )
+        if (plan := planned_upgrade(self._store)) is not None:
+            for part in lacking(plan, versions=self._rules.versions, plugins=self._rules.plugins):
+                stops.add_metric([self._name, part], plan.from_height)
+        yield stops
 
 
 class PluginMetrics(Collector):

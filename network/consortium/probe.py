@@ -13,7 +13,7 @@ import msgspec
 from chaincode.governance.records import Seat
 from network.chain.encoding import Timestamp
 from network.cometbft.rpc import RpcClient, RpcError
-from network.cometbft.survey import Survey, Surveyor, highest_peer_height, read_seats
+from network.cometbft.survey import Survey, Surveyor, read_seats
 from network.consortium.layout import NodeFolder, NodeSettings
 from network.consortium.plugin_alarms import disagreement_at
 from network.consortium.processes import Stopped, process_of, why_stopped
@@ -23,6 +23,10 @@ from network.state.store import Store
 from wattloom.errors import MachineFault
 
 TIMEOUT_S = 2.0
+
+DIALLING_S = 15
+"""A node that has just started gets this many seconds to connect to its peers."""
+
 _SNAPSHOT = re.compile(r"[0-9]+")
 
 
@@ -40,6 +44,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     ----------
     block_time_s : time of its newest block, Unix seconds
     time_s : the ledger's time, which goes on at rest; None from a release whose nodes never rest
+    catching_up : the engine's own flag; see `Probe.is_catching_up`
     power : its weight among those that sign; 0 for one that only follows
     """
 
@@ -60,8 +65,7 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     state_roots : of the last height and of the one before, as far as they are known
     quiet_s : seconds since it wrote a block, or was started
     running_s : seconds since it was started
-    seats, survey, peers_height : the active validators, its view of the others, and the newest block that a
-        peer has; only `survey_node` fills these in
+    seats, survey : the active validators, and its view of the others; only `survey_node` fills these in
     is_disputed : whether a proposer has other results of this node's last block
     damage : what is wrong with its store's file, and the remedy; empty if nothing is
     """
@@ -76,7 +80,6 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     running_s: int = 0
     seats: Sequence[Seat] = ()
     survey: Survey | None = None
-    peers_height: int = 0
     is_disputed: bool = False
     damage: str = ""
 
@@ -84,6 +87,24 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     def name(self) -> str:
         """The node's name."""
         return self.settings.node
+
+    @property
+    def overdue_s(self) -> int:
+        """How many seconds the node's next block is overdue; an idle node gives one or two."""
+        if self.answer is None or self.answer.time_s is None:
+            return self.quiet_s - self.settings.heartbeat_s
+        return min(self.quiet_s, int(time.time()) - self.answer.time_s)
+
+    @property
+    def is_catching_up(self) -> bool:
+        """Whether a surveyed node lacks many blocks, or has just started and cannot know that yet."""
+        if self.answer is None:
+            return False
+        if self.answer.catching_up or not self.answer.height:
+            return True
+        if self.survey is None:
+            return False
+        return self.survey.is_catching_up or (self.survey.is_alone and self.running_s < DIALLING_S)
 
 
 def probe_node(node: NodeFolder) -> Probe:
@@ -111,7 +132,7 @@ def probe_node(node: NodeFolder) -> Probe:
     )
 
 
-def survey_node(node: NodeFolder, probe: Probe, *, is_stalled: bool) -> Probe:
+def survey_node(node: NodeFolder, probe: Probe) -> Probe:
     """Add to the probe of a running node what the node knows about its peers and the validators."""
     if probe.answer is None or not (node.state_path / "data.mdb").exists():
         return probe
@@ -119,11 +140,10 @@ def survey_node(node: NodeFolder, probe: Probe, *, is_stalled: bool) -> Probe:
         with Store(node.state_path, read_only=True) as store:
             seats = read_seats(store)
         with RpcClient(probe.settings.rpc_url, timeout_s=TIMEOUT_S) as rpc:
-            survey = Surveyor(rpc).survey(seats, is_stalled=is_stalled)
-            peers_height = highest_peer_height(rpc) if is_stalled else 0
+            survey = Surveyor(rpc).survey(seats, peers=probe.settings.peers, overdue_s=probe.overdue_s)
     except (RpcError, MachineFault):
         return probe
-    return msgspec.structs.replace(probe, seats=seats, survey=survey, peers_height=peers_height)
+    return msgspec.structs.replace(probe, seats=seats, survey=survey)
 
 
 def app_hash_of(settings: NodeSettings, height: int) -> str | None:

@@ -13,7 +13,7 @@ from network.client import Client
 from network.consortium.errors import SeatNotTaken
 from network.consortium.governance import TIMEOUT_S, administrator, gateway_client, submit_patiently
 from network.consortium.layout import NetworkFolder, NodeFolder, NodeKind
-from network.consortium.probe import probe_node
+from network.consortium.probe import probe_node, survey_node
 
 CATCH_UP_S = 600.0
 """How long a node may take to catch up, while its operator waits."""
@@ -65,7 +65,7 @@ def _wait_caught_up(node: NodeFolder, tell: Callable[[str], None]) -> None:
     """Return once a node has every block; raise `SeatNotTaken` if it does not run, or takes too long."""
     deadline_s = time.monotonic() + CATCH_UP_S
     told = False
-    while (probe := probe_node(node)).answer is None or probe.answer.catching_up:
+    while (probe := survey_node(node, probe_node(node))).answer is None or probe.is_catching_up:
         if not probe.running:
             raise SeatNotTaken(f"{node.name} is not running: start it first")
         if time.monotonic() > deadline_s:

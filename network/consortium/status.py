@@ -1,22 +1,25 @@
 """The status of a network: each node's health, whether their states agree, and alarms for the operator."""
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
 from chaincode.api.context import MarketClock
 from network.application.build_log import plugin_warnings
-from network.cometbft.survey import STALLED_AFTER_S
+from network.cometbft.survey import BACKLOG, BUSY_FOR_S, STALLED_AFTER_S
 from network.consortium.expiry import certificate_ends, end_of
 from network.consortium.layout import SAFE_VALIDATORS, NetworkFolder, NodeFolder, NodeKind
 from network.consortium.link_alarms import link_alarms
 from network.consortium.plugin_alarms import plugin_alarms
 from network.consortium.private_data import private_data_alarms
-from network.consortium.probe import Answer, Probe, active_validators, app_hash_of, probe_node, survey_node
+from network.consortium.probe import Probe, active_validators, app_hash_of, probe_node, survey_node
 from network.consortium.runtimes import describe_all, runtime_alarms, uses_plugins
+from network.consortium.upgrade_alarms import upgrade_alarms
 from network.signing import ValidatorHealth, describe_signing, spare_validators
+
+LOOK_AGAIN_S = 1.0
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -29,6 +32,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     agrees : whether its newest state that a signed header covers is the chain's; None where there is none.
         It is also False while nodes disagree about the results of its last block.
     certificate_ends_s : end of its TLS certificate, Unix seconds; 0 where it has none
+    behind_blocks : how many blocks it lacks if it is far behind its peers, and otherwise 0
+    waiting : the number of transactions in its mempool
     """
 
     node: str
@@ -46,6 +51,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
     certificate_ends_s: int
     snapshots: list[int]
+    behind_blocks: int = 0
+    waiting: int = 0
 
 
 class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -56,7 +63,7 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
     validators : how many are active; 0 if no node answers
     seats, signing : each active validator as the node `seen_by` sees it, and a sentence that sums them up;
         empty if no node here is up to date
-    warnings : about risky or edited plug-ins; unlike alarms, they do not change the exit code
+    warnings : about a backlog, and risky or edited plug-ins; unlike alarms, they do not change the exit code
     """
 
     chain_id: str
@@ -68,6 +75,18 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
     signing: str = ""
     seen_by: str = ""
     warnings: Sequence[str] = ()
+
+    def obstacle(self) -> str:
+        """Say why no further node should be stopped now; empty if all nodes here keep up, and all sign."""
+        for node in self.nodes:
+            if node.state != "running":
+                lacking = f", {node.behind_blocks} blocks behind" if node.behind_blocks else ""
+                return f"{node.node} is {node.state}{lacking}"
+            if not node.agrees:
+                return f"{node.node} has not shown that it agrees with the others"
+        if not self.seats:
+            return "no node here knows yet which validators sign"
+        return "" if all(each.signs for each in self.seats) else self.signing
 
 
 def network_status(network: NetworkFolder) -> NetworkStatus:
@@ -83,6 +102,8 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
     witness = max(probes, key=_knowledge, default=None)
     seats = witness.survey.validators if witness and witness.survey else ()
     down = {probe.name for probe in probes if probe.answer is None}  # they have an alarm of their own
+    answering_folders = [folder for folder in folders if folder.name not in down]
+    risks = {warning for folder in folders for warning in plugin_warnings(folder.path)}
     expiring = (each.alarm(int(time.time())) for each in certificate_ends(network, folders))
     return NetworkStatus(
         chain_id=network.genesis().chain_id,
@@ -91,24 +112,36 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
         nodes=nodes,
         alarms=[
             *_plugin_alarms(folders, probes),
+            *(alarm for folder in answering_folders for alarm in upgrade_alarms(network, folder)),
             *_node_alarms(nodes, probes),
             *([] if all(each.signs for each in seats) else [describe_signing(seats)]),
             *(alarm for probe in probes for alarm in link_alarms(probe, except_nodes=down)),
             *(alarm for folder in folders for alarm in private_data_alarms(folder)),
             *_chain_alarms(validators),
-            *_runtime_alarms(network, folders, probes),
+            *_runtime_alarms(network, answering_folders),
             *filter(None, expiring),
         ],
         seats=seats,
         signing=describe_signing(seats) if seats else "",
         seen_by=witness.name if witness and seats else "",
-        warnings=sorted({warning for folder in folders for warning in plugin_warnings(folder.path)}),
+        warnings=[*_backlog_warnings(nodes), *sorted(risks)],
     )
 
 
+def wait_for_status(network: NetworkFolder, *, within_s: float, tell: Callable[[str], None]) -> NetworkStatus:
+    """Return the first status without an obstacle, or the last one when the time is up."""
+    deadline_s = time.monotonic() + within_s
+    told = ""
+    while (obstacle := (found := network_status(network)).obstacle()) and time.monotonic() < deadline_s:
+        if obstacle != told:
+            tell(f"waiting: {obstacle}")
+        told = obstacle
+        time.sleep(LOOK_AGAIN_S)
+    return found
+
+
 def _examine(node: NodeFolder) -> Probe:
-    probe = probe_node(node)
-    return survey_node(node, probe, is_stalled=_state(probe) == "stalled")
+    return survey_node(node, probe_node(node))
 
 
 def _knowledge(probe: Probe) -> tuple[bool, bool, int]:
@@ -160,6 +193,8 @@ def _status(probe: Probe, roots: Mapping[int, str], ends_s: int) -> NodeStatus:
         reason=probe.stopped.reason if probe.stopped else "",
         certificate_ends_s=ends_s,
         snapshots=probe.snapshots,
+        behind_blocks=probe.survey.heights.behind_blocks if probe.survey else 0,
+        waiting=probe.survey.waiting if probe.survey else 0,
     )
 
 
@@ -168,16 +203,9 @@ def _state(probe: Probe) -> str:
         if probe.stopped:
             return "failed"
         return "silent" if probe.running else "stopped"
-    if _overdue_s(probe, probe.answer) > STALLED_AFTER_S:
+    if probe.overdue_s > STALLED_AFTER_S:
         return "stalled"
-    return "catching up" if probe.answer.catching_up else "running"
-
-
-def _overdue_s(probe: Probe, answer: Answer) -> int:
-    """Return how many seconds a node's next block is overdue; an idle node gives one or two."""
-    if answer.time_s is None:
-        return probe.quiet_s - probe.settings.heartbeat_s
-    return min(probe.quiet_s, int(time.time()) - answer.time_s)
+    return "catching up" if probe.is_catching_up else "running"
 
 
 def _roots(probes: Sequence[Probe]) -> dict[int, str]:
@@ -199,10 +227,16 @@ def _plugin_alarms(folders: Sequence[NodeFolder], probes: Sequence[Probe]) -> li
     return list(dict.fromkeys(alarms))  # all nodes have the same suspended timers
 
 
-def _runtime_alarms(
-    network: NetworkFolder, folders: Sequence[NodeFolder], probes: Sequence[Probe]
-) -> list[str]:
-    answering = [folder for folder, probe in zip(folders, probes, strict=True) if probe.answer is not None]
+def _backlog_warnings(nodes: Sequence[NodeStatus]) -> list[str]:
+    fullest = max(nodes, key=lambda node: node.waiting, default=None)
+    if fullest is None or fullest.waiting < BACKLOG:
+        return []
+    return [
+        f"{fullest.waiting} transactions wait at {fullest.node}; if that grows, the network is overloaded"
+    ]
+
+
+def _runtime_alarms(network: NetworkFolder, answering: Sequence[NodeFolder]) -> list[str]:
     if not any(map(uses_plugins, answering)):
         return []
     return list(runtime_alarms(describe_all(network, answering)))
@@ -231,6 +265,8 @@ def _trouble(node: NodeStatus, probe: Probe) -> str:
             return "runs but does not answer"
         case "stalled":
             return f"no block for {node.quiet_s} s: {_cause_of_stall(node, probe)}"
+        case "catching up" if node.kind is NodeKind.VALIDATOR and node.behind_blocks:
+            return f"is catching up, and signs nothing until then: it lacks {node.behind_blocks} blocks"
         case "running" if node.kind is NodeKind.VALIDATOR and not node.signs:
             return "signs nothing: it has no active seat"
     return ""
@@ -244,18 +280,20 @@ def _cause_of_stall(node: NodeStatus, probe: Probe) -> str:
         return "its engine does not say why; see `wattloom network logs --engine`"
     if not any(map(survey.hears, survey.quiet_s)):
         return "it hears from none of its peers"
-    if probe.peers_height > node.height + 1:
+    if survey.heights.peers > node.height + 1:
         if not node.height and probe.settings.state_sync:
             return (
                 "it waits for a snapshot; if its log shows no progress, stop it and run "
                 "`wattloom network use-snapshot` again"
             )
         return (
-            f"its peers are at block {probe.peers_height}, but no peer has block {node.height + 1} for it; "
+            f"its peers are at block {survey.heights.peers}, but no peer has block {node.height + 1} for it; "
             "add an archive node to its peers, or start from a snapshot with `wattloom network use-snapshot`"
         )
     if survey.validators and spare_validators(survey.validators) < 0:
         return "too few validators' votes reach it"
+    if survey.waiting >= BACKLOG and probe.overdue_s < BUSY_FOR_S:
+        return f"the validators are busy, and {survey.waiting} transactions wait"
     return "it has peers, but they agree on no block; check the validators' clocks and logs"
 
 

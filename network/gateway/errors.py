@@ -140,6 +140,13 @@ class LedgerBehind(GatewayRefusal):
         super().__init__(sentence, behind_s=behind_s)
 
 
+class NoStateYet(LedgerBehind):
+    """The node is still waiting for a snapshot or its first block."""
+
+    def __init__(self) -> None:
+        GatewayRefusal.__init__(self, "this node has no state yet: use another one until it has caught up")
+
+
 class ReaderUnknown(GatewayRefusal):
     """Blocks, events and proofs are for members, and nobody has signed the request."""
 
@@ -276,6 +283,8 @@ def status_of(error: Exception) -> Status:
             return status_of(Paused())
         case engine.Busy():
             return status_of(Busy())
+        case engine.Joining():
+            return status_of(NoStateYet())
         case engine.EngineStopped():
             return status_of(Stopping())
         case ChaincodeError():

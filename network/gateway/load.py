@@ -44,6 +44,8 @@ class Limits:
     stall_s : timeout after which a caller that leaves a message unread is disconnected
     grace_s : grace period for calls in progress when the gateway stops
     large_call_bytes : total size of the pending large calls of plug-ins; one member gets a quarter of it
+    reserved : places beyond `pending` for the officers of the organisation that runs a network's node; its
+        other members may take the first half of them
     """
 
     pending: int = 4_096
@@ -55,6 +57,7 @@ class Limits:
     stall_s: float = STALL_S
     grace_s: float = 5.0
     large_call_bytes: int = 8 << 20
+    reserved: int = 1_024
 
 
 DEFAULT_LIMITS: Final = Limits()

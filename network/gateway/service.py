@@ -394,6 +394,7 @@ class GatewayService:
             version=self._version,
             python=python_version(),
             hash_secret=self._engine.hash_secret,
+            behind_blocks=self._engine.behind_blocks(),
             genesis_hash=self._engine.genesis_hash,
             contracts_json=self._contracts(request, rules, known),
             rules_version=rules.version,

@@ -25,6 +25,11 @@ from wattloom.logs import log
 from wattloom.rpc.border import Receive, Send
 from wattloom.rpc.calls import CALL, Turns
 
+OFFICER_ROLES = frozenset(
+    ("consortium-admin", "coordinator", "meter-agent", "registrar", "settlement-agent", "utility")
+)
+"""The roles in which an organisation runs its market and votes."""
+
 Outcome = Committed | Exception
 """The outcome of a submission: its position and result, or an exception.
 
@@ -174,7 +179,8 @@ class Submissions:
             raise LargeCallsBusy
 
     def _take(self, tx: SignedTransaction) -> None:
-        if len(self._pending) >= self._limits.pending:
+        excess = len(self._pending) - self._limits.pending
+        if excess >= 0 and excess >= self._reserved_for(tx):
             raise Busy
         is_plugin_call = self._engine.is_plugin_call(tx)
         if is_plugin_call:
@@ -192,6 +198,19 @@ class Submissions:
         if is_plugin_call:
             self._plugin_calls.add(tx.tx_id)
             self._large_call_bytes[sender] += _counted_bytes(tx)
+
+    def _reserved_for(self, tx: SignedTransaction) -> int:
+        """Return how many places a sender may use in a full gateway, so that a flood does not lock it out."""
+        if not self._engine.organisation:
+            return 0
+        try:  # the second call is for a certificate's first transaction
+            client = self._engine.find_client(tx.creator) or self._engine.require_member(tx)
+        except ChaincodeError:
+            return 0
+        if client.organisation != self._engine.organisation:
+            return 0
+        is_officer = client.role in OFFICER_ROLES and client.mandate is None
+        return self._limits.reserved if is_officer else self._limits.reserved // 2
 
     def _known(self, raw: bytes, refusal: ChaincodeError) -> bytes | Committed:
         """Return a refused transaction's ID or result if it is pending or committed; else raise."""

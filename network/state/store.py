@@ -309,6 +309,16 @@ def _file_bytes(path: Path) -> int:
         return 0
 
 
+def is_being_written(path: Path) -> bool:
+    """Tell whether a store is open for writing, in this process or another."""
+    try:
+        with (path / "writer.lock").open("rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
 def _claim(path: Path) -> int:
     """Make the folder private and take its writer lock; return the descriptor that holds the lock."""
     try:

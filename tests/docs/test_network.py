@@ -9,14 +9,15 @@ from prometheus_client.exposition import generate_latest
 from chaincode.governance import errors, observers, proposals, quorum, rules, seats, validators
 from chaincode.governance.messages import OpenFor
 from network import transactions
+from network.application.rules import RuleBook
 from network.cometbft import engine, snapshots
 from network.cometbft.answers import PeerNotAdmitted, UnknownQuery
 from network.cometbft.survey import Survey
 from network.consortium import processes, spec
 from network.consortium.layout import NodeFolder
 from network.consortium.new_node import ENGINE_SETTINGS
-from network.consortium.node_metrics import NodeMetrics, PluginMetrics
-from network.gateway.load import Metrics, TimerMetrics
+from network.consortium.node_metrics import NodeMetrics, PluginMetrics, UpgradeMetrics
+from network.gateway.load import Limits, Metrics, TimerMetrics
 from network.state.store import Store
 from tests.docs.pages import ROOT, Page
 
@@ -36,6 +37,8 @@ LIMITS = {
     "a proposal is open for": [OPEN_FOR.ge, OPEN_FOR.le],
     "notice of an upgrade": [rules.NOTICE_BLOCKS],
     "transactions that wait in a gateway for the mempool": [engine.OUTBOX_LIMIT],
+    "further pending transactions that a full gateway takes from its own organisation; "
+    "of these, from members that are not its officers": [Limits().reserved, Limits().reserved // 2],
     "transactions in a mempool; bytes of them": [
         ENGINE_SETTINGS["mempool_transactions"],
         ENGINE_SETTINGS["mempool_bytes"],
@@ -94,6 +97,7 @@ def test_every_metric_of_a_node_on_the_page_exists(tmp_path):
     with Store(tmp_path / "state") as store:
         registry.register(PluginMetrics(NodeFolder(tmp_path), store))
         registry.register(TimerMetrics(dict))
+        registry.register(UpgradeMetrics("a-1", store, RuleBook()))
         served = generate_latest(registry).decode()
     assert named
     assert named <= set(re.findall(r"^# HELP (\w+)", served, re.MULTILINE))

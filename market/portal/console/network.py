@@ -69,6 +69,7 @@ class GatewayRow(msgspec.Struct, frozen=True, kw_only=True):
     disk_free_bytes: int = 0
     disk_total_bytes: int = 0
     disk_state: State = State.OK
+    behind_blocks: int = 0
 
 
 class Certificate(msgspec.Struct, frozen=True, kw_only=True):
@@ -149,7 +150,12 @@ def _gateway(reader: Reader, roots: bytes, address: str) -> GatewayRow:
     if (found := asked.found) is None:
         return row
     row = replace(
-        row, answers=True, version=found.version, known_rules=found.known_rules, height=found.height
+        row,
+        answers=True,
+        version=found.version,
+        known_rules=found.known_rules,
+        height=found.height,
+        behind_blocks=found.behind_blocks,
     )
     with suppress(ClientError), reader.client_of([address]) as client:  # the checks tell why it refuses
         if node := client.describe_node():

@@ -121,8 +121,9 @@ class Health:
 
 def town_checks(town: Town) -> list[Check]:
     """Open the databases, and return a market's checks once, the worst first."""
+    lost = ledger.check_stored_blocks(town)  # not in `_look`: a server must not open its ledger's store twice
     with ExitStack() as stack:
-        return _look(
+        return lost + _look(
             town,
             lambda: stack.enter_context(closing(town.records())),
             lambda: Views(stack.enter_context(closing(open_views(town)))),

@@ -12,6 +12,8 @@ from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
+from sqlalchemy.exc import SQLAlchemyError
+
 from chaincode.governance.messages import Validators
 from chaincode.governance.records import Seat, SeatStatus
 from chaincode.registry.errors import ClientRevoked, PartyBound
@@ -21,14 +23,28 @@ from market.service.health.expiry import check_issuing_limit
 from market.service.health.moment import CheckMoment, some_of
 from market.service.health.votes import check_votes
 from market.town.book_gate import follow_book_gate
-from market.town.ledger import endpoint_of
+from market.town.folder import Town
+from market.town.ledger import endpoint_of, require_stored_blocks
 from market.town.order_books import find_misfit
 from network.application.timer_alarms import FAILED_TIMERS_QUERY, FailedTimers
 from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
 from network.signing import ValidatorHealth, describe_signing
+from network.solo.folder import LedgerFolderError
+from network.state.store import is_being_written
 from wattloom import DAY_S
-from wattloom.health import GB, Check, CheckDefinition, Part, State, check_certificates, state_of_disk
+from wattloom.databases import DatabaseUnusable
+from wattloom.errors import MachineFault
+from wattloom.health import (
+    GB,
+    Check,
+    CheckDefinition,
+    Part,
+    State,
+    check_certificates,
+    reason_of,
+    state_of_disk,
+)
 
 TIMEOUT_S: Final = 3.0
 NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
@@ -46,12 +62,19 @@ GATEWAYS: Final = CheckDefinition(
     "All homes, once no gateway answers: sessions, orders and bills wait. None is lost for a day.",
     "Run `wattloom network status` on the nodes' machines, and start the nodes or mend the connection.",
 )
+WAIT_FOR_NODE: Final = "Wait, or name a gateway that is up to date in market.toml."
 PROGRESS: Final = CheckDefinition(
     Part.LEDGER,
     "blocks",
     "All homes: sessions, orders and bills wait for the next block.",
     "On a network, more than two thirds of the validators must run and reach each other: see `wattloom "
     "network status`. For a market's own ledger, see the service's log.",
+)
+STORED_BLOCKS: Final = CheckDefinition(
+    Part.LEDGER,
+    "blocks",
+    "All homes: the service does not start.",
+    "Put the ledger's folder back, or restore a backup.",
 )
 CLOCK: Final = CheckDefinition(
     Part.MARKET,
@@ -166,7 +189,21 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
             with connect(identity=town.member("utility")) as utility:
                 yield from _locked_out(utility)
             with suppress(ClientError):  # a wrong clock or a lost gateway, which other checks report
-                yield _validators(client, newest.found.height, newest.node)
+                if not newest.found.behind_blocks:  # old blocks do not tell who signs now
+                    yield _validators(client, newest.found.height, newest.node)
+
+
+def check_stored_blocks(town: Town) -> list[Check]:
+    """Return a failing check if a stopped market's own ledger has lost blocks, or cannot be read."""
+    if town.settings.ledger.gateways or town.is_served() or is_being_written(town.ledger().data_path):
+        return []
+    try:
+        require_stored_blocks(town)
+    except (LedgerFolderError, MachineFault) as error:
+        return [STORED_BLOCKS.failing(reason_of(error), since_s=int(time.time()))]
+    except (SQLAlchemyError, DatabaseUnusable):  # the check of the records reports it
+        pass
+    return []
 
 
 def ask_gateway(roots: bytes, gateway: str, *, member: ClientIdentity | None = None) -> Gateway:
@@ -216,6 +253,9 @@ def _age_s(found: Description) -> float:
 
 def _reach(gateways: list[Gateway], *, is_own: bool) -> Check:
     silent = [each.address for each in gateways if each.found is None]
+    behind = [each.address for each in gateways if each.found is not None and each.found.behind_blocks]
+    if behind and not silent:
+        return GATEWAYS.warning(f"catching up: {some_of(behind)}", remedy=WAIT_FOR_NODE)
     if not silent:
         return GATEWAYS.ok("answers" if len(gateways) == 1 else f"all {len(gateways)} answer")
     if len(silent) < len(gateways):
@@ -238,6 +278,9 @@ def _disks(nodes: list[NodeDescription]) -> Check:
 
 def _time(client: Client, found: Description, lag_s: float, block_age_s: int) -> Iterator[Check]:
     """Check progress and clock. In a stall the ledger's time stands still; with a wrong clock it moves on."""
+    if found.behind_blocks and (lag_s <= block_age_s or _gone_on(client, found)):
+        yield PROGRESS.warning(f"the gateway lacks {found.behind_blocks} blocks", remedy=WAIT_FOR_NODE)
+        return
     if lag_s > block_age_s:
         later = _gone_on(client, found)
         if later is None:
@@ -245,8 +288,8 @@ def _time(client: Client, found: Description, lag_s: float, block_age_s: int) ->
             yield PROGRESS.failing(f"no block after number {found.height}", since_s=since_s)
             return
         if (caught_up_s := lag_s - _lag_s(later)) > NEXT_BLOCK_S and _lag_s(later) > block_age_s:
-            remedy = "Wait, or name a gateway that is up to date in market.toml."
-            yield PROGRESS.warning(f"the gateway catches up, {caught_up_s:.0f} s just now", remedy=remedy)
+            sentence = f"the gateway catches up, {caught_up_s:.0f} s just now"
+            yield PROGRESS.warning(sentence, remedy=WAIT_FOR_NODE)
             return
         found = later
         lag_s = _lag_s(later)

@@ -77,6 +77,22 @@ def test_the_console_names_a_validator_that_is_down_and_its_command_votes(
             patch.setattr("market.service.health.ledger.state_of_disk", lambda *_: State.FAILING)
             wait_for(warns_of_disks, "another organisation's full disk is a warning")
 
+        def shows_catching_up():
+            states = {each.key: each for each in town_checks(portal.town)}
+            rows = staff.get("/console/network.json").json["gateways"]
+            return (
+                states["ledger.gateways"].sentence.startswith("catching up: ")
+                and states["ledger.blocks"].sentence == "the gateway lacks 1610 blocks"
+                and "ledger.validators" not in states
+                and all(each["behind_blocks"] == 1_610 for each in rows)
+                and ">catching up<" in staff.get("/console/network").text
+            )
+
+        with monkeypatch.context() as patch:
+            describe = Client.describe
+            patch.setattr(Client, "describe", lambda client: replace(describe(client), behind_blocks=1_610))
+            wait_for(shows_catching_up, "gateways that say they are behind are shown as catching up")
+
         [proposal] = wait_for(lambda: staff.get("/console.json").json["proposals"], "the proposal waits")
         run(shlex.join(shlex.split(proposal["commands"][0])[1:]).replace("NETWORK", str(network.path)))
         wait_for(lambda: not staff.get("/console.json").json["proposals"], "the vote is counted")

@@ -90,8 +90,10 @@ async def test_a_ledger_without_its_blocks_does_not_begin_again(tmp_path):
     async with opened(town) as market:
         duty = next(each for each in events_of(town.settings, FIRST) if each.duty is Duty.BILL)
         market.records.note(duty, DONE)
+    assert "ledger.blocks" not in failing(town)
     shutil.rmtree(town.ledger().data_path)
 
+    assert "has lost its blocks" in attempt("market status", town.path).stdout
     with pytest.raises(LedgerFolderError, match="has lost its blocks"):
         async with opened(town):
             pass
@@ -109,6 +111,7 @@ async def test_older_blocks_that_are_put_back_do_not_pass_for_the_whole_ledger(t
     data.rename(tmp_path / "newest")
     (tmp_path / "older").rename(data)
 
+    assert "has lost its blocks after" in failing(town)["ledger.blocks"]
     with pytest.raises(LedgerFolderError, match="has lost its blocks after"):
         async with opened(town):
             pass

@@ -1,5 +1,6 @@
 """A market of two homes on a solo ledger, whose time the tests move; nobody trades."""
 
+import asyncio
 from contextlib import asynccontextmanager
 from datetime import date, timedelta
 
@@ -12,7 +13,7 @@ from market.service.duties.registration import gather
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.town.agenda import Duty, events_of
-from market.town.clock import ReplayClock
+from market.town.clock import LiveClock, ReplayClock
 from market.town.folder import Town
 from market.town.ledger import running_ledger
 from market.town.settings import TEMPLATE
@@ -59,6 +60,18 @@ def write_registers(file, day, columns="import_kwh,export_kwh", **noon_kwh):
     ]
     file.write_text("\n".join([f"slot_start,home_id,{columns}", *rows]) + "\n")
     return file
+
+
+class FollowingClock(LiveClock):
+    """Waits as a live clock does, for a time that only the test moves."""
+
+    def __init__(self, moved):
+        super().__init__()
+        self.seconds = moved.seconds
+
+    async def wait_until(self, time_s):
+        while self.seconds() < time_s:
+            await asyncio.sleep(0.01)
 
 
 @asynccontextmanager

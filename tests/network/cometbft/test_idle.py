@@ -1,6 +1,7 @@
 """A node at rest, under a clock and an engine that the test moves by hand."""
 
 import json
+from datetime import UTC, datetime
 
 import pytest
 
@@ -11,6 +12,7 @@ from network.cometbft.rpc import RpcUnavailable
 from network.transactions import READING
 from tests.network.application.bench import Bench
 from tests.network.application.trials import Alarm, Note
+from tests.network.cometbft.rpc_answers import consensus_dump
 from tests.network.community import Community
 
 ACCEPT = wire.ResponseProcessProposal.PROPOSAL_STATUS_ACCEPT
@@ -24,6 +26,7 @@ class Node:
         self.bench, self.now_s = bench, float(bench.time_s)
         self.peers, self.power, self.catching_up, self.answers = ["b", "c", "d"], 1, False, True
         self.prevotes, self.step, self.unsettled, self.offered = ["nil-Vote"] * 4, 2, False, []
+        self.lead = 0
         self.rest = IdleController(
             bench.application,
             self,
@@ -45,12 +48,18 @@ class Node:
             return {"peers": [{"node_info": {"id": name}} for name in self.peers]}
         return {
             "validator_info": {"voting_power": self.power},
-            "sync_info": {"catching_up": self.catching_up},
+            "sync_info": {
+                "catching_up": self.catching_up,
+                "latest_block_height": str(self.height),
+                "latest_block_time": f"{datetime.fromtimestamp(self.bench.time_s, UTC):%Y-%m-%dT%H:%M:%SZ}",
+            },
         }
 
     def raw(self, method, tx=None):
         if method == "broadcast_tx_async":
             return self.offered.append(tx)
+        if method == "dump_consensus_state":
+            return consensus_dump(self.height, dict.fromkeys(self.peers, self.height + self.lead))
         place, votes = f"{self.height + 1}/0/{self.step}", [{"prevotes": self.prevotes}]
         return json.dumps({"round_state": {"height/round/step": place, "height_vote_set": votes}})
 
@@ -165,6 +174,18 @@ def test_a_node_that_catches_up_tells_the_time_of_its_blocks(starting):
     starting.rest.look()
     starting.block()
     assert starting.lag_after(3_600) == 3_600
+
+
+def test_a_validator_far_behind_tells_the_time_of_its_blocks_although_its_engine_says_nothing(node):
+    node.now_s += 600
+    node.lead = 1_600
+    node.peers = ["b", "c"]
+    node.rest.look()
+    assert node.rest.behind_blocks == 1_600
+    assert node.bench.application.time_s() == node.bench.time_s
+    node.lead = 0
+    node.rest.look()
+    assert node.rest.behind_blocks == 0
 
 
 def test_an_observer_asks_for_no_block_that_nobody_would_make(starting):

@@ -14,7 +14,7 @@ from network.cometbft import snapshot_form
 from network.cometbft.engine import CometEngine
 from network.cometbft.snapshot_form import SnapshotInfo, unpack
 from network.cometbft.snapshots import ChunkAnswer, ChunkResult, NothingToSnapshot, OfferAnswer
-from network.engine import EngineStopped
+from network.engine import Joining
 from network.state.errors import HeightUnavailable, StateInUse, StorageFull
 from network.state.store import STATE
 from network.transactions import DuplicateTransaction
@@ -300,7 +300,7 @@ def test_a_node_takes_the_time_from_a_block_and_sends_its_clients_elsewhere_befo
     try:
         assert engine.latest() == (offered.info.height, 0)
         for ask in (engine.check, engine.admit_query, engine.identify_reader):
-            with pytest.raises(EngineStopped, match="no block has told it the time"):
+            with pytest.raises(Joining, match="no block has told it the time"):
                 ask(asked.raw)
         joiner.execute_block(time_s=bench.time_s)
         assert engine.latest() == (offered.info.height + 1, bench.time_s)

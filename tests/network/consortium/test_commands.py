@@ -89,7 +89,7 @@ def test_a_node_that_is_run_by_itself_tells_the_same_mistakes(make):
 
 
 def test_status_tells_people_and_programs_the_same(running):
-    told = json.loads(run("status", running.path, "--json").stdout)
+    told = json.loads(run("status", running.path, "--json", "--wait", 240).stdout)
     text = run("status", running.path).stdout
     for node in told["nodes"]:
         assert node["node"] in text

@@ -11,6 +11,7 @@ from network.application.rules import RuleBook
 from network.cometbft.snapshots import OfferAnswer, Snapshots
 from network.consortium.layout import NodeFolder
 from network.consortium.plugin_alarms import plugin_alarms, record_installed
+from network.consortium.upgrade_alarms import lacking
 from network.state.store import Store
 from tests.network.application.bench import Bench
 from tests.network.community import Community
@@ -33,6 +34,8 @@ def test_a_planned_contract_is_named_until_the_node_has_loaded_it(node):
     Bench(node.state_path, Community(), carried=[planned]).store.close()
     [alarm] = plugin_alarms(node, is_running=True)
     assert alarm.startswith("west-1: it lacks the contract notes 1, and stops at block 90")
+    assert list(lacking(plan, versions=[1], plugins=RuleBook().plugins)) == ["notes 1"]
+    assert list(lacking(plan, versions=[1], plugins=WITH_NOTES.plugins)) == []
     record_installed(node, WITH_NOTES)
     assert list(plugin_alarms(node, is_running=True)) == []
 

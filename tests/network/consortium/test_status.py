@@ -1,11 +1,15 @@
 import os
 import signal
 import time
+from contextlib import closing
+from http.client import HTTPConnection
 
 import pytest
 from msgspec.structs import replace
 
 from identity.tls import TlsAuthority
+from network.cometbft.peer_height import Heights
+from network.cometbft.survey import Survey
 from network.consortium import processes, status
 from network.consortium.layout import NetworkFolder, NodeFolder
 from network.consortium.probe import probe_node
@@ -79,6 +83,49 @@ def test_a_node_that_was_stopped_still_tells_where_it_stands(running, stopped_no
     assert found.alarms == ["d-1: is stopped", sentence]
     assert found.seats[3].quiet_s is None
     assert found.seats[3].last_signed_height <= node.height + 1 < found.seats[0].last_signed_height
+
+
+def test_a_script_can_wait_until_a_restarted_node_signs_again(running, stopped_node):
+    early = run("status", running.path, "--wait", 0)
+    assert early.exit_code == 1
+    assert "d-1 is stopped; do not stop another node" in early.stderr
+    processes.start([stopped_node])
+    done = run("status", running.path, "--wait", 240)
+    assert done.exit_code == 0
+    assert "all 4 sign" in done.stdout
+
+
+def test_a_validator_far_behind_and_a_backlog_are_reported(running, monkeypatch):
+    examine = status._examine
+
+    def as_overloaded(node):
+        probe = examine(node)
+        if node.name != "d-1" or probe.survey is None:
+            return probe
+        return replace(probe, survey=Survey(heights=Heights(40, 1_650), waiting=15_000))
+
+    monkeypatch.setattr(status, "_examine", as_overloaded)
+    found = until(running, lambda found: found.obstacle() == "d-1 is catching up, 1610 blocks behind")
+    assert "d-1: is catching up, and signs nothing until then: it lacks 1610 blocks" in found.alarms
+    assert found.warnings[0].startswith("15000 transactions wait at d-1")
+
+
+def test_the_status_and_a_metric_name_planned_rules_that_a_node_lacks(make, engine_program, tmp_path):
+    network = make("{organisations: [a]}")
+    action = tmp_path / "upgrade.json"
+    action.write_text('{"type": "upgrade", "version": 99, "from_height": 43200}')
+    try:
+        processes.start(network.nodes())
+        assert run("propose", network.path, action, "--as", "a").exit_code == 0
+        assert run("vote", network.path, 1, "--as", "a").exit_code == 0
+        alarm = "a-1: it does not know rules 99, and stops at block 43200"
+        until(network, lambda found: any(each.startswith(alarm) for each in found.alarms))
+        with closing(HTTPConnection("127.0.0.1", network.node("a-1").settings().ports.metrics)) as server:
+            server.request("GET", "/metrics")
+            served = server.getresponse().read().decode()
+    finally:
+        processes.stop(network.nodes())
+    assert 'wattloom_node_stops_at_height{lacks="rules 99",node="a-1"} 43200.0' in served
 
 
 def test_a_node_that_runs_and_does_not_answer_is_reported(running):

@@ -26,6 +26,14 @@ def test_every_error_has_a_status(error, code):
     assert status_of(error).code == code.value[0]
 
 
+def test_a_node_without_state_does_not_say_that_it_stops():
+    status = status_of(engine.Joining())
+    info = ErrorInfo()
+    status.details[0].Unpack(info)
+    assert info.reason == "LEDGER_BEHIND"
+    assert "no state yet" in status.message
+
+
 def test_an_unforeseen_error_says_nothing_of_itself():
     status = status_of(KeyError("secret"))
     assert "secret" not in status.message

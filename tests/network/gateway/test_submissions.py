@@ -1,12 +1,14 @@
 import queue
 import time
+from functools import partial
 
 import grpc
 import pytest
 from google.rpc.error_details_pb2 import ErrorInfo
 from google.rpc.status_pb2 import Status
 
-from network.gateway import GatewayThread
+from chaincode.accounts.records import Party
+from network.gateway import GatewayThread, Limits
 from network.transactions import decode
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
@@ -358,3 +360,28 @@ def test_a_gateway_that_stops_answers_what_it_took_and_takes_nothing_more(engine
         next(sender.call)
     sender.end()
     channel.close()
+
+
+@pytest.mark.parametrize(
+    ("organisation", "role", "places"),
+    [("hills", "utility", 4), ("hills", "home", 2), ("coast", "utility", 0), ("", "utility", 0)],
+    ids=["officer", "own home", "another member's officer", "solo ledger"],
+)
+def test_a_full_gateway_keeps_places_for_its_own_organisation(
+    engine, tls, ca_pem, community, organisation, role, places
+):
+    sign = partial(community.sign, function="accounts:open", argument=Party(party_id="hills.x"))
+    engine.organisation, engine.holds = organisation, True
+    limits = Limits(pending=2, pending_per_member=9, reserved=4, grace_s=0.05)
+    with (
+        GatewayThread(engine, tls=tls, limits=limits) as gateway,
+        grpc.secure_channel(gateway.address, grpc.ssl_channel_credentials(ca_pem)) as channel,
+    ):
+        stub = GatewayStub(channel)
+        late = [sign(f"late-{role}", role=role) for _ in range(places + 1)]
+        calls = []
+        for tx in [sign("anna"), sign("anna"), *late[:-1]]:
+            calls.append(stub.Submit.future(submission(tx), timeout=TIMEOUT_S))
+            engine.wait_held(len(calls))
+        with pytest.raises(grpc.RpcError, match="queue is full"):
+            stub.Submit(submission(late[-1]), timeout=TIMEOUT_S)

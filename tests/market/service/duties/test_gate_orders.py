@@ -22,10 +22,9 @@ from market.service.health.work import check_order_batches
 from market.service.known_trades import KnownTrades
 from market.service.views import keeping_views, open_views
 from market.town.agenda import INCOMPLETE, Duty
-from market.town.clock import LiveClock
 from market.town.folder import SETTINGS, Town
 from network.client import NotSubmitted
-from tests.market.service.town import FIRST, HOMES, make_town, opened, start_s
+from tests.market.service.town import FIRST, HOMES, FollowingClock, make_town, opened, start_s
 from tests.market.town.editing import with_kind
 from wattloom.health import State
 from wattloom.supervision import running
@@ -43,18 +42,6 @@ def peer_to_peer_town(path, *, batch_orders):
 @pytest.fixture
 def town(tmp_path):
     return peer_to_peer_town(tmp_path / "town", batch_orders=True)
-
-
-class FollowingClock(LiveClock):
-    """Waits as a live clock does, for a time that only the test moves."""
-
-    def __init__(self, moved):
-        super().__init__()
-        self.seconds = moved.seconds
-
-    async def wait_until(self, time_s):
-        while self.seconds() < time_s:
-            await asyncio.sleep(0.01)
 
 
 async def book_of(market, slot_start_s):
