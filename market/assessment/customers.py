@@ -82,26 +82,6 @@ class CustomerList:
         return remedy
 
 
-@dataclass(frozen=True, slots=True)
-class WantedMeters:
-    """The meters that count: those of the customer list, or else all, apart from the `ignored` ones."""
-
-    customers: CustomerList | None
-    ignored: Collection[str]
-
-    def __contains__(self, meter: object) -> bool:
-        key = ungrouped(str(meter))
-        return key not in self.ignored and (self.customers is None or key in self.customers.meters)
-
-    def is_in_other_area(self, meter: str) -> bool:
-        """Tell whether a meter is left out because its area was not chosen."""
-        return self.customers is not None and ungrouped(meter) in self.customers.other_areas_meters
-
-    def is_unlisted(self, meter: str) -> bool:
-        """Tell whether a meter is left out only because the customer list lacks it."""
-        return meter not in self and ungrouped(meter) not in self.ignored
-
-
 class Pairing(NamedTuple):
     """The readings of homes, each under the ID of its main meter, and what did not fit the customer list.
 
@@ -205,9 +185,10 @@ def _as_error(
     )
 
 
-def pair_meters(meters: Sequence[MeterReadings], wanted: WantedMeters) -> Pairing:
+def pair_meters(
+    meters: Sequence[MeterReadings], customers: CustomerList | None, ignored: Collection[str]
+) -> Pairing:
     """Add each feed-in meter to its home. Without a list, each meter is a home."""
-    customers = wanted.customers
     if customers is None:
         return Pairing(list(meters), {}, [], [])
     by_id: dict[str, MeterReadings] = {}
@@ -216,7 +197,8 @@ def pair_meters(meters: Sequence[MeterReadings], wanted: WantedMeters) -> Pairin
         if first is not meter:
             problem = f"has one meter that the files spell both {first.meter!r} and {meter.meter!r}"
             raise DataError(file=customers.file, problem=problem, remedy="use one spelling in all files")
-    without_readings = [meter for meter in customers.meters if meter in wanted and meter not in by_id]
+    in_files = {*by_id, *map(ungrouped, ignored)}
+    without_readings = [meter for meter in customers.meters if meter not in in_files]
     pairing = Pairing([], {}, without_readings, [])
     for key, main in by_id.items():
         if key not in customers.homes:

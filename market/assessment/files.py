@@ -1,42 +1,39 @@
-"""Find and read the meter files of an assessment, and refuse too many homes or days."""
+"""Read the meter files of an assessment, and refuse too many homes or days."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import tzinfo
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
 from typing import Final, NamedTuple
-from zoneinfo import ZoneInfo
 
-from market.assessment.customers import CustomerList, Pairing, WantedMeters, pair_meters
+from market.assessment.customers import CustomerList, Pairing, pair_meters
 from market.assessment.readings import MeterReadings, store_readings
 from market.assessment.selection import FEWEST_HOMES, Selection, select_months
 from market.assessment.workers import Workers
 from market.data.curves.recording import Answers
 from market.data.findings import WarningKind
-from market.data.large.checking import Reader, Summary
-from market.data.large.parsing import MAX_DAYS, MAX_HOMES, TOO_MANY_DAYS, TOO_MANY_HOMES
+from market.data.large.checking import Reader, Summary, buckets_for
+from market.data.large.folders import Files
+from market.data.large.parsing import MAX_DAYS, MAX_HOMES, TOO_MANY_DAYS, TOO_MANY_HOMES, ReadingScope
 from market.data.large.shelf import Shelf
 from market.data.meter_file import NO_ANSWERS
 from market.data.meter_ids import ByMeter, ungrouped
-from market.data.tables.table import DataError, reading
+from market.data.tables.table import DataError
 from market.local_time import local_time
 from wattloom import DAY_S
 
 FEW_BYTES: Final = 20_000_000
 """With smaller files, starting worker processes takes longer than the work itself."""
 BATCHES_PER_TASK: Final = 8
-BYTES_PER_BUCKET: Final = 2_000_000
-"""All readings of a bucket's meters are in memory at once, and a file may be compressed a hundredfold."""
-MAX_BUCKETS: Final = 1_024
 
 
 @dataclass(frozen=True, slots=True)
 class MeterFiles:
     """The files to assess, what the user has said about them, and their name in messages."""
 
-    files: Sequence[Path]
+    files: Files
     source: Path
     answers: Answers = NO_ANSWERS
     connections_kw: Mapping[str, float] = field(default_factory=dict)
@@ -62,34 +59,26 @@ class Readings(NamedTuple):
 def read_months(given: MeterFiles, zone: tzinfo | None, scratch: Path, workers: Workers) -> Readings:
     """Read meter files into months below `scratch`, in their own zone by default. May raise `DataError`."""
     pieces = Shelf(Path(mkdtemp(dir=scratch)))
-    buckets = min(1 + _total_bytes(given.files) // BYTES_PER_BUCKET, MAX_BUCKETS)
-    ignored = [
-        name
-        for name, _, said in (each.rpartition("=") for each in given.answers.meanings)
-        if said == "ignore"
-    ]
-    wanted = WantedMeters(given.customers, set(map(ungrouped, ignored)))
-    listed_kw = given.customers.connections_kw if given.customers else {}
+    customers = given.customers
+    listed_kw = customers.connections_kw if customers else {}
     connections_kw = ByMeter({**listed_kw, **given.connections_kw})
-    reader = Reader(given.answers, connections_kw, zone, scratch, pieces, buckets)
-    summary = _read_files(given.files, reader, workers, wanted)
-    unwanted = sorted(
-        meter for meter in summary.meters if meter not in wanted and not wanted.is_in_other_area(meter)
+    scope = ReadingScope(given.answers, frozenset(customers.meters) if customers else None, zone)
+    summary = _read_files(
+        given, Reader(scope, connections_kw, scratch, pieces, buckets_for(given.files)), workers
     )
-    # A file without a clock change shows only an offset from UTC.
-    zone = zone or max(summary.zones.values(), key=lambda each: isinstance(each, ZoneInfo))
+    elsewhere = customers.other_areas_meters if customers else ()
+    unlisted = sorted(meter for meter in summary.unlisted if ungrouped(meter) not in elsewhere)
+    unwanted = sorted([*unlisted, *summary.ignored])
+    zone = zone or summary.main_zone()
     is_small = are_small(given.files)
     with TemporaryDirectory(dir=scratch) as slots:
-        period, meters = store_readings(
-            summary, pieces, zone, Path(slots), workers, wanted=wanted, is_small=is_small
-        )
-        pairing = pair_meters(meters, wanted)
-        if given.customers and len(pairing.homes) < FEWEST_HOMES:
-            raise _unmatched(given.customers, summary)
-        not_use = {*unwanted, *pairing.feed_in_meters.values()}
-        summary.drop_warnings(lambda each: each.kind is WarningKind.SOLAR_AS_USE and each.home in not_use)
-        unlisted = list(filter(wanted.is_unlisted, unwanted))
-        areas = given.customers.areas if given.customers else {}
+        period, meters = store_readings(summary, pieces, zone, Path(slots), workers, is_small=is_small)
+        pairing = pair_meters(meters, customers, summary.ignored)
+        if customers and len(pairing.homes) < FEWEST_HOMES:
+            raise _unmatched(customers, summary)
+        feed_ins = set(pairing.feed_in_meters.values())
+        summary.drop_warnings(lambda each: each.kind is WarningKind.SOLAR_AS_USE and each.home in feed_ins)
+        areas = customers.areas if customers else {}
         area_of = {home.meter: areas[ungrouped(home.meter)] for home in pairing.homes if areas}
         selection = select_months(
             given.source,
@@ -99,7 +88,7 @@ def read_months(given: MeterFiles, zone: tzinfo | None, scratch: Path, workers: 
             workers,
             area_of=area_of,
             skipped=summary.skipped_files,
-            export_remedy=_export_remedy(summary, given.customers, unlisted),
+            export_remedy=_export_remedy(summary, customers, unlisted),
             is_small=is_small,
         )
     return Readings(summary, pairing.homes, selection, pairing, unwanted, unlisted, area_of)
@@ -120,78 +109,48 @@ def _unmatched(customers: CustomerList, summary: Summary) -> DataError:
     listed = next(iter(customers.homes), "none")
     problem = (
         f"fewer than two of its homes have readings: it has IDs such as {listed}, "
-        f"and the meter files have IDs such as {min(summary.meters)}"
+        f"and the meter files have IDs such as {min(summary.unlisted or summary.meters)}"
     )
     return DataError(file=customers.file, problem=problem, remedy="list the meters as the files spell them")
 
 
-def list_files(paths: Sequence[Path], *, but: Collection[Path] = ()) -> list[Path]:
-    """Return each named file once, and the files below each folder that are not hidden and not in `but`."""
-    unwanted = {file.resolve() for file in but}
-    found: dict[Path, Path] = {}
-    for path in paths:
-        with reading(path):
-            path.stat()
-            files = (
-                [file for file in _files_below(path) if file.resolve() not in unwanted]
-                if path.is_dir()
-                else [path]
-            )
-        if not files:
-            raise DataError(file=path, problem="holds no meter file", remedy="check the path")
-        for file in files:
-            found.setdefault(file.resolve(), file)
-    return sorted(found.values())
-
-
-def _files_below(folder: Path) -> Iterator[Path]:
-    for path in folder.iterdir():
-        if path.name.startswith((".", "~$", "__MACOSX")) or path.name == "_SUCCESS":  # left by other programs
-            continue
-        if not path.is_dir():
-            yield path
-        elif not folder.resolve().is_relative_to(path.resolve()):  # a link to a parent would never end
-            yield from _files_below(path)
-
-
-def are_small(files: Sequence[Path]) -> bool:
+def are_small(files: Iterable[Path]) -> bool:
     """Tell whether one process reads some files in a few seconds."""
-    return _total_bytes(files) < FEW_BYTES
+    return sum(file.stat().st_size for file in files) < FEW_BYTES
 
 
-def _total_bytes(files: Sequence[Path]) -> int:
-    return sum(file.stat().st_size for file in files)
-
-
-def _read_files(files: Sequence[Path], reader: Reader, workers: Workers, wanted: WantedMeters) -> Summary:
+def _read_files(given: MeterFiles, reader: Reader, workers: Workers) -> Summary:
     """Read all files onto the reader's shelf. Raises `DataError` as soon as they exceed a limit."""
     summary = Summary()
-    for more in _summaries(files, reader, workers):
+    first = next(iter(given.files))
+    for more in _summaries(given.files, reader, workers):
         summary.add(more)
-        _require_limits(summary, next(iter(more.zones), files[0]), has_list=bool(wanted.customers))
-    if wanted.customers and summary.meters and not any(meter in wanted for meter in summary.meters):
-        raise _unmatched(wanted.customers, summary)
-    if not summary.usable_meters:
-        empty = DataError(file=files[0], problem="holds no energy", remedy="name a column such as load_kwh")
-        raise summary.first_fault or next(iter(summary.skipped_files), empty)
+        _require_limits(summary, next(iter(more.zones), first), has_list=bool(given.customers))
+    if given.customers and summary.unlisted and not summary.meters:
+        raise _unmatched(given.customers, summary)
+    summary.require_readings(first)
     return summary
 
 
-def _summaries(files: Sequence[Path], reader: Reader, workers: Workers) -> Iterator[Summary]:
+def _summaries(members: Files, reader: Reader, workers: Workers) -> Iterator[Summary]:
     # If the names are dates, the last file and the first show at once that the period is too long.
-    files = [files[-1], *files[:-1]]
+    *earlier, last = members
+    files = [last, *earlier]
     sizes = [file.stat().st_size for file in files]
     is_small = are_small(files)
     step = "reading the files (step 1 of 3)"
     if len(files) >= workers.jobs:
         yield from workers.run(
-            step, [partial(reader.read, file) for file in files], is_small=is_small, sizes=sizes
+            step,
+            [partial(reader.read, file, members[file]) for file in files],
+            is_small=is_small,
+            sizes=sizes,
         )
         return
 
     # One process parses a file, but all can check its homes.
     checks = []
-    tasks = [partial(reader.begin, file) for file in files]
+    tasks = [partial(reader.begin, file, members[file]) for file in files]
     for file, (summary, batches) in zip(
         files, workers.run(step, tasks, is_small=is_small, sizes=sizes), strict=True
     ):

@@ -1,6 +1,6 @@
 """Put each meter's readings from all files into the slots of one period, on the disk."""
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
 from functools import cached_property, partial
@@ -12,10 +12,10 @@ from numpy.typing import NDArray
 
 from market.assessment.workers import Workers
 from market.data.curves.quality import Quality
-from market.data.large.checking import Piece, Summary
-from market.data.large.joining import JoinedHome, join_pieces
+from market.data.large.checking import Summary
+from market.data.large.joining import JoinedHome, join_pieces, pieces_by_meter
 from market.data.large.parsing import Progress
-from market.data.large.shelf import Shelf, load_bucket, writing_temporary
+from market.data.large.shelf import Shelf, writing_temporary
 from market.data.meter_days import slots_of
 from market.data.tables.table import DataError
 from market.local_time import Ints, SlotCalendar, day_start_s
@@ -111,10 +111,9 @@ def store_readings(
     folder: Path,
     workers: Workers,
     *,
-    wanted: Container[str],
     is_small: bool,
 ) -> tuple[Period, list[MeterReadings]]:
-    """Move the pieces from their shelf into `folder`; return the period, and the wanted meters by ID."""
+    """Move the pieces from their shelf into `folder`; return the period, and the meters by ID."""
     assert summary.first is not None  # noqa: S101 - files without readings have been refused
     assert summary.last is not None  # noqa: S101
     calendar = SlotCalendar(zone=zone, slot_s=_slot_length_s(summary.steps_s))
@@ -125,7 +124,7 @@ def store_readings(
         for bucket, files in pieces.buckets().items()
     ]
     buckets = workers.run("joining each meter's readings (step 2 of 3)", tasks, is_small=is_small)
-    meters = (meter for bucket in buckets for meter in bucket if meter.meter in wanted)
+    meters = (meter for bucket in buckets for meter in bucket)
     return period, sorted(meters, key=lambda each: each.meter)
 
 
@@ -138,12 +137,9 @@ def _slot_length_s(steps_s: set[int]) -> int:
 def _store_bucket(
     files: Sequence[Path], period: Period, file: Path, _progress: Progress
 ) -> list[MeterReadings]:
-    by_meter: dict[str, list[Piece]] = {}
-    for piece in load_bucket(files, delete=True):
-        by_meter.setdefault(piece.meter, []).append(piece)
     found = []
     with writing_temporary(file), file.open("wb") as stream:
-        for meter, pieces in by_meter.items():
+        for meter, pieces in pieces_by_meter(files).items():
             joined = join_pieces(pieces, period.calendar, int(period.midnights_s[0]))
             energy_wh, quality = _slots(joined, pieces[0].file, period)
             slots = StoredSlots(str(file), stream.tell())

@@ -169,12 +169,11 @@ def assess_files(
     for home in homes if readings.area_of else ():
         homes_by_area[readings.area_of[home.meter]].append(home)
     customers = given.customers or CustomerList(given.source)
-    is_one_file = len(given.files) == 1
-    file_warnings = _file_warnings(readings, is_one_file=is_one_file)
+    names = {file: member.path if member else file.name for file, member in given.files.items()}
+    first, *others = names.values()
+    file_warnings = _file_warnings(readings, names)
     return Assessment(
-        file=given.files[0].name
-        if is_one_file
-        else f"{len(given.files):,} files, {given.files[0].name} to {given.files[-1].name}",
+        file=f"{len(names):,} files, {first} to {others[-1]}" if others else first,
         read_as=_read_as(readings),
         customer_list=given.customers.file.name if given.customers else None,
         tariff=tariff.name,
@@ -228,21 +227,20 @@ def _read_as(readings: Readings) -> str:
     return ", ".join(parts)
 
 
-def _file_warnings(readings: Readings, *, is_one_file: bool) -> list[FileWarning]:
+def _file_warnings(readings: Readings, names: Mapping[Path, str]) -> list[FileWarning]:
     summary = readings.summary
     warnings = [
-        FileWarning(f"{reason.file.name} does not count: {reason.within_file()}")
+        FileWarning(f"{names[reason.file]} does not count: {reason.within_file()}")
         for reason in summary.skipped_files
     ]
     for file, warning in summary.warnings:
-        warnings.append(warning if is_one_file else warning._replace(text=f"{file.name}: {warning.text}"))
-    warnings += [
-        FileWarning(
-            f"{meter.fault.file.name}: {meter.fault.within_file()}; this costs {meter.meter} no assessed day"
+        warnings.append(
+            warning if len(names) == 1 else warning._replace(text=f"{names[file]}: {warning.text}")
         )
-        for meter in readings.meters
-        if meter.fault and meter.meter not in readings.selection.homes_left_out
-    ]
+    for meter in readings.meters:
+        if meter.fault and meter.meter not in readings.selection.homes_left_out:
+            fault = f"{names[meter.fault.file]}: {meter.fault.within_file()}"
+            warnings.append(FileWarning(f"{fault}; this costs {meter.meter} no assessed day"))
     if len(warnings) < MAX_WARNINGS:
         return warnings
     return [*warnings[:MAX_WARNINGS], FileWarning(f"Only the first {MAX_WARNINGS:,} warnings are listed.")]

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from market.data.columns import FlowDirection, Label, Unit
+from market.data.columns import Clock, FlowDirection, Label, Unit
 from market.data.curves.recording import Answers
 from market.data.tables.moments import DateOrder
 
@@ -17,6 +17,14 @@ TimeZone = Annotated[
         rich_help_panel=PANEL,
         help="Time zone of the file's times, such as Europe/Berlin or +05:30. "
         "Default: from the file's UTC offsets or its publisher.",
+    ),
+]
+ClockOption = Annotated[
+    Clock | None,
+    typer.Option(
+        rich_help_panel=PANEL,
+        help="What holds if times do not change in spring and autumn as their time zone does: they are local "
+        "times with a wrong offset, such as Z, or right as stated. Default: the command asks or warns.",
     ),
 ]
 LabelOption = Annotated[
@@ -119,6 +127,7 @@ def answers_of(
     home_columns: bool = False,
     part: str | None = None,
     layouts: list[Path] | None = None,
+    clock: Clock | None = None,
 ) -> Answers:
     """Collect the options above into `Answers`."""
     return Answers(
@@ -132,4 +141,5 @@ def answers_of(
         meanings=tuple(meanings or ()),
         home_columns=home_columns,
         part=part,
+        clock=clock,
     )

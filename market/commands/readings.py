@@ -3,6 +3,7 @@
 import csv
 from collections import Counter as Tally
 from collections.abc import Iterator
+from datetime import tzinfo
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -10,6 +11,7 @@ import numpy as np
 import typer
 
 from market.commands.meter_file_options import (
+    ClockOption,
     Connections,
     Counter,
     Dates,
@@ -23,10 +25,11 @@ from market.commands.meter_file_options import (
     UnitOption,
     answers_of,
 )
-from market.data.curves.coverage import coverage_warnings, missing_intervals
+from market.data.curves.coverage import Coverage, coverage_of, coverage_warnings
 from market.data.curves.plausibility import MAX_IN_WHOLE_KWH, parse_connections
 from market.data.curves.registers import in_steps
 from market.data.findings import FileFindings, Treatment
+from market.data.large.survey import survey
 from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
 from market.data.meter_table.layouts import OPEN, draft_text
 from market.data.tables.table import Unclear
@@ -47,7 +50,9 @@ MAX_SHOWN = 40
 def check(
     file: Annotated[
         Path,
-        typer.Argument(help="Meter file, such as june.csv: CSV, workbook, NEM12, Green Button or zip."),
+        typer.Argument(
+            help="Meter file or folder, such as june.csv: CSV, workbook, NEM12, Green Button, Parquet or zip."
+        ),
     ],
     time_zone: TimeZone = None,
     label: LabelOption = None,
@@ -68,6 +73,7 @@ def check(
             "and a question mark for each open question. Default: none is written."
         ),
     ] = None,
+    clock: ClockOption = None,
 ) -> None:
     """Show how each column of a meter file is read, and each home's use and generation."""
     if draft is not None and draft.exists():
@@ -83,16 +89,15 @@ def check(
         home_columns=home_columns,
         part=part,
         layouts=layouts,
+        clock=clock,
     )
     try:
-        found = read_meter_file(
-            file, answers, leave_out_faults=True, connections_kw=parse_connections(connections or ())
-        )
+        found, coverage = survey(file, answers, parse_connections(connections or ()))
     except Unclear as question:
         _show_question(question, file, draft, as_json=as_json)
         raise
-    homes = [_facts(home, found) for home in found.homes]
-    warnings = _warnings(found)
+    homes = [_facts(home, found.zone) for home in coverage]
+    warnings = _warnings(found, coverage)
     if as_json:
         facts = {
             "file": str(file),
@@ -178,9 +183,9 @@ def _show_homes(homes: list[dict[str, Any]]) -> None:
         typer.echo("  " + "   ".join(cells))
 
 
-def _warnings(found: MeterFile) -> list[str]:
+def _warnings(found: MeterFile, coverage: list[Coverage]) -> list[str]:
     warnings = [each.text for each in found.findings.warnings if each.home not in found.faults]
-    return [*warnings, *coverage_warnings(found)]
+    return [*warnings, *coverage_warnings(coverage, found.zone)]
 
 
 def _warn(warnings: list[str]) -> None:
@@ -196,21 +201,15 @@ def _cell(value: object) -> str:
     return f"{value:.3f}" if isinstance(value, float) else str(value)
 
 
-def _facts(home: MeteredHome, found: MeterFile) -> dict[str, Any]:
-    load_kwh, pv_kwh = (
-        None if series is None else round(float(np.nansum(series.values)), 3)
-        for series in (home.load, home.pv)
-    )
-    first = min(each.start_s for each in home.series)
-    end = max(each.end_s for each in home.series)
+def _facts(home: Coverage, zone: tzinfo) -> dict[str, Any]:
     return {
         "home_id": home.home_id,
-        "from": local_time(first, found.zone).isoformat(timespec="minutes"),
-        "until": local_time(end, found.zone).isoformat(timespec="minutes"),
-        "interval_minutes": max(each.step_s for each in home.series) // 60,
-        "missing": missing_intervals(home),
-        "load_kwh": load_kwh,
-        "pv_kwh": pv_kwh,
+        "from": local_time(home.start_s, zone).isoformat(timespec="minutes"),
+        "until": local_time(home.end_s, zone).isoformat(timespec="minutes"),
+        "interval_minutes": home.step_s // 60,
+        "missing": home.missing,
+        "load_kwh": home.load_kwh,
+        "pv_kwh": home.pv_kwh,
     }
 
 
@@ -229,6 +228,7 @@ def convert(
     part: Part = None,
     layouts: Layouts = None,
     connections: Connections = None,
+    clock: ClockOption = None,
 ) -> None:
     """Merge meter files into one CSV file that every command reads without options."""
     answers = answers_of(
@@ -242,6 +242,7 @@ def convert(
         home_columns=home_columns,
         part=part,
         layouts=layouts,
+        clock=clock,
     )
     connections_kw = parse_connections(connections or ())
     found = [read_meter_file(file, answers, connections_kw=connections_kw) for file in files]
@@ -265,7 +266,8 @@ def convert(
                 rows.writerows((*row, *more) for row in _rows(home, result, times))
     for result in found:
         typer.echo(f"{result.file}: {result.understood}")
-        _warn([f"{result.file}: {text}" for text in _warnings(result)])
+        warnings = _warnings(result, list(map(coverage_of, result.homes)))
+        _warn([f"{result.file}: {text}" for text in warnings])
     typer.echo(f"{to}: {len(ids)} home{'s' * (len(ids) > 1)}")
 
 

@@ -30,6 +30,13 @@ class Label(StrEnum):
     END = "end"
 
 
+class Clock(StrEnum):
+    """Whether times are local whatever their UTC offsets say, or are right as they are stated."""
+
+    LOCAL = "local"
+    STATED = "stated"
+
+
 class Unit(StrEnum):
     """The unit of a column: energy in the interval, or the mean power over it."""
 

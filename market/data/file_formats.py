@@ -25,7 +25,7 @@ from market.data.standards.mscons import Mscons, first_date_s
 from market.data.standards.nem12 import Nem12, is_nem12
 from market.data.standards.other_formats import READABLE, START_BYTES, name_by_header, name_by_start
 from market.data.tables.moments import Moment
-from market.data.tables.sources import FilePart, Intake, parts_of
+from market.data.tables.sources import FilePart, Intake, Member, member_parts, parts_of
 from market.data.tables.table import (
     HEADER_WITHIN_LINES,
     Block,
@@ -75,9 +75,13 @@ def record_file(
     return recording
 
 
-def record_large_file(recording: Recording, content: Opener) -> None:
+def record_large_file(recording: Recording, content: Opener, member: Member | None) -> None:
     """Record all series of a file whose tables may be of any length. The caller chooses among them."""
-    _record_parts(recording, parts_of(recording.file, _intake(recording)._replace(large=True), content))
+    intake = _intake(recording)._replace(large=True)
+    if member is None:
+        _record_parts(recording, parts_of(recording.file, intake, content))
+    else:
+        _record_parts(recording, member_parts(recording.file, member, intake, content), member)
     recording.part = ""
 
 
@@ -126,7 +130,7 @@ def _number(day: date) -> int:
     return (day - date(1970, 1, 1)).days
 
 
-def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
+def _record_parts(recording: Recording, parts: Iterator[FilePart], member: Member | None = None) -> None:
     """Read all parts that have readings, which must share their time settings; report the other parts."""
     chosen, findings = recording.given.part, recording.findings
     readers = _Readers([], Mscons(recording), Deliveries(recording.file, findings, recording.leave_out))
@@ -136,7 +140,7 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     unwanted = list[str]()
     for part in parts:
         names.append(part.name)
-        named = _named(recording, part)
+        named = _named(recording, part, member)
         if chosen is not None and chosen not in _names(part):
             findings.ignored(f"part {part.name}", "not chosen")
         elif why := _unwanted(recording, part, named.described):
@@ -168,7 +172,10 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
             if any(names)
             else "give a workbook or zip file with readings"
         )
-        raise recording.fail(None, None, f"has no part {chosen}" if names else "is empty", remedy)
+        error = NoReadings if member else DataError  # another file of the folder may be that part
+        raise error(
+            file=recording.file, problem=f"has no part {chosen}" if names else "is empty", remedy=remedy
+        )
     for reason in reasons:
         if (
             reason.part.lower().endswith((".csv", ".xml", ".gz", ".json"))
@@ -182,11 +189,12 @@ def _names(part: FilePart) -> tuple[str, ...]:
     return part.name, part.sheet, Path(part.name).name
 
 
-def _named(recording: Recording, part: FilePart) -> PartName:
+def _named(recording: Recording, part: FilePart, member: Member | None) -> PartName:
     """Return what a sheet or zip member contains, according to the user or else to its name."""
-    member = part.name.removesuffix(part.sheet)
-    named = read_part_name(member, part.sheet, beside_use=part.beside_use)
-    named = named._replace(home=named.home or recording.file.name.split(".")[0])
+    path = part.name.removesuffix(part.sheet)
+    named = read_part_name(path, part.sheet, beside_use=part.beside_use)
+    container = member.folder if member and path.rstrip("/") == member.path else recording.file.name
+    named = named._replace(home=named.home or container.split(".")[0])
     for name in filter(recording.meanings.__contains__, _names(part)):
         recording.used_meanings.add(name)
         said = read_meaning(recording.meanings[name])

@@ -95,6 +95,10 @@ class FileFindings:
         """Record a question that the user must answer."""
         self._entries[subject] = Finding(subject, Treatment.ASKED, question)
 
+    def update(self, other: "FileFindings") -> None:
+        """Add the entries of later findings about the same file."""
+        self._entries |= {entry.subject: entry for entry in other.entries}
+
     def warn(
         self,
         text: str,

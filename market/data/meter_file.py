@@ -10,6 +10,7 @@ import numpy as np
 
 from market.data.columns import Channel, Label
 from market.data.curves.choice import form_in_words
+from market.data.curves.clock_changes import ClockEvidence
 from market.data.curves.clocks import zone_of
 from market.data.curves.meter_sides import is_register
 from market.data.curves.plausibility import check_meaning, check_power, rating_of, stated_connection_kw
@@ -17,7 +18,7 @@ from market.data.curves.recording import Answers, RawSeries, Recording
 from market.data.curves.registers import add_registers
 from market.data.curves.series import TimeSeries, place_in_time
 from market.data.file_formats import record_file
-from market.data.findings import FileFindings, Treatment
+from market.data.findings import FileFindings, Treatment, WarningKind
 from market.data.splits.deliveries import SeriesDelivery
 from market.data.tables.table import DataError, NoReadings, NotMeasured, reading
 
@@ -124,6 +125,9 @@ def read_meter_file(
     require_series(recording, day)
     zone = zone_of(recording)
     raw = energy_of(recording)
+    clock_question = ClockEvidence.of(recording, raw.values()).question()
+    if clock_question:  # it may be a gap, which must not stop a market's daily import
+        recording.findings.warn(clock_question.problem, WarningKind.CLOCK, advice=clock_question.remedy)
     fixed = (Channel.RATING, Channel.CONNECTION)
     recording.series = {key: each for key, each in recording.series.items() if each.channel in fixed}
     homes = list[MeteredHome]()
@@ -141,7 +145,7 @@ def read_meter_file(
             homes.append(home)
             every.extend(series)
     if not homes and recording.faults:
-        raise next(iter(recording.faults.values()))
+        raise clock_question or next(iter(recording.faults.values()))
     if not homes:
         raise DataError(file=file, problem="holds no energy", remedy="name a column such as load_kwh")
     understood = _understood(recording, zone, homes, every)

@@ -11,11 +11,8 @@ import typer
 
 from market.commands import meter_file_options as formats
 from market.commands.market.replay import require_battery_size, spare_collector
-from market.data.curves.clocks import ZONE_OPTION
 from market.data.curves.plausibility import parse_connections
 from market.data.tables.large_tables import INSTALL_PYARROW, has_pyarrow
-from market.data.tables.table import Unclear
-from market.tariffs.files import read_tariff
 from wattloom.terminal import AsJson, fail, require_folder, show_json, show_progress, show_table, tell, warn
 
 if TYPE_CHECKING:
@@ -90,6 +87,7 @@ def assess(
             help="Area to assess, such as Hill. Repeat it for several. Default: all areas.",
         ),
     ] = None,
+    clock: formats.ClockOption = None,
 ) -> None:
     """Report what a market would bring to the homes of a meter file.
 
@@ -122,6 +120,7 @@ def assess(
         home_columns=home_columns,
         part=part,
         layouts=layouts,
+        clock=clock,
     )
     connections_kw = parse_connections(connections or ())
     spare_collector()
@@ -129,8 +128,9 @@ def assess(
         shown.begin(f"reading {_in_words(file)}")
         from market.assessment.cautions import GENERATED_HOMES
         from market.assessment.customers import read_customers
-        from market.assessment.files import MeterFiles, are_small, list_files
+        from market.assessment.files import MeterFiles, are_small
         from market.assessment.report import assess_files, write_report
+        from market.data.large.folders import list_files
 
         if file:
             files = list_files(file, but=[*own_files, *lists])
@@ -142,18 +142,17 @@ def assess(
                 warn(f"Large files are read several times faster with pyarrow; {INSTALL_PYARROW}.")
         else:
             generated = stack.enter_context(_generated_homes())
-            given = MeterFiles([generated], generated)
-        with _suggesting_zone_of(tariff):
-            assessment = assess_files(
-                given,
-                tariff,
-                battery_kwh=battery_kwh,
-                jobs=jobs,
-                show=shown.show,
-                announce=shown.begin,
-                forewarn=tell,
-                cautions=[] if file else [GENERATED_HOMES],
-            )
+            given = MeterFiles({generated: None}, generated)
+        assessment = assess_files(
+            given,
+            tariff,
+            battery_kwh=battery_kwh,
+            jobs=jobs,
+            show=shown.show,
+            announce=shown.begin,
+            forewarn=tell,
+            cautions=[] if file else [GENERATED_HOMES],
+        )
         shown.begin("writing the report")
         write_report(assessment, page)
     _show_warnings(assessment)
@@ -162,18 +161,6 @@ def assess(
     else:
         _show(assessment)
     tell(f"the report is {page}, with JSON and CSV files beside it")
-
-
-@contextmanager
-def _suggesting_zone_of(tariff: str | None) -> Iterator[None]:
-    """Name the tariff's time zone in a question about the file's, in place of an example."""
-    try:
-        yield
-    except Unclear as question:
-        if tariff is None or not question.remedy.endswith(ZONE_OPTION):
-            raise
-        zone = read_tariff(tariff).time_zone
-        fail(f"{question.file}: {question.problem}; if it has the tariff's time zone, add --time-zone {zone}")
 
 
 def _in_words(paths: list[Path] | None) -> str:

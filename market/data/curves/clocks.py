@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Iterable, Iterator
-from datetime import datetime, timedelta, tzinfo
+from datetime import datetime, timedelta, timezone, tzinfo
 from zoneinfo import ZoneInfo, available_timezones
 
 import numpy as np
@@ -10,7 +10,8 @@ import numpy as np
 from market.data.columns import Label
 from market.data.curves.recording import NO_OFFSET, RawSeries, Recording
 from market.data.findings import WarningKind
-from market.data.tables.zones import Times, both_offsets_s, civil_times, is_shuffled
+from market.data.tables.table import Unclear
+from market.data.tables.zones import Times, both_offsets_s, civil_times, is_shuffled, seasons
 from market.local_time import Ints, fixed_offset, time_zone
 from wattloom import DAY_S
 
@@ -21,6 +22,7 @@ ZONES = (
 )  # fmt: skip
 """Time zones to try first when a file gives only UTC offsets."""
 ZONE_OPTION = "--time-zone Europe/Berlin"
+UTC_OPTION = "--time-zone UTC"
 
 
 def zone_of(recording: Recording, every: Iterable[RawSeries] | None = None) -> tzinfo:
@@ -38,7 +40,7 @@ def zone_of(recording: Recording, every: Iterable[RawSeries] | None = None) -> t
         offsets_s = np.asarray(series.offset_s)
         if (bare := offsets_s == NO_OFFSET).any():
             line = series.lines[int(bare.argmax())]
-            raise recording.ask(line, None, "the time has no offset from UTC", ZONE_OPTION)
+            raise ask_for_zone(recording, line)
         if changing is None and (offsets_s != offsets_s[0]).any():
             changing = series
         offsets.add(int(offsets_s[0]))
@@ -50,6 +52,25 @@ def zone_of(recording: Recording, every: Iterable[RawSeries] | None = None) -> t
         hours = ", ".join(str(fixed_offset(offset)) for offset in sorted(offsets))
         raise recording.ask(None, None, f"its times are in {hours}", ZONE_OPTION)
     return fixed_offset(offsets.pop())
+
+
+def ask_for_zone(recording: Recording, line: int) -> Unclear:
+    """Return the question about times without an offset. A database's export is often in UTC."""
+    options = [zone_option(recording.expected_zone) if recording.expected_zone else ZONE_OPTION]
+    if recording.is_one_of_several and UTC_OPTION not in options:
+        options.append(UTC_OPTION)
+    return recording.ask(line, None, "the time has no offset from UTC", options)
+
+
+def zone_option(zone: tzinfo) -> str:
+    """Return the option that names a time zone or a fixed offset."""
+    name = zone.key if isinstance(zone, ZoneInfo) else str(zone).removeprefix("UTC")
+    return f"--time-zone {name or 'UTC'}"
+
+
+def steady_zone_options(zone: tzinfo) -> list[str]:
+    """Return the options for a clock that never changes: UTC, and a zone's winter time."""
+    return list(dict.fromkeys([UTC_OPTION, zone_option(timezone(min(seasons(zone))))]))
 
 
 def _zone_names() -> Iterator[str]:

@@ -7,13 +7,14 @@ import shlex
 from array import array
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from datetime import tzinfo
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from market.data.columns import Channel, FlowDirection, Label, Unit, Value
+from market.data.columns import Channel, Clock, FlowDirection, Label, Unit, Value
 from market.data.curves.quality import Quality
 from market.data.findings import FileFindings
 from market.data.meter_table.layouts import OPEN, Layout, read_meaning
@@ -21,7 +22,7 @@ from market.data.meter_table.words import Name
 from market.data.splits.deliveries import SeriesDelivery
 from market.data.tables.moments import DateOrder, Moment, NotAMoment, UnknownOrder, read_moment
 from market.data.tables.numbers import GAPS, NotANumber, Notation
-from market.data.tables.table import DataError, Unclear
+from market.data.tables.table import DataError, TooLarge, Unclear
 from wattloom import DAY_S
 
 NO_OFFSET = 1 << 30
@@ -55,6 +56,7 @@ class Answers:
     meanings : `NAME=MEANING` for columns and kinds of rows, as in a layout file
     home_columns : whether each column of energy is a home
     part : the only sheet, or member of a zip file, to read
+    clock : what holds if the times do not change as their time zone does
     """
 
     time_zone: str | None = None
@@ -67,11 +69,12 @@ class Answers:
     meanings: tuple[str, ...] = ()
     home_columns: bool = False
     part: str | None = None
+    clock: Clock | None = None
 
     def options(self) -> list[str]:
         """Return the equivalent command-line options."""
         one = {"time-zone": self.time_zone, "label": self.label, "unit": self.unit, "dates": self.dates}
-        one |= {"direction": self.direction, "part": self.part}
+        one |= {"direction": self.direction, "part": self.part, "clock": self.clock}
         many = {"counter": self.counter, "layout": self.layouts, "read": self.meanings}
         said = [f"--{name}={value}" for name, value in one.items() if value is not None]
         said += [f"--{name}={value}" for name, values in many.items() for value in values]
@@ -166,6 +169,8 @@ class Recording:
     ignored_names : the columns and kinds of rows that the user has said to ignore
     may_have_home_columns : whether `--home-columns` is not given, and would find several homes
     is_one_of_several : whether the command applies its options to other files too, as `market assess` does
+    expected_zone : the time zone in which the homes probably are, such as that of their tariff
+    chooses_homes : whether `wants_home` can be false
     states_connections : whether a table has a column of connection limits, as `convert` writes
     extent : the first and the last time in a table, also outside of the days that are read
     weather : whether temperature and wind are read, in place of energy
@@ -211,6 +216,8 @@ class Recording:
         self.ignored_names = dict[str, None]()
         self.may_have_home_columns = False
         self.is_one_of_several = False
+        self.expected_zone: tzinfo | None = None
+        self.chooses_homes = False
         self.states_connections = False
         self.messages: dict[str, list[SeriesDelivery]] = {}
         self.created_s: dict[str, int] = {}
@@ -236,6 +243,7 @@ class Recording:
             unit=self.answers.unit or layout.unit,
             dates=self.answers.dates or layout.dates,
             direction=self.answers.direction or layout.direction,
+            clock=self.answers.clock or layout.clock,
         )
 
     def wanted(self, clock_s: npt.NDArray[np.int64]) -> npt.NDArray[np.bool_] | bool:
@@ -246,6 +254,10 @@ class Recording:
     def wants(self, moment: Moment) -> bool:
         """Tell whether a timestamp may fall in the requested days, in any time zone and with either label."""
         return self._days is None or moment.clock_s // DAY_S in self._days
+
+    def wants_home(self, home: str) -> bool:  # noqa: ARG002 - for subclasses
+        """Tell whether a home's values are needed. A subclass notes the others as left out."""
+        return True
 
     def fail(self, line: int | None, column: str | None, problem: str, remedy: str) -> DataError:
         """Return a `DataError` for a cell of this file."""
@@ -366,6 +378,7 @@ class Recording:
         other.ignored_names = self.ignored_names
         other.may_have_home_columns = self.may_have_home_columns
         other.is_one_of_several = self.is_one_of_several
+        other.expected_zone = self.expected_zone
         other.states_connections = self.states_connections
         return other
 
@@ -418,7 +431,8 @@ class Recording:
         self._count += values
         if self._count > MAX_VALUES:
             problem = f"has more than {MAX_VALUES:,} values"
-            raise self.fail(None, None, problem, "split it into files of fewer homes or days")
+            remedy = "split it into files of fewer homes or days"
+            raise TooLarge(file=self.file, part=self.part, problem=problem, remedy=remedy)
 
 
 def _is_replaced(given: str, offered: str) -> bool:

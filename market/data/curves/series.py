@@ -8,7 +8,7 @@ import numpy as np
 import numpy.typing as npt
 
 from market.data.columns import Channel, Label
-from market.data.curves.clocks import doubt_repeated_hour, instants, split_repeated_hour
+from market.data.curves.clocks import doubt_repeated_hour, instants, split_repeated_hour, steady_zone_options
 from market.data.curves.late_times import nearest_minute_s, on_time
 from market.data.curves.quality import Quality
 from market.data.curves.recording import RawSeries, Recording, read_options
@@ -164,7 +164,7 @@ def _once(recording: Recording, raw: RawSeries, rows: _Rows, zone: tzinfo) -> In
         other = int(rows.lines[place - 1])
         if is_skipped:
             problem = f"the clock of {zone} skipped this time; the meter's own may never change"
-            raise recording.ask(line, raw.column, problem, "--time-zone +01:00")
+            raise recording.ask(line, raw.column, problem, steady_zone_options(zone))
         when = f"{local_time(int(rows.at_s[place]), zone):%Y-%m-%d %H:%M}"
         problem = f"repeats {when} of {raw.home} with another value than line {min(line, other)}"
         remedy = "remove the wrong row, or name each row's home"

@@ -2,7 +2,7 @@
 
 import zlib
 from collections import Counter
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import tzinfo
 from itertools import chain
@@ -14,21 +14,26 @@ import numpy as np
 
 from market.data.columns import Label
 from market.data.curves.choice import choose_series
+from market.data.curves.clock_changes import ClockEvidence
 from market.data.curves.clocks import instants, zone_of
 from market.data.curves.misreads import doubt_file
 from market.data.curves.quality import UNREADABLE
-from market.data.curves.recording import Answers, RawSeries, Recording
+from market.data.curves.recording import RawSeries, Recording
 from market.data.curves.series import TimeSeries
-from market.data.findings import FileWarning, WarningKind
-from market.data.large.parsing import HomeBatch, Progress, parse_file
+from market.data.findings import FileFindings, FileWarning, WarningKind
+from market.data.large.parsing import HomeBatch, Progress, ReadingScope, parse_file
 from market.data.large.shelf import Shelf
 from market.data.meter_file import MeteredHome, check_home, energy_of, format_in_words, require_series
+from market.data.tables.sources import Member
 from market.data.tables.table import DataError, NoReadings, NotMeasured, Unclear, reading
-from market.data.tables.zones import both_offsets_s
+from market.data.tables.zones import both_offsets_s, seasons
 from market.local_time import Ints
 from wattloom import DAY_S
 
 MAX_WARNINGS: Final = 1_000
+BYTES_PER_BUCKET: Final = 2_000_000
+"""All readings of a bucket's meters are in memory at once, and a file may be compressed a hundredfold."""
+MAX_BUCKETS: Final = 1_024
 
 
 class Piece(NamedTuple):
@@ -57,7 +62,9 @@ class Summary:
 
     Attributes
     ----------
-    meters, usable_meters : all IDs, and those that have any checked readings
+    meters, usable_meters : all wanted IDs, and those that have any checked readings
+    ignored, unlisted : the other IDs, as in `SpillingRecording`
+    findings : how the first file with readings was understood
     first, last : when the first reading begins and the last one ends
     skipped_files : why some files do not count
     warnings : the first `MAX_WARNINGS`, as pairs of a file and a warning
@@ -66,6 +73,10 @@ class Summary:
 
     meters: set[str] = field(default_factory=set)
     usable_meters: set[str] = field(default_factory=set)
+    ignored: set[str] = field(default_factory=set)
+    unlisted: set[str] = field(default_factory=set)
+    findings: FileFindings | None = None
+    clock: ClockEvidence = field(default_factory=ClockEvidence)
     steps_s: set[int] = field(default_factory=set)
     formats: set[str] = field(default_factory=set)
     zones: dict[Path, tzinfo] = field(default_factory=dict)
@@ -82,6 +93,10 @@ class Summary:
         """Add the summary of other files, or of other homes."""
         self.meters |= other.meters
         self.usable_meters |= other.usable_meters
+        self.ignored |= other.ignored
+        self.unlisted |= other.unlisted
+        self.findings = self.findings or other.findings
+        self.clock.add(other.clock)
         self.steps_s |= other.steps_s
         self.formats |= other.formats
         self.zones |= other.zones
@@ -102,43 +117,66 @@ class Summary:
         """Remove the warnings that other files, or the customer list, have explained."""
         self.warnings = {(file, warning): None for file, warning in self.warnings if not is_void(warning)}
 
+    def main_zone(self) -> tzinfo:
+        """Return one of the files' time zones. A file without a clock change shows only an offset."""
+        return max(set(self.zones.values()), key=lambda zone: (len(set(seasons(zone))), str(zone)))
+
+    def require_readings(self, source: Path) -> None:
+        """Raise the question about a wrong clock, or a `DataError` that says why no meter is usable."""
+        if question := self.clock.question():
+            raise question
+        if not self.usable_meters:
+            empty = DataError(file=source, problem="holds no energy", remedy="name a column such as load_kwh")
+            raise self.first_fault or next(iter(self.skipped_files), empty)
+
     def cover(self, first: Edge, last: Edge) -> None:
         """Extend the time that the files cover."""
         self.first = min(first, self.first or first)
         self.last = max(last, self.last or last)
 
 
+def buckets_for(files: Iterable[Path]) -> int:
+    """Return into how many buckets to divide the meters of some files."""
+    return min(1 + sum(file.stat().st_size for file in files) // BYTES_PER_BUCKET, MAX_BUCKETS)
+
+
 @dataclass(frozen=True, slots=True)
 class Reader:
     """Reads files, and puts a `Piece` for each of their meters into the meter's bucket of a shelf.
 
-    `zone` defines the days that a fault costs; without it, each file's own zone does.
-    Meters that are not `wanted` get a piece without readings.
+    The scope's zone defines the days that a fault costs; without it, each file's own zone does.
     """
 
-    answers: Answers
+    scope: ReadingScope
     connections_kw: Mapping[str, float]
-    zone: tzinfo | None
     scratch: Path
     pieces: Shelf
     buckets: int
-    wanted: Container[str] | None = None
 
-    def read(self, file: Path, progress: Progress) -> Summary:
+    def read(self, file: Path, member: Member | None, progress: Progress) -> Summary:
         """Parse and check a whole file. May raise `DataError`."""
-        summary, batches = self.begin(file, lambda share: progress(share / 2))
+        summary, batches = self.begin(file, member, lambda share: progress(share / 2))
         if batches:
             summary.add(self.check(batches, summary.zones[file], lambda share: progress(0.5 + share / 2)))
         return summary
 
-    def begin(self, file: Path, progress: Progress) -> tuple[Summary, list[HomeBatch]]:
+    def begin(self, file: Path, member: Member | None, progress: Progress) -> tuple[Summary, list[HomeBatch]]:
         """Parse a file and check its first homes; return the other batches, which any process can `check`."""
         try:
-            whole, batches = parse_file(file, self.answers, Shelf(Path(mkdtemp(dir=self.scratch))), progress)
-            summary = self._check_first(whole, batches)
+            whole, batches = parse_file(
+                file, member, self.scope, Shelf(Path(mkdtemp(dir=self.scratch))), progress
+            )
+            has_only_unwanted = (whole.ignored or whole.unlisted) and not (whole.series or whole.faults)
+            summary = Summary() if has_only_unwanted else self._check_first(whole, batches)
         except (NoReadings, NotMeasured) as reason:
             return Summary(skipped_files=[reason]), []
-        summary.add(self._finish(whole, {}))
+        unwanted = whole.ignored | whole.unlisted
+        summary.add(
+            Summary(ignored=whole.ignored, unlisted=whole.unlisted, used_meanings=whole.used_meanings)
+        )
+        if not has_only_unwanted:
+            summary.add(self._finish(whole, {}))
+            summary.drop_warnings(lambda warning: warning.home in unwanted)
         if isinstance(summary.first_fault, Unclear) and not summary.usable_meters:
             raise summary.first_fault
         return summary, batches[1:]
@@ -153,13 +191,9 @@ class Reader:
 
     def _check_first(self, whole: Recording, batches: Sequence[HomeBatch]) -> Summary:
         """Check the first batch, and all that concerns the whole file."""
-        first = (
-            _choose(batches[0], questions=whole.questions, across_homes=True)
-            if batches
-            else whole.with_same_settings()
-        )
-        if whole.questions:
-            raise whole.questions[0]
+        first = _choose(batches[0], across_homes=True) if batches else whole.with_same_settings()
+        if question := ClockEvidence.of(first, energy_of(first).values()).question():
+            raise question
         others = batches[1:]
         whole.series = dict(first.series)
         for batch in others:
@@ -173,20 +207,23 @@ class Reader:
         summary = self._check(first, zone_of(whole, chain(first.series.values(), later_series)))
         for batch in others:
             batch.recording.label = first.label  # it may have been inferred from the first home
+        whole.findings.update(first.findings)
+        summary.findings = whole.findings
         return summary
 
     def _check(self, recording: Recording, zone: tzinfo) -> Summary:
         pieces = {}
         every = list[TimeSeries]()
-        for meter, series in energy_of(recording).items():
-            if self.wanted is not None and meter not in self.wanted:
-                pieces[meter] = Piece(recording.file, meter, ())
-                continue
-            home = _HomeCheck(recording, series, zone, self.zone or zone, self.connections_kw.get(meter))
+        homes = energy_of(recording)
+        for meter, series in homes.items():
+            home = _HomeCheck(
+                recording, series, zone, self.scope.zone or zone, self.connections_kw.get(meter)
+            )
             with reading(recording.file):
                 pieces[meter] = home.piece()
             every += home.registers if pieces[meter].readings else ()
         summary = self._finish(recording, pieces)
+        summary.clock = ClockEvidence.of(recording, homes.values())
         summary.zones[recording.file] = zone
         summary.formats = {format_in_words(recording, zone, every)} if every else set()
         summary.repeats = sum(series.repeats for series in every)
@@ -196,9 +233,7 @@ class Reader:
         """Shelve the pieces and the faults of a recording's homes, and summarise them."""
         file = recording.file
         summary = Summary(warnings={(file, warning): None for warning in recording.findings.warnings})
-        # An assessment leaves out the meters that `--read` ignores.
-        ignored = {name for name, said in recording.meanings.items() if said.lower().startswith("ignore")}
-        summary.used_meanings = recording.used_meanings | (ignored & pieces.keys())
+        summary.used_meanings = recording.used_meanings
         faulty = [Piece(file, meter, (), (), fault) for meter, fault in (recording.faults or {}).items()]
         for piece in (*pieces.values(), *faulty):
             self.pieces.add(zlib.crc32(piece.meter.encode()) % self.buckets, piece)
@@ -214,10 +249,10 @@ class Reader:
         return summary
 
 
-def _choose(batch: HomeBatch, *, questions: Sequence[Unclear] = (), across_homes: bool = False) -> Recording:
+def _choose(batch: HomeBatch, *, across_homes: bool = False) -> Recording:
     """Load a batch, and choose the series that count. Raises the first open question."""
     recording = batch.load(delete=True)
-    recording.questions = list(questions)
+    recording.questions = []
     cell_faults = {}
     for key, raw in recording.series.items():
         is_question = isinstance(raw.fault, Unclear) and recording.notation.mark is None

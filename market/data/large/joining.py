@@ -8,10 +8,13 @@ from typing import Final
 
 import numpy as np
 
+from market.data.curves.meter_sides import is_register
+from market.data.curves.recording import RawSeries
 from market.data.curves.registers import in_steps
 from market.data.curves.series import TimeSeries
 from market.data.large.checking import Piece
 from market.data.large.parsing import detached
+from market.data.large.shelf import load_bucket
 from market.data.meter_days import require_fit
 from market.data.meter_file import MeteredHome
 from market.data.tables.table import DataError
@@ -44,6 +47,14 @@ class JoinedHome:
     repeats: int = 0
 
 
+def pieces_by_meter(bucket: Sequence[Path]) -> dict[str, list[Piece]]:
+    """Load the pieces of a bucket of a shelf, and delete its files."""
+    found: dict[str, list[Piece]] = {}
+    for piece in load_bucket(bucket, delete=True):
+        found.setdefault(piece.meter, []).append(piece)
+    return found
+
+
 def join_pieces(pieces: Sequence[Piece], calendar: SlotCalendar, midnight_s: int) -> JoinedHome:
     """Join a meter's pieces, apart from readings that do not fit into slots from `midnight_s` on."""
     joined = JoinedHome()
@@ -63,6 +74,10 @@ def join_pieces(pieces: Sequence[Piece], calendar: SlotCalendar, midnight_s: int
         joined.home = homes[0][1] if homes else None
         return joined
 
+    # Where files overlap, the first one counts, so their order must not depend on their names.
+    homes.sort(key=lambda each: _rank(each[1]))
+    if any(home.has_registers for _, home in homes):
+        homes = [(file, _netted(home) if home.may_be_behind_meter else home) for file, home in homes]
     loads = [(file, home.load) for file, home in homes if home.load is not None]
     pvs = [(file, home.pv) for file, home in homes if home.pv is not None]
     only_loads = [home.series[0] for _, home in homes if home.pv is None]
@@ -78,6 +93,30 @@ def join_pieces(pieces: Sequence[Piece], calendar: SlotCalendar, midnight_s: int
     pv = _join(joined, pvs, only_loads, calendar, midnight_s)
     joined.home = replace(homes[0][1], load=load, pv=pv)
     return joined
+
+
+def _rank(home: MeteredHome) -> list[tuple[int, int, bytes]]:
+    """Order a meter's readings by their start, then by their quality, and then by their values."""
+    return [(each.start_s, -int(each.qualities.sum()), each.values.tobytes()) for each in home.series]
+
+
+def _netted(home: MeteredHome) -> MeteredHome:
+    """Return the import and export that follow from use and generation behind the meter."""
+    load, pv = home.series
+    step_s = math.lcm(load.step_s, pv.step_s)
+    like_s = max(home.series, key=lambda each: each.step_s).start_s
+    load, pv = (in_steps(each, step_s, like_s=like_s) for each in (load, pv))
+    netted = []
+    for own, other in ((load, pv), (pv, load)):
+        other_kwh = np.nan_to_num(other.between(own.start_s, own.end_s).values)
+        netted.append(replace(own, values=(own.values - other_kwh).clip(0)))
+    return replace(home, load=netted[0], pv=netted[1])
+
+
+def _description(sources: Sequence[_Source]) -> RawSeries:
+    """Return the raw series that describes a joined direction. It is a register if any file has one."""
+    every = [series.raw for _, series in sources]
+    return max(every, key=lambda raw: (not (raw.name and raw.name.net), is_register(raw)))
 
 
 def _first_energy_s(sources: Sequence[_Source]) -> float:
@@ -105,7 +144,7 @@ def _join(
     start_s = min(series.start_s for series in every)
     size = (max(series.end_s for series in every) - start_s) // step_s
     whole = TimeSeries(
-        every[0].raw,
+        _description(sources),
         start_s,
         step_s,
         np.full(size, np.nan),

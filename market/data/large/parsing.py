@@ -1,9 +1,10 @@
 """Parse a meter file with the usual readers, but move its cells to the disk, in batches of homes."""
 
 import copy
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
+from datetime import tzinfo
 from pathlib import Path
 from typing import Final
 
@@ -12,14 +13,17 @@ import numpy as np
 from market.data.curves.recording import Answers, RawSeries, Recording
 from market.data.file_formats import record_large_file
 from market.data.large.shelf import Shelf, load_bucket
+from market.data.meter_ids import ungrouped
+from market.data.meter_table.layouts import ColumnRole, read_meaning
 from market.data.tables.large_tables import LargeFile
+from market.data.tables.sources import Member
 from market.data.tables.table import DataError, Unclear, reading
 from wattloom import DAY_S
 
 MAX_HOMES: Final = 50_000
 MAX_DAYS: Final = 740
 """Two years, and the days of history before them."""
-TOO_MANY_HOMES: Final = "assess one district at a time"
+TOO_MANY_HOMES: Final = "choose one district at a time with a list of its meters in --customers"
 TOO_MANY_DAYS: Final = "assess at most two years at a time"
 
 HOMES_PER_BATCH: Final = 32
@@ -32,6 +36,21 @@ Progress = Callable[[float], None]
 """Receives the share of a task that is done, from 0 to 1."""
 
 
+@dataclass(frozen=True, slots=True)
+class ReadingScope:
+    """What the user has said about all files.
+
+    Attributes
+    ----------
+    listed : the `ungrouped` IDs of the only meters to read; None for all
+    zone : the time zone in which the homes are, if it is known
+    """
+
+    answers: Answers
+    listed: Container[str] | None = None
+    zone: tzinfo | None = None
+
+
 class SpillingRecording(Recording):
     """A recording whose series keep their cells on a shelf, and which skips a faulty row instead of its home.
 
@@ -39,11 +58,22 @@ class SpillingRecording(Recording):
     ----------
     bucket_of : the bucket of each home
     first_skipped : the error of the first row that was skipped
+    ignored, unlisted : the meters that `--read METER=ignore` leaves out, and those that the list does
     """
 
-    def __init__(self, file: Path, answers: Answers, shelf: Shelf, on_spill: Callable[[], None]) -> None:
-        super().__init__(file, answers, leave_out_faults=True)
+    def __init__(self, file: Path, scope: ReadingScope, shelf: Shelf, on_spill: Callable[[], None]) -> None:
+        super().__init__(file, scope.answers, leave_out_faults=True)
         self.is_one_of_several = True
+        self.expected_zone = scope.zone
+        self.ignored = set[str]()
+        self.unlisted = set[str]()
+        self._listed = scope.listed
+        self._names_to_ignore = {
+            ungrouped(name): name
+            for name, said in self.meanings.items()
+            if read_meaning(said).role is ColumnRole.IGNORE
+        }
+        self.chooses_homes = scope.listed is not None or bool(self._names_to_ignore)
         self.bucket_of: dict[str, int] = {}
         self.first_skipped: DataError | None = None
         self._warned_homes = set[str]()
@@ -52,8 +82,29 @@ class SpillingRecording(Recording):
         self._nameless_rows = 0
         self._days_seen = set[int]()
 
+    def wants_home(self, home: str) -> bool:
+        """Tell whether a meter is neither ignored nor unlisted, and otherwise note it."""
+        if not self.chooses_homes:
+            return True
+        key = ungrouped(home)
+        if key in self._names_to_ignore:
+            self.used_meanings.add(self._names_to_ignore[key])
+            self.ignored.add(home)
+            return False
+        if self._listed is not None and key not in self._listed:
+            self.unlisted.add(home)
+            return False
+        return True
+
+    def leave_out(self, home: str, fault: DataError) -> None:
+        """Skip a faulty home. The faults of unwanted meters do not matter."""
+        if self.wants_home(home):
+            super().leave_out(home, fault)
+
     def skip_rows(self, home: str, fault: DataError, count: int = 1) -> None:
         """Treat faulty rows as a gap."""
+        if home and not self.wants_home(home):
+            return
         self._nameless_rows += 0 if home else count
         if self._nameless_rows > MAX_NAMELESS_ROWS:
             raise fault
@@ -67,7 +118,10 @@ class SpillingRecording(Recording):
         return self._count >= BUFFERED_VALUES
 
     def spill(self) -> None:
-        """Move all cells to the shelf; raise `DataError` if the file has too many homes or days."""
+        """Move all cells to the shelf; raise `DataError` for an open question, or too many homes or days."""
+        if self.questions:  # without a column of homes, the whole file could become one series
+            raise self.questions[0]
+        self.series = {key: raw for key, raw in self.series.items() if self.wants_home(raw.home)}
         filled = {key: raw for key, raw in self.series.items() if raw.values}
         buckets: dict[int, list[object]] = {}
         for key, raw in filled.items():
@@ -85,7 +139,7 @@ class SpillingRecording(Recording):
         self._on_spill()
 
     def _require_limits(self, series: Sequence[RawSeries]) -> None:
-        if len(self.bucket_of) > MAX_HOMES:
+        if len(self.bucket_of) > MAX_HOMES and self._listed is None:  # a list has its own limit
             raise self.fail(None, None, f"has more than {MAX_HOMES:,} homes", TOO_MANY_HOMES)
         for raw in series[:1]:  # a sample, which refuses a long file early
             self._days_seen.update(np.unique(np.asarray(raw.clock_s) // DAY_S).tolist())
@@ -120,8 +174,8 @@ class HomeBatch:
 
 
 def parse_file(
-    file: Path, answers: Answers, shelf: Shelf, progress: Progress
-) -> tuple[Recording, list[HomeBatch]]:
+    file: Path, member: Member | None, scope: ReadingScope, shelf: Shelf, progress: Progress
+) -> tuple[SpillingRecording, list[HomeBatch]]:
     """Parse a file onto an empty shelf; return its recording without cells, and its batches of homes.
 
     Raises
@@ -129,8 +183,8 @@ def parse_file(
     DataError : the file is unreadable, not clear, or too large
     """
     with reading(file), closing(LargeFile(file)) as content:
-        recording = SpillingRecording(file, answers, shelf, lambda: progress(content.share_read()))
-        record_large_file(recording, content.open)
+        recording = SpillingRecording(file, scope, shelf, lambda: progress(content.share_read()))
+        record_large_file(recording, content.open, member)
         recording.spill()
     if recording.first_skipped and not recording.series:
         raise recording.first_skipped

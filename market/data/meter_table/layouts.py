@@ -15,7 +15,7 @@ from typing import Any, Literal, NamedTuple
 import msgspec
 import yaml
 
-from market.data.columns import FlowDirection, Label, Unit
+from market.data.columns import Clock, FlowDirection, Label, Unit
 from market.data.findings import FileFindings, Treatment
 from market.data.meter_table.words import fold
 from market.data.tables.moments import DateOrder
@@ -109,6 +109,7 @@ class Layout:
     home_columns: bool = False
     home_prefix: str = ""
     sums_repeated_hour: bool = False
+    clock: Clock | None = None
 
 
 @lru_cache(maxsize=4_096)
@@ -255,6 +256,7 @@ def _checked(file: Path, tree: Mapping[str, Any]) -> Layout:
 
 EXAMPLES = {
     "time_zone": "a time zone such as Europe/Berlin, or an offset such as +05:30",
+    "clock": "local or stated",
     "label": "start or end",
     "unit": "Wh, kWh, MWh, W or kW",
     "dates": "day-first or month-first",

@@ -67,6 +67,10 @@ class OddRows:
         home = self._home_of(row)
         # A row without a home or values may be the header of another table.
         has_values = any(NUMBER.fullmatch(clean(row[at])) for at in self._values if at < len(row))
+        if has_values and self._home is not None and len(row) == self._width:
+            named = clean(row[self._home])
+            if named and not self._recording.wants_home(self._prefix + named):
+                return
         if isinstance(fault, Unclear) or not (home or has_values):
             raise fault
         self._recording.skip_rows(home, fault)

@@ -2,11 +2,13 @@
 
 import re
 from collections.abc import Sequence
+from itertools import chain
 from typing import NamedTuple
+from urllib.parse import unquote
 
 from market.data.columns import Channel
 from market.data.meter_table.layouts import Meaning
-from market.data.meter_table.words import OBIS, Name, fold, read_name
+from market.data.meter_table.words import OBIS, Name, fold, home_rank, read_name
 
 OTHER_MEDIA = re.compile(
     r"\b((erd|aard)?gas|gaz|(warm|kalt|trink|ab)?wasser|(hot |cold )?water|eau|agua|acqua|chaleur"
@@ -26,6 +28,12 @@ ALSO_OF_PLACES = re.compile(r"solar|yield|return\w*|sold|gg|gc")
 WORD = re.compile(rf"{OBIS.pattern}|(?i:feed[-_ ]in|heat[-_ ]pump)|[^\W_]+")
 ENDINGS = re.compile(r"(\.[A-Za-z]{2,4})+$")
 PERIOD = re.compile(r"((19|20)\d\d([-_ ]?\d\d){0,2}[-_ ]*)*")
+MONTH = re.compile(r"(?<![^-_ ])20[1-4]\d[-_](0[1-9]|1[0-2])([-_][0-3]\d)?(?![^-_ ])")
+"""Matches a month or a day within a name, such as `2025-04`."""
+TIME_KEY = re.compile(r"\b(year|quarter|month|week|day|date|dt|hour|jahr|monat|tag|datum)\b")
+"""Matches the key of a partition, such as the folder `year=2025`, that divides a table by time."""
+NUMBERED_PART = re.compile(r"(part|data)[-_.]\d.*|[0-9a-f-]{32,}.*|\d+_\d+")
+"""Matches the names that Spark, pyarrow, DuckDB and Hive give to the files of a table."""
 FULL_METER_ID = 16
 """Minimum length at which an unlabelled ID is taken for a meter ID rather than a customer number."""
 
@@ -80,12 +88,35 @@ def read_part_name(member: str, sheet: str, *, beside_use: bool) -> PartName:
         found = said._replace(home="", directions=said.directions if is_plain else frozenset())
     for said in (_read(piece, beside_use=beside_use) for piece in _pieces(member)):
         found = PartName(
-            found.home or said.home,
+            "",
             found.directions or said.directions,
             found.hint or said.hint,
             found.device or said.device,
         )
-    return found
+    return found._replace(home=_home_in(member))
+
+
+def _home_in(path: str) -> str:
+    """Return the home that a path names: by a partition such as `meter=ID`, or else by its innermost name."""
+    *folders, file = [piece for piece in path.split("/") if piece] or [""]
+    partitions = [folder.split("=", 1) for folder in reversed(folders) if "=" in folder]
+    for key, value in partitions:
+        if home_rank(key) is not None:
+            return unquote(value)
+    is_numbered = NUMBERED_PART.fullmatch(file) and (partitions or file.endswith(".parquet"))
+    names = [] if is_numbered else [ENDINGS.sub("", file)]
+    for folder in reversed(folders):
+        key, is_partition, value = folder.partition("=")
+        if not is_partition:
+            names.append(ENDINGS.sub("", folder))
+        elif not TIME_KEY.search(fold(key)):
+            names.append(unquote(value))
+    homes = [home for name in names if (home := _read(name, beside_use=False).home)]
+    # A year alone may be a meter's number, unless a folder has the whole meter ID.
+    if any(len(read_name(home).meter_id) >= FULL_METER_ID for home in homes):
+        homes = [home for home in homes if not PERIOD.fullmatch(home)] or homes
+    without_months = (MONTH.sub("", home).strip("-_ ") for home in homes)
+    return next(filter(None, chain(without_months, homes)), "")
 
 
 def suggested(text: str) -> frozenset[Channel]:

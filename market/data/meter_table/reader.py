@@ -9,6 +9,7 @@ from market.data.curves.recording import Recording
 from market.data.findings import WarningKind
 from market.data.meter_table.factors_and_zones import follow_stated_zone
 from market.data.meter_table.header import Header, find_header
+from market.data.meter_table.home_column import HomeColumnFinder
 from market.data.meter_table.layouts import Meaning
 from market.data.meter_table.look_ahead import look_ahead
 from market.data.meter_table.meanings import Meanings, said_of
@@ -72,14 +73,15 @@ def record_table(
     numbers = (cell for each in roles.values for at in each.places for cell in samples[at])
     mark = next((each.mark for each in said.values() if each.mark), None)
     recording.notation = Notation(mark or shown_mark(numbers), is_stated=bool(mark))
+    rows: Iterator[Block] = chain(_taken(first), blocks)
+    if roles.home is None:
+        rows = HomeColumnFinder(recording, header, times, roles, said.keys(), cells).watch(rows)
     meanings = Meanings(recording, header, titles, roles)
     for column in roles.values:
         if any(NEGATIVE.match(cell) for cell in samples[column.places[0]]):
             meanings.note_negative(column)
     del cells
-    RowReader(recording, header, times, roles, meanings, titles.home, samples).record(
-        chain(_taken(first), blocks)
-    )
+    RowReader(recording, header, times, roles, meanings, titles.home, samples).record(rows)
     meanings.ask_open_questions()
     if not all(column.name.counter or column.fixed for column in roles.values):
         times.doubt_midnight()
@@ -169,6 +171,7 @@ def _draft(recording: Recording, header: Header) -> None:
         "header": list(dict.fromkeys(METER_ID.sub("*", name) for name in names))[: 3 if has_homes else None],
         "titles": list(layout.titles),
         "time_zone": recording.zone,
+        "clock": answers.clock,
         "label": recording.label,
         "unit": answers.unit,
         "dates": answers.dates,

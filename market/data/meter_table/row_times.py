@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from market.data.columns import Label
-from market.data.curves.clocks import ZONE_OPTION
+from market.data.columns import Clock, Label
+from market.data.curves.clocks import ask_for_zone
 from market.data.curves.late_times import nearest_minute_s
 from market.data.curves.recording import NO_OFFSET, Recording
 from market.data.curves.series import STEPS_S
@@ -77,8 +77,10 @@ class RowTimes:
         recording.answers = replace(recording.answers, dates=self._cells.order)
         self._forget()
         if self._numbered_s and recording.zone is None:
-            raise recording.ask(header.first_line, None, "the time has no offset from UTC", ZONE_OPTION)
+            raise ask_for_zone(recording, header.first_line)
         self.shifts = header_times(recording, header) if header.timed else None
+        if self.shifts is not None and recording.answers.clock is Clock.LOCAL:
+            self.shifts[1][:] = NO_OFFSET
         if not header.timed:
             self._learn(self._stated(first_rows, len(first_rows[0])), len(samples[self.start[0]]))
 
@@ -205,7 +207,8 @@ class RowTimes:
             return 0, 0, 0, 0
         is_midnight = nearest_minute_s(start.clock_s) % DAY_S == 0
         is_next_day = self._closes_day and is_midnight and not LATE_CLOCK.search(cells[len(self.start) - 1])
-        offset_s = NO_OFFSET if start.offset_s is None else start.offset_s
+        is_local = self._recording.answers.clock is Clock.LOCAL
+        offset_s = NO_OFFSET if start.offset_s is None or is_local else start.offset_s
         return 1, start.clock_s + DAY_S * is_next_day, offset_s, self._length_s(start, cells)
 
     def _length_s(self, start: Moment, cells: Sequence[str]) -> int:

@@ -19,7 +19,7 @@ from market.data.meter_table.row_times import WHOLE_DAY, RowTimes, When
 from market.data.tables.coded import Coded, row_keys
 from market.data.tables.moments import Moment
 from market.data.tables.numbers import GAPS
-from market.data.tables.table import Block, clean
+from market.data.tables.table import MAX_KEY, Block, clean
 from market.data.tables.times import Samples
 from market.data.tables.zones import Bools
 
@@ -39,6 +39,12 @@ class _Batch(NamedTuple):
     length_s: Column
     values: Column
     qualities: Column
+
+
+def _rows_of(column: Sequence[str], is_kept: Bools) -> Sequence[str]:
+    if is_kept.all():
+        return column
+    return column.where(is_kept) if isinstance(column, Coded) else list(compress(column, is_kept.tolist()))
 
 
 class RowReader:
@@ -68,6 +74,9 @@ class RowReader:
         )
         self._groups: list[tuple[str, str, tuple[str, ...]]] = []
         self._group_of = Memo(self._new_group)
+        self._is_wanted = Memo(self._wants_cell)
+        has_home_columns = any(column.home for column in self._columns)
+        self._chosen_by = roles.home if recording.chooses_homes and not has_home_columns else None
         self._odd_rows = OddRows(
             recording, header, times, keys=self._keys, values=self._cells.places, home=roles.home
         )
@@ -103,22 +112,32 @@ class RowReader:
         if (sums := wanted & (when.length_s == WHOLE_DAY)).any():
             self._recording.findings.ignored("rows of a day or more", "sums of the intervals")
             wanted &= ~sums
+        if self._chosen_by is not None:
+            wanted[wanted] = self._are_wanted(_rows_of(columns[self._chosen_by], wanted))
         self._note_extent(when, wanted)
         wanted &= self._recording.wanted(when.clock_s) if self._times.start else True
         count = int(wanted.sum())
         if not count or not self._cells.places:
             return None
         if count < lines.size:
-            kept = wanted.tolist()
-            columns = [
-                column.where(wanted) if isinstance(column, Coded) else list(compress(column, kept))
-                for column in columns
-            ]
+            columns = [_rows_of(column, wanted) for column in columns]
             lines = lines[wanted]
         keys = [columns[at] for at in self._keys]
         groups = self._group_of.of(row_keys(keys) if keys else repeat((), count), count, np.int64)
         times = when.clock_s[wanted], when.offset_s[wanted], when.length_s[wanted]
         return _Batch(groups, lines, *times, *self._cells.read(columns, groups, lines))
+
+    def _are_wanted(self, home_cells: Sequence[str]) -> Bools:
+        """Tell which rows belong to wanted homes, so that the other rows count for no limit."""
+        return self._is_wanted.of(home_cells, len(home_cells), np.bool_)
+
+    def _wants_cell(self, cell: str) -> bool:
+        home = clean(cell)
+        if not home or len(home) > MAX_KEY or SUMS.fullmatch(home.lower()):  # these are reported later
+            return True
+        if home != self._one_home:
+            self._one_home = ""
+        return self._recording.wants_home(self._header.layout.home_prefix + home)
 
     def _note_extent(self, when: When, is_time: Bools) -> None:
         clock_s, offset_s = when.clock_s[is_time], when.offset_s[is_time]
@@ -133,6 +152,9 @@ class RowReader:
     def _new_group(self, key: Sequence[str]) -> int:
         """Register a new combination of home, unit and row kinds, and return its index."""
         cells = dict(zip(self._keys, map(clean, (key,) if isinstance(key, str) else key), strict=True))
+        if (at := next((at for at, cell in cells.items() if len(cell) > MAX_KEY), None)) is not None:
+            problem = f"has a cell of more than {MAX_KEY:,} characters"
+            raise self._recording.fail(None, self._header.names[at], problem, "correct it")
         if len(self._groups) >= MAX_GROUPS:
             problem = f"has more than {MAX_GROUPS:,} homes and kinds of rows"
             raise self._recording.fail(None, None, problem, "split it into files of fewer homes")

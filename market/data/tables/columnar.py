@@ -8,18 +8,21 @@ import io
 from collections.abc import Iterator
 from pathlib import Path
 from typing import IO, Final, cast
+from uuid import UUID
 
 import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
-from pyarrow import csv, parquet
+from pyarrow import compute, csv, parquet
 
 from market.data.tables.coded import Coded, CodedRows
 from market.data.tables.numbers import EITHER
-from market.data.tables.table import BLOCK_CELLS, Block, DataError, Opener
+from market.data.tables.table import BLOCK_CELLS, MAX_KEY, Block, DataError, Opener
 
 PARQUET_CELLS: Final = 1_000_000
 """Number of a Parquet file's cells that are in memory at one time."""
+PROBED_ROWS: Final = 128
+"""Number of cells whose length is checked at one time, if they cannot be read as a dictionary."""
 
 
 def split_rows(text: str, sign: str) -> CodedRows | None:
@@ -55,8 +58,7 @@ def parquet_blocks(file: Path, content: Opener) -> Iterator[Block]:
     """Yield a Parquet file's header and rows, numbered as the lines of a CSV file. May raise `DataError`."""
     try:
         with content() as stream:
-            source = parquet.ParquetFile(stream, buffer_size=1 << 20, pre_buffer=False)
-            names = [field.name for field in source.schema_arrow if _is_data(field)]
+            source, names = _open_parquet(file, stream)
             yield Block([1], [names])
             before = 1
             size = max(PARQUET_CELLS // max(len(names), 1), BLOCK_CELLS // 100)
@@ -67,6 +69,39 @@ def parquet_blocks(file: Path, content: Opener) -> Iterator[Block]:
     except pa.ArrowException as failure:
         remedy = "check that it is a whole Parquet file"
         raise DataError(file=file, problem=f"cannot be read: {failure}", remedy=remedy) from failure
+
+
+def _open_parquet(file: Path, stream: IO[bytes]) -> tuple[parquet.ParquetFile, list[str]]:
+    """Open a Parquet file so that a long text is not copied for each row; return its readable columns too."""
+    plain = parquet.ParquetFile(stream, buffer_size=1 << 20, pre_buffer=False)
+    groups = [plain.metadata.row_group(number) for number in range(plain.num_row_groups)]
+    names = [field.name for field in plain.schema_arrow if _is_data(field)]
+    as_dictionary = []
+    for at, column in enumerate(plain.schema):
+        if column.path not in names:
+            continue
+        if column.length > MAX_KEY:  # bytes of a fixed length, which are neither an ID nor a value
+            names.remove(column.path)
+        elif column.physical_type == "BYTE_ARRAY":
+            if any(each.startswith("DELTA") for group in groups for each in group.column(at).encodings):
+                _require_short_cells(file, plain, column.path)
+            else:
+                as_dictionary.append(column.path)
+    source = parquet.ParquetFile(
+        stream,
+        buffer_size=1 << 20,
+        pre_buffer=False,
+        read_dictionary=as_dictionary,
+        arrow_extensions_enabled=False,
+    )
+    return source, names
+
+
+def _require_short_cells(file: Path, source: parquet.ParquetFile, name: str) -> None:
+    for batch in source.iter_batches(PROBED_ROWS, columns=[name], use_threads=False):
+        if batch.nbytes > 2 * PROBED_ROWS * MAX_KEY:
+            problem = f"has a cell of more than {MAX_KEY:,} characters"
+            raise DataError(file=file, column=name, problem=problem, remedy="correct it")
 
 
 def open_zstandard(stream: IO[bytes]) -> IO[bytes]:
@@ -81,19 +116,42 @@ def _codes(array: pa.DictionaryArray) -> NDArray[np.int32]:
 
 def _is_data(field: pa.Field) -> bool:
     is_row_number = field.name.startswith("__index_level_") and pa.types.is_integer(field.type)  # from pandas
-    return not is_row_number and not pa.types.is_nested(field.type)
+    return not is_row_number and not pa.types.is_nested(getattr(field.type, "storage_type", field.type))
 
 
 def _as_text(column: pa.Array) -> Coded[str]:
+    """Return a column's cells as texts. A type that has no text gives its name, which no reader accepts."""
+    try:
+        return _encoded(column)
+    except (pa.ArrowInvalid, pa.ArrowNotImplementedError):
+        return Coded([f"({column.type})"], np.zeros(len(column), dtype=np.int32))
+
+
+def _encoded(column: pa.Array) -> Coded[str]:
+    if isinstance(column, pa.ExtensionArray):
+        column = column.storage
     if pa.types.is_dictionary(column.type):
-        column = column.dictionary_decode()
+        used = column.indices.dictionary_encode(null_encoding="encode")
+        distinct = _encoded(column.dictionary.take(used.dictionary))
+        return Coded(distinct.cells, distinct.codes[_codes(used)])
     if pa.types.is_timestamp(column.type):
         column = column.cast(pa.timestamp("s", column.type.tz), safe=False)
     elif pa.types.is_time(column.type):
         column = column.cast(pa.time32("s"), safe=False)
     encoded = column.dictionary_encode(null_encoding="encode")
-    cells = [cell or "" for cell in encoded.dictionary.cast(pa.string()).to_pylist()]
+    cells = _texts(encoded.dictionary)
     if pa.types.is_floating(column.type) or pa.types.is_decimal(column.type):
         # In a text file, 1.234 may mean 1234. Here it cannot.
         cells = [cell + "0" if EITHER.fullmatch(cell) else cell for cell in cells]
     return Coded(cells, _codes(encoded))
+
+
+def _texts(values: pa.Array) -> list[str]:
+    """Return values as texts. A long one is cut, but stays too long for a meter ID."""
+    if values.type == pa.binary(16):
+        return [str(UUID(bytes=cell)) if cell else "" for cell in values.to_pylist()]
+    if pa.types.is_primitive(values.type) or pa.types.is_decimal(values.type):
+        return [cell or "" for cell in values.cast(pa.string()).to_pylist()]
+    # A character has up to four bytes.
+    starts = compute.binary_slice(values.cast(pa.large_binary()), 0, 4 * (MAX_KEY + 1))
+    return [(cell or b"").decode(errors="backslashreplace") for cell in starts.to_pylist()]

@@ -47,6 +47,20 @@ class FilePart(NamedTuple):
     created_s: int = 0
 
 
+class Member(NamedTuple):
+    """A file of a folder, which is read as the same member of a zip file would be.
+
+    Attributes
+    ----------
+    path, beside_use : its path below the folder; as in `FilePart`
+    folder : the folder's name, which names the home of values if nothing else does
+    """
+
+    path: str
+    beside_use: bool
+    folder: str
+
+
 class Intake(NamedTuple):
     """Options that say which content a reader accepts, and in what form.
 
@@ -68,10 +82,26 @@ class Intake(NamedTuple):
 
 def parts_of(file: Path, intake: Intake | None = None, content: Opener | None = None) -> Iterator[FilePart]:
     """Yield a file's parts, each valid until the next is requested. Call this inside `reading`."""
-    return _parts(file, content or table.opener(file), "", file.name.split(".")[0], intake or Intake())
+    return _parts(
+        file, content or table.opener(file), "", file.name.split(".")[0], intake or Intake(), is_in_zip=False
+    )
 
 
-def _parts(file: Path, content: Opener, name: str, home: str, intake: Intake) -> Iterator[FilePart]:
+def member_parts(file: Path, member: Member, intake: Intake, content: Opener) -> Iterator[FilePart]:
+    """Yield the parts of a folder's file under their paths in the folder. A zip file has paths of its own."""
+    home = file.name.split(".")[0]
+    for part in _parts(file, content, member.path, home, intake, is_in_zip=False):
+        yield part._replace(beside_use=part.beside_use or member.beside_use)
+
+
+def is_left_by_program(name: str) -> bool:
+    """Tell whether a file or folder is hidden, or holds the bookkeeping of macOS, Office or Spark."""
+    return name.startswith((".", "~$", "__MACOSX")) or name in ("_SUCCESS", "_metadata", "_common_metadata")
+
+
+def _parts(
+    file: Path, content: Opener, name: str, home: str, intake: Intake, *, is_in_zip: bool
+) -> Iterator[FilePart]:
     most_bytes = intake.most_bytes or table.MAX_BYTES
     with content() as stream:
         start = stream.read(4)
@@ -95,7 +125,7 @@ def _parts(file: Path, content: Opener, name: str, home: str, intake: Intake) ->
                 raise too_long(file, most_bytes)
             if is_workbook:
                 yield from _sheets(file, content, name, home, as_shown=intake.as_shown)
-            elif name:
+            elif is_in_zip:
                 raise DataError(
                     file=file, part=name, problem="is a zip file in a zip file", remedy="unpack it"
                 )
@@ -144,9 +174,9 @@ def _members(file: Path, archive: zipfile.ZipFile, intake: Intake) -> Iterator[F
     pairs = paired([member.filename for member in members])
     for member in members:
         path = PurePosixPath(member.filename.replace("\\", "/"))
-        if not path.name.startswith(".") and "__MACOSX" not in path.parts:
+        if not is_left_by_program(path.name) and "__MACOSX" not in path.parts:
             content = partial(_open, file, archive, member)
-            for part in _parts(file, content, str(path), path.name.split(".")[0], intake):
+            for part in _parts(file, content, str(path), path.name.split(".")[0], intake, is_in_zip=True):
                 yield part._replace(beside_use=part.beside_use or member.filename in pairs)
 
 

@@ -5,6 +5,7 @@ Plain or gzipped; UTF-8, UTF-16 or Windows-1252; cells separated by commas, semi
 DataError
 ├── NotMeasured  the file may be correct, but lacks the requested days, homes or slots
 ├── NoReadings   the file, or a sheet of it, is no table of times and values
+├── TooLarge     the file exceeds the limits of a reader that holds it in memory
 └── Unclear      the file may be correct, but only a person can say what it means
 """
 
@@ -58,6 +59,8 @@ class DataError(WattloomError):
         column: str | None = None,
         part: str = "",
     ) -> None:
+        if f"/{file.as_posix()}".endswith(f"/{part}"):  # a file of a folder is its own part
+            part = ""
         place = [str(file), part] if part else [str(file)]
         if line is not None:
             place.append(f"line {line}")
@@ -99,10 +102,16 @@ class NoReadings(DataError):
     """The file, or a sheet of it, is no table of times and values."""
 
 
+class TooLarge(DataError):
+    """The file exceeds the limits of a reader that holds it in memory."""
+
+
 MAX_BYTES = 512 * 1024 * 1024
 """Longest file that is read, after unpacking; a month of 1,000 homes in quarter hours takes 120 MB."""
 MAX_LINE = 4 * 1024 * 1024
 """Longest line of a table, in characters."""
+MAX_KEY = 1_000
+"""Longest meter ID, unit or kind of row, in characters."""
 MAX_COLUMNS = 50_000
 """Most columns of a table; 10,000 meters with two directions and their quality codes need 40,000."""
 HEADER_WITHIN_LINES = 40
@@ -188,7 +197,7 @@ def reading(file: Path) -> Iterator[None]:
 def too_long(file: Path, most_bytes: int) -> DataError:
     """Return the error for a file that is longer than `most_bytes`."""
     problem = f"is longer than {most_bytes:,} bytes"
-    return DataError(file=file, problem=problem, remedy="split it into files of fewer homes or days")
+    return TooLarge(file=file, problem=problem, remedy="split it into files of fewer homes or days")
 
 
 def require_few_columns(file: Path, line: int, columns: int) -> None:

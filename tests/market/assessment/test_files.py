@@ -19,10 +19,11 @@ import pytest
 from pyarrow import csv, parquet
 
 from market.assessment import files
-from market.assessment.files import MeterFiles, list_files, read_months
+from market.assessment.files import MeterFiles, read_months
 from market.assessment.workers import Workers, describe_progress
 from market.data.curves.recording import Answers
 from market.data.large import parsing
+from market.data.large.folders import list_files
 from market.data.tables import large_tables, table
 from market.data.tables.table import DataError, Unclear
 
@@ -359,7 +360,7 @@ def test_a_folder_is_listed_without_hidden_files_repeats_and_the_report(tmp_path
         (tmp_path / name).touch()
     (tmp_path / "2026" / "up").symlink_to(tmp_path)
     found = list_files([tmp_path, tmp_path / "02.csv"], but=[tmp_path / "assessment.csv"])
-    assert found == [tmp_path / "02.csv", tmp_path / "2026" / "01.csv"]
+    assert list(found) == [tmp_path / "02.csv", tmp_path / "2026" / "01.csv"]
 
 
 def test_too_many_homes_or_days_are_refused_before_the_rest_is_read(read, monkeypatch):

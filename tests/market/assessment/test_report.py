@@ -10,7 +10,6 @@ from zoneinfo import ZoneInfo
 
 import numpy as np
 import pytest
-import typer
 
 from market.commands.market.assess import assess
 from market.data.tables.table import DataError
@@ -233,13 +232,12 @@ def test_all_months_share_one_download_of_spot_prices(tmp_path, monkeypatch):
     assert server.asked == [(29, 2)]
 
 
-def test_a_file_without_a_time_zone_gets_the_tariffs_as_advice(tmp_path, capsys):
+def test_a_file_without_a_time_zone_gets_the_tariffs_and_utc_as_advice(tmp_path):
     write_meters(tmp_path)
     file = tmp_path / "meters.csv"
     file.write_text(re.sub(r"\+0[12]:00", "", file.read_text()))
-    with pytest.raises(typer.Exit):
+    with pytest.raises(DataError, match="--time-zone Europe/Vienna, or --time-zone UTC"):
         assessed(tmp_path)
-    assert "add --time-zone Europe/Vienna" in " ".join(capsys.readouterr().err.split())
 
 
 def test_a_bad_cell_in_the_history_is_reported_although_no_day_is_lost(tmp_path):

@@ -9,6 +9,7 @@ import pytest
 
 from market.data.curves.recording import Answers
 from market.data.large.checking import Reader
+from market.data.large.parsing import ReadingScope
 from market.data.large.shelf import Shelf, load_bucket
 from market.data.meter_file import read_meter_file
 from market.data.tables import large_tables, table
@@ -60,7 +61,7 @@ def read_as_small(file):
 def read_as_large(file):
     shelf = Shelf(file.with_name("pieces"))
     shelf.folder.mkdir()
-    Reader(ANSWERS, {}, None, file.parent, shelf, buckets=1).read(file, lambda _: None)
+    Reader(ReadingScope(ANSWERS), {}, file.parent, shelf, buckets=1).read(file, None, lambda _: None)
     return [home for piece in load_bucket(shelf.buckets()[0], delete=True) for home in piece.readings]
 
 

@@ -5,7 +5,7 @@ import re
 import numpy as np
 import pytest
 
-from market.data.curves.coverage import coverage_warnings
+from market.data.curves.coverage import coverage_of, coverage_warnings
 from market.data.curves.recording import Answers
 from market.data.meter_file import read_meter_file
 from market.data.meter_table.layouts import built_in
@@ -56,7 +56,7 @@ def test_a_community_reads_back_to_the_interval(tmp_path, form, seeds):
         assert found.findings.layout == form.layout
         assert is_same(found, homes), seed
         assert found.findings.warnings == [], seed
-        assert coverage_warnings(found) == [], seed
+        assert coverage_warnings(list(map(coverage_of, found.homes)), found.zone) == [], seed
 
 
 def rows_dropped(head, rows, chance):
@@ -130,7 +130,9 @@ def test_damage_never_gives_other_figures_without_a_warning(tmp_path, form, seed
             except DataError as refusal:
                 assert refusal.remedy  # noqa: PT017 - a refusal is one of the right outcomes
                 continue
-            is_warned = found.findings.warnings or coverage_warnings(found)
+            is_warned = found.findings.warnings or coverage_warnings(
+                list(map(coverage_of, found.homes)), found.zone
+            )
             read_kwh = sums(found.homes)
             if damage is column_added and all(home.load_kwh is None for home in homes):
                 read_kwh = [kwh for kwh in read_kwh if kwh <= 0]  # a first column of use is rightly read

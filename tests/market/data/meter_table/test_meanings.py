@@ -9,7 +9,7 @@ import pytest
 
 from market.communities.measurements import read_homes
 from market.data.columns import FlowDirection, Unit
-from market.data.curves.coverage import coverage_warnings
+from market.data.curves.coverage import coverage_of, coverage_warnings
 from market.data.curves.recording import Answers
 from market.data.meter_file import read_meter_file
 from market.data.tables.table import DataError, Unclear
@@ -133,7 +133,7 @@ def test_stated_lengths_tell_a_change_of_interval_from_gaps(tmp_path):
     assert found.homes[0].load.values.tolist() == [1.0] * 24
     every_other = read(tmp_path, ["Datum;Zeit;Bezug kWh", *parts[::2]], VIENNA)
     assert every_other.homes[0].load.step_s == 900
-    assert "short gaps" in coverage_warnings(every_other)[0]
+    assert "short gaps" in coverage_warnings(list(map(coverage_of, every_other.homes)), every_other.zone)[0]
 
 
 def test_midnight_after_the_evening_of_its_date_closes_that_day(tmp_path):

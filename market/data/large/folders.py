@@ -1,0 +1,47 @@
+"""List the meter files of folders, so that they are read as the members of one zip file would be."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from pathlib import Path
+
+from market.data.meter_table.part_names import paired
+from market.data.tables.sources import Member, is_left_by_program
+from market.data.tables.table import DataError, reading
+
+Files = Mapping[Path, Member | None]
+"""Files in the order of their paths. A file that was named alone is no member of anything."""
+
+
+def list_files(paths: Sequence[Path], *, but: Collection[Path] = ()) -> Files:
+    """Return each named file once, and the files below each folder that are not hidden and not in `but`.
+
+    Several paths are read as if one folder held them all. May raise `DataError`.
+    """
+    unwanted = {file.resolve() for file in but}
+    found: dict[Path, tuple[Path, str]] = {}
+    for path in paths:
+        with reading(path):
+            path.stat()
+            if not path.is_dir():
+                found.setdefault(path.resolve(), (path, path.name))
+                continue
+            files = [file for file in _files_below(path) if file.resolve() not in unwanted]
+        if not files:
+            raise DataError(file=path, problem="holds no meter file", remedy="check the path")
+        own_name = Path(path.resolve().name if len(paths) > 1 else "")
+        for file in files:
+            found.setdefault(file.resolve(), (file, (own_name / file.relative_to(path)).as_posix()))
+    if len(found) == 1 and not paths[0].is_dir():
+        return {paths[0]: None}
+    pairs = paired([name for _, name in found.values()])
+    folder = (paths[0] if len(paths) == 1 else paths[0].parent).resolve().name
+    return {file: Member(name, name in pairs, folder) for file, name in sorted(found.values())}
+
+
+def _files_below(folder: Path) -> Iterator[Path]:
+    for path in folder.iterdir():
+        if is_left_by_program(path.name):
+            continue
+        if not path.is_dir():
+            yield path
+        elif not folder.resolve().is_relative_to(path.resolve()):  # a link to a parent would never end
+            yield from _files_below(path)
