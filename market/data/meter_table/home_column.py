@@ -78,8 +78,8 @@ class HomeColumnFinder:
             if not is_row_number and 10 * self._conflicts(columns, [*self._keys, at], candidates) < conflicts:
                 label = self._header.labels[at]
                 meanings = ["home", "kind"] if label in self._roles.possible_kinds else ["home"]
-                problem = "tells apart the rows that have the same time, so it may name their meters"
-                options = read_options(label, *meanings, "ignore")
+                problem = "tells apart rows with the same time; it may name their meters"
+                options = read_options(label, *meanings)
                 self._recording.question(
                     f"column {label}", self._header.line, label, problem, options, ("columns", label)
                 )

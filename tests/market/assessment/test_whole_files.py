@@ -313,6 +313,6 @@ def test_a_question_names_the_column_that_tells_the_homes_apart(
     rows = (f"{number},Std,{row}" for number, row in enumerate(rows_of(meters)))
     file = write(tmp_path / "meters.csv", f"row,plan,{HEADER.replace('meter', heading)}", *rows)
     run = partial(assessed, tmp_path, file, customers=write(tmp_path / "list.csv", "meter", *meters))
-    with pytest.raises(Unclear, match=f"say which is true: --read {heading}=home"):
+    with pytest.raises(Unclear, match=f"column {heading}: tells apart .*: --read {heading}=home"):
         run()
     assert_right(run(meanings=[f"{heading}=home"]), meters)

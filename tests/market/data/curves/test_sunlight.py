@@ -10,6 +10,7 @@ import pytest
 from market.data.columns import FlowDirection
 from market.data.curves.recording import Answers
 from market.data.large.checking import Reader, Summary
+from market.data.large.parsing import ReadingScope
 from market.data.large.shelf import Shelf
 from market.data.meter_table.layouts import draft_text
 from market.data.tables.table import Unclear
@@ -122,12 +123,12 @@ def test_the_answer_for_one_of_several_large_files_leaves_the_others_alone(tmp_p
     files = [
         write(tmp_path / f"{name}.csv", [FINGRID, *lines]) for name, lines in (("a", HOUSE), ("b", ROOF))
     ]
-    reader = Reader(Answers(), {}, None, tmp_path, Shelf(tmp_path), buckets=1)
+    reader = Reader(ReadingScope(Answers()), {}, tmp_path, Shelf(tmp_path), buckets=1)
     with pytest.raises(Unclear, match=r"22=generation, or --direction use; add it to your command$"):
-        reader.read(files[1], lambda _: None)
-    reader = replace(reader, answers=Answers(meanings=("22=generation",)))
+        reader.read(files[1], None, lambda _: None)
+    reader = replace(reader, scope=ReadingScope(Answers(meanings=("22=generation",))))
     summary = Summary()
     for file in files:
-        summary.add(reader.read(file, lambda _: None))
+        summary.add(reader.read(file, None, lambda _: None))
     assert summary.usable_meters == {"11", "22"}
     assert summary.warnings == {}
