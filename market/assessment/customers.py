@@ -1,5 +1,7 @@
 """Find each home's meters and its area in the customer list that `market import-homes` reads."""
 
+import re
+import unicodedata
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
@@ -20,6 +22,8 @@ from market.office.customers.home_table import HomeTable, NoHomeTable, Row, read
 METER_COLUMNS: Final = ("meter", "feed_in_meter")
 TOTAL_LABELS: Final = ("total", "totals", "sum", "summe", "gesamt", "gesamtergebnis")
 """A spreadsheet's row of totals has one of these in place of a meter ID."""
+WHOLE_NUMBER: Final = re.compile(r"0*(\d+|\d{1,3}([.,' ]\d{3})+)(\.0)?")
+"""Matches the ways in which a spreadsheet may write the number of an area."""
 MAX_AREA_CHARACTERS: Final = 100
 STRAY_EXPORT_SHARE: Final = 0.01
 """A main meter may export this share of its feed-in meter's energy without a caution."""
@@ -166,13 +170,25 @@ def _add_area(customers: CustomerList, main: str, row: Row, spellings: dict[str,
         raise CellProblem("names no area; write the home's area in every row, or remove the row", "area")
     if SCIENTIFIC.fullmatch(name):
         raise rounded(name, "area")
+    if WHOLE_NUMBER.fullmatch(name):
+        name = name.replace(" ", "")
     area = spellings.setdefault(_area_key(name), name)
+    if area != name and WHOLE_NUMBER.fullmatch(name):
+        raise CellProblem(
+            "%(name)s may be the area %(other)s; write both alike, or rename one",
+            "area",
+            name=name,
+            other=area,
+        )
     if customers.areas.setdefault(main, area) != area:
         raise CellProblem("an earlier row puts this home into another area; leave one", "area")
 
 
 def _area_key(name: str) -> str:
-    return " ".join(name.split()).casefold()
+    """Return the same key for names that differ only in case and spacing, or in the format of a number."""
+    text = " ".join(unicodedata.normalize("NFKC", name).split()).casefold()
+    number = WHOLE_NUMBER.fullmatch(text)
+    return re.sub(r"\D", "", number[1]) if number else text
 
 
 def _as_error(

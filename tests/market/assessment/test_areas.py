@@ -174,11 +174,13 @@ def test_any_column_can_name_the_areas_and_an_import_reads_the_list_as_before(tm
         ("B,n/a", "names no area"),
         ("B,#REF!", "a spreadsheet's error"),
         ("B,1.23E+17", "rounded by a spreadsheet"),
+        ("B,012", "may be the area 12"),
+        ("B,12.0", "may be the area 12"),
         ("A,Valley", "puts this home into another area"),
     ],
 )
 def test_a_row_without_one_clear_area_is_refused_with_its_line(tmp_path, row, problem):
-    file = write(tmp_path / "list.csv", "meter,Trafo", "A,Hill", row)
+    file = write(tmp_path / "list.csv", "meter,Trafo", "A,12", row)
     with pytest.raises(DataError, match=f"line 3, column Trafo: .*{problem}"):
         read_customers(file, "Trafo")
 
