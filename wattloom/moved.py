@@ -45,6 +45,7 @@ MOVED: dict[str, str] = {
     "market.agents.course:Course": "market.agents.control.targets:SlotTargets",
     "market.agents.forecasts": "market.agents.forecast.forecasts",
     "market.agents.pairing:HomeModel": "market.agents.pairing:HomeEquipment",
+    "market.replay.assessment": "market.assessment",
     "market.billing.key": "market.billing.bills.key",
     "market.data.quality": "market.data.curves.quality",
     "market.office.customer_cells": "market.office.customers.customer_cells",

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from market.assessment.invoices import Outcome, join_outcomes
 from market.assessment.months import StoredMonth
 from market.assessment.simulation import KINDS, Simulation
-from market.assessment.workers import Workers, in_words
+from market.assessment.workers import Task, Workers, in_words
 from market.data.large.parsing import Progress
 
 FEW_HOME_DAYS: Final = 20_000
@@ -51,7 +51,7 @@ def simulate_cases(
         runs += [run for month in months for run in _battery_runs(month, battery_kwh)]
     # A month's two markets share its forecasts, so they run apart only to keep more cores busy.
     groups = [KINDS] if len(months) >= workers.jobs else [(kind,) for kind in KINDS]
-    tasks = []
+    tasks: list[Task[list[Outcome]]] = []
     cpu_ms = []
     for (month, kwh, area, daily_cpu_ms), kinds in product(runs, groups):
         simulation = Simulation(month, tariff, kinds, kwh, scratch / f"simulation-{len(tasks)}", area)

@@ -12,7 +12,7 @@ from market.assessment.customers import CustomerList
 from market.assessment.files import Readings
 from market.assessment.invoices import Outcome
 from market.assessment.prices import shareable_wh
-from market.assessment.readings import MeterReadings
+from market.assessment.readings import SLOT_LENGTHS_S, MeterReadings
 from market.data.curves.recording import read_options
 from market.data.meter_file import NO_REGISTERS
 from market.data.meter_table.words import fold
@@ -130,6 +130,12 @@ def _unused_column_cautions(customers: CustomerList) -> Iterator[Caution]:
 
 def _list_cautions(readings: Readings, customers: CustomerList) -> Iterator[Caution]:
     yield from _unused_column_cautions(customers)
+    slot_s = readings.selection.months[0].calendar.slot_s
+    if customers.areas and slot_s > max(min(readings.summary.steps_s), SLOT_LENGTHS_S[0]):
+        yield Caution(
+            f"some meters have intervals of {slot_s // 60} minutes, so all areas are assessed in these",
+            "assess the areas with shorter intervals by themselves, with --only-area",
+        )
     pairing = readings.pairing
     if pairing.without_readings:
         yield Caution(

@@ -114,8 +114,8 @@ def read_customers(file: Path, area_column: str = "") -> CustomerList:
     heading = table.headings.get("area", "")
     if area_column and not heading:
         headings = ", ".join([*table.ignored, *table.headings.values()])
-        problem = f"has no column {area_column}, or has several"
-        raise DataError(file=file, problem=problem, remedy=f"give --areas one of its headings: {headings}")
+        finding = f"has no column {area_column}, or has several"
+        raise DataError(file=file, problem=finding, remedy=f"give --areas one of its headings: {headings}")
     customers = CustomerList(file, [each for each in table.ignored if each != heading], area_column=heading)
     spellings: dict[str, str] = {}
     for row in table.rows:

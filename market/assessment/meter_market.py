@@ -133,7 +133,8 @@ def expected_area_levels(
 
     last_s = start_s - slot_s
     surprise = np.nan_to_num(cleared.get(last_s, unknown) - usual(last_s))
-    return np.clip(usual(start_s) + surprise * SURPRISE_MEMORY ** (slot_s / 3_600), 0.0, 1.0)
+    levels = usual(start_s) + surprise * SURPRISE_MEMORY ** (slot_s / 3_600)
+    return np.asarray(np.clip(levels, 0.0, 1.0))
 
 
 def _levels_of(nano_per_wh: Ints, prices: Prices) -> FloatArray:

@@ -152,7 +152,7 @@ def _groups_of_areas(
 ) -> Iterator[tuple[range, dict[str, list[int]]]]:
     """Yield the days and the homes' rows of the areas that begin a month on the same day."""
     in_month = is_assessed[:, month.start : month.stop]
-    takes_part = in_month.any(axis=1)
+    takes_part = np.asarray(in_month.any(axis=1))
     groups = defaultdict[tuple[int, str | None], dict[str, list[int]]](dict)
     for name, all_rows in rows_by_area.items():
         if rows := [row for row in all_rows if takes_part[row]]:

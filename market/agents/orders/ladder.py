@@ -96,12 +96,15 @@ class Orders(NamedTuple):
 
 def limit_levels(expected_level: Level, side: Side, most_orders: int) -> list[Level]:
     """Return the levels of a home's limits, beginning with the one that is most likely to be matched."""
-    middle = np.minimum(np.maximum(expected_level, 1 - SURE_LEVEL + SPREAD), SURE_LEVEL - SPREAD)
+    middle: Level = np.minimum(np.maximum(expected_level, 1 - SURE_LEVEL + SPREAD), SURE_LEVEL - SPREAD)
     if most_orders < 2:
         return [middle]
+    levels: list[Level]
     if side is Side.BUY:
-        return [SURE_LEVEL, middle, middle - SPREAD][:most_orders]
-    return [1 - SURE_LEVEL, middle, middle + SPREAD][:most_orders]
+        levels = [SURE_LEVEL, middle, middle - SPREAD]
+    else:
+        levels = [1 - SURE_LEVEL, middle, middle + SPREAD]
+    return levels[:most_orders]
 
 
 def orders_of(

@@ -143,9 +143,10 @@ def _has_changed(raw: RawSeries, change: ClockChange) -> bool | None:
         return None
     steady_s = np.arange(-AROUND_S, HOUR_S + AROUND_S + 1, step_s)
     if np.array_equal(times_s, steady_s):
-        # Some files with local times list the skipped hour, but without energy.
-        is_empty = change.is_skip and not values[(since_s >= 0) & (since_s < HOUR_S)].all()
-        return None if is_empty else False
+        # Some files with local times list the skipped hour, without energy or as a copy of the next hour.
+        own, following = (np.sort(values[since_s // HOUR_S == hour]) for hour in (0, 1))
+        is_filled_in = change.is_skip and (not own.all() or np.array_equal(own, following))
+        return None if is_filled_in else False
     for hour_s in (np.arange(0, HOUR_S, step_s), np.arange(step_s, HOUR_S + 1, step_s)):  # starts, or ends
         changed_s = np.setdiff1d(steady_s, hour_s) if change.is_skip else np.sort([*steady_s, *hour_s])
         if np.array_equal(times_s, changed_s):

@@ -93,6 +93,18 @@ def test_a_right_clock_gets_no_question(tmp_path, meters, written, zone):
     assert_right(assessed(tmp_path, file, time_zone=zone), meters)
 
 
+@pytest.mark.parametrize("is_copy", [False, True])
+def test_a_skipped_hour_that_is_only_filled_in_gets_no_question(tmp_path, is_copy):
+    rows = []
+    for row in rows_of(SPRING, bare_local):
+        meter, start, values = row.split(",", 2)
+        if start == "2026-03-29 03:00":
+            rows.append(f"{meter},2026-03-29 02:00,{values if is_copy else '0,0'}")
+        rows.append(row)
+    file = write(tmp_path / "meters.csv", HEADER, *rows)
+    assert_right(assessed(tmp_path, file, time_zone="Europe/Vienna"), SPRING)
+
+
 def test_the_clock_of_files_with_one_meter_each_is_judged_together(tmp_path):
     for meter, own in SPRING.items():
         write(tmp_path / "in" / f"{meter}.csv", HEADER, *rows_of({meter: own}, local_with_z))
