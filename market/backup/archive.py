@@ -1,5 +1,7 @@
 """A backup's file: a gzipped tar whose first member lists all others with their sizes and SHA-256.
 
+The monthly parts of a backup have the same form, and its manifest lists them with their hashes.
+
 The hashes detect damage but not forgery, because whoever can write a backup can also write its manifest.
 Encryption does not prevent forgery either, because the key that encrypts is public.
 """
@@ -11,29 +13,36 @@ import io
 import os
 import shutil
 import tarfile
+import time
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import IO, Final
+from typing import IO, Final, TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
 
 from identity import files
-from market.backup.encryption import NotDecrypted, decrypt, is_encrypted
+from market.backup.encryption import NotDecrypted, decrypt, encrypt, is_encrypted
 from wattloom.errors import WattloomError
 from wattloom.formats import read_stated
 
 MANIFEST: Final = "manifest.json"
-FORMAT: Final = 1
+FORMAT: Final = 2
+FORMAT_WITHOUT_PARTS: Final = 1
+"""A backup in one file keeps this format, so that earlier releases can still read it."""
+
+SUFFIX, ENCRYPTED_SUFFIX = ".tar.gz", ".tar.gz.age"
 
 TOWN: Final = "town/"
 """The path prefix of all archive members except the manifest, so that `tar` unpacks a single folder."""
 
 MAX_MANIFEST_BYTES: Final = 256 * 2**20
 """Enough for more than a million files."""
+
+USE_PARTS: Final = "add --monthly-parts to the command"
 
 CHUNK_BYTES: Final = 2**20
 
@@ -47,8 +56,8 @@ class BackupDamaged(BackupError):
 
     exit_code = 1
 
-    def __init__(self, file: Path, reason: object) -> None:
-        super().__init__(f"{file}: is not a whole backup of a market ({reason}); use another one")
+    def __init__(self, file: Path, reason: object, remedy: str = "use another one") -> None:
+        super().__init__(f"{file}: is not a whole backup of a market ({reason}); {remedy}")
 
 
 class ArchivedFile(msgspec.Struct, frozen=True):
@@ -82,69 +91,159 @@ class MarketDescription(msgspec.Struct, frozen=True, kw_only=True):
     last_invoice: int
 
 
-class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """The list of a backup's files; names are relative to the town's folder."""
+class Part(msgspec.Struct, frozen=True):
+    """A monthly part: its file's name in the folder of parts, with that file's size in bytes and SHA-256."""
+
+    name: str
+    size: int
+    sha256: str
+
+    def is_whole(self, folder: Path) -> bool:
+        """Tell whether a folder of parts has this part, undamaged."""
+        file = folder / self.name
+        return file.is_file() and describe_file(file) == ArchivedFile(self.size, self.sha256)
+
+
+class Contents(msgspec.Struct, frozen=True, kw_only=True):
+    """The list of an archive's files, and the manifest of a part; names are relative to the town's folder."""
 
     format: int = FORMAT
-    facts: MarketDescription
     folders: list[str]
     files: dict[str, ArchivedFile]
 
+    @staticmethod
+    def of_folder(folder: Path) -> "Contents":
+        """List the files of a folder with their hashes."""
+        paths = {path.relative_to(folder).as_posix(): path for path in sorted(folder.rglob("*"))}
+        folders = [_spelled(name) for name, path in paths.items() if path.is_dir()]
+        members = {_spelled(name): describe_file(path) for name, path in paths.items() if path.is_file()}
+        return Contents(folders=folders, files=members)
 
-def pack(folder: Path, facts: MarketDescription, out: Path) -> None:
-    """Pack a folder and its manifest into a new gzipped tar that only its owner can read, durably."""
-    paths = {path.relative_to(folder).as_posix(): path for path in sorted(folder.rglob("*"))}
-    folders = [_spelled(name) for name, path in paths.items() if path.is_dir()]
-    members = {_spelled(name): _member(path) for name, path in paths.items() if path.is_file()}
-    manifest = msgspec.json.encode(Manifest(facts=facts, folders=folders, files=members))
-    if len(manifest) > MAX_MANIFEST_BYTES:  # no release can read a manifest of this size
-        raise BackupError("the market has too many files for a backup; move old ones out of readings/")
-    files.write_new(out, b"", mode=files.PRIVATE)
-    with out.open("wb") as file:
-        with tarfile.open(fileobj=file, mode="w:gz", compresslevel=1) as archive:
-            _add(archive, MANIFEST, io.BytesIO(manifest), size=len(manifest), at_s=facts.made_at_s)
-            for name, member in members.items():
-                path = folder / _unspelled(name)
-                with path.open("rb") as content:
-                    _add(archive, TOWN + name, content, size=member.size, at_s=path.stat().st_mtime)
-        file.flush()
-        os.fsync(file.fileno())
+
+class Manifest(Contents, frozen=True, kw_only=True):
+    """The list of a backup's files, and of the monthly parts that have its other files."""
+
+    facts: MarketDescription
+    parts: list[Part] | msgspec.UnsetType = msgspec.UNSET
+
+    @classmethod
+    def of(cls, folder: Path, facts: MarketDescription, parts: list[Part]) -> "Manifest":
+        """Return the manifest of a market's copy."""
+        contents = Contents.of_folder(folder)
+        return cls(
+            format=FORMAT if parts else FORMAT_WITHOUT_PARTS,
+            folders=contents.folders,
+            files=contents.files,
+            facts=facts,
+            parts=parts or msgspec.UNSET,
+        )
+
+
+ContentsT = TypeVar("ContentsT", bound=Contents)
+
+
+def parts_folder(beside: Path, market: str) -> Path:
+    """Return the folder with the monthly parts of a market whose backups are in the folder `beside`."""
+    return beside / f"parts-{market[:8]}"
+
+
+def pack(
+    folder: Path,
+    manifest: Contents,
+    out: Path,
+    *,
+    encrypt_to: Sequence[str] = (),
+    warn: Callable[[str], None] = lambda _: None,
+) -> None:
+    """Pack a folder and its manifest into a new gzipped tar that only its owner can read, durably.
+
+    An archive that is to be encrypted is first packed beside `folder`.
+    """
+    listed = msgspec.json.encode(manifest)
+    if len(listed) > MAX_MANIFEST_BYTES:  # no release can read a manifest of this size
+        raise BackupError(f"the market has too many files for a backup in one file; {USE_PARTS}")
+    if len(listed) > MAX_MANIFEST_BYTES // 2:
+        warn(f"the market has more than half of the files that a backup in one file can hold; {USE_PARTS}")
+    plain = folder.with_name("unencrypted") if encrypt_to else out
+    with _new_file(plain) as file, tarfile.open(fileobj=file, mode="w:gz", compresslevel=1) as archive:
+        _add(archive, MANIFEST, io.BytesIO(listed), size=len(listed), at_s=int(time.time()))
+        for name, member in manifest.files.items():
+            path = folder / _unspelled(name)
+            with path.open("rb") as content:
+                _add(archive, TOWN + name, content, size=member.size, at_s=path.stat().st_mtime)
+    if encrypt_to:
+        require_room(out.parent, plain.stat().st_size)
+        with plain.open("rb") as source, _new_file(out) as file:
+            encrypt(source, file, encrypt_to)
+        plain.unlink()
 
 
 def read_manifest(file: Path, *, key: Path | None = None) -> Manifest:
     """Return a backup's manifest. May raise `BackupDamaged`, `BackupKeyError` or `FormatRefused`."""
     with _opened(file, key, None) as (_, archive):
-        return _manifest(archive, file)
+        return _manifest(archive, file, Manifest)
 
 
 def unpack(file: Path, folder: Path, *, key: Path | None = None) -> Manifest:
-    """Unpack a backup into an empty folder, readable only by its owner, and verify all checksums.
+    """Unpack a backup and its parts into an empty folder, readable only by its owner; verify all checksums.
 
     `key` is the file with the private key of an encrypted one.
 
     Raises
     ------
-    BackupDamaged, FormatRefused, BackupError, BackupKeyError : the folder may hold a part of it
+    BackupDamaged, FormatRefused, BackupError, BackupKeyError : the folder may hold some of the files
     """
     with _opened(file, key, folder) as (stream, archive):
-        manifest = _manifest(archive, file)  # (1) it lists what must follow
-        require_room(folder, sum(each.size for each in manifest.files.values()))
-        for name in sorted(manifest.folders):
-            (folder / _unspelled(name)).mkdir(mode=0o700)
-        awaited = dict(manifest.files)
-        while (found := archive.next()) is not None:
-            name = found.name.removeprefix(TOWN)
-            member = awaited.pop(name, None)  # (2) nothing else, and nothing twice
-            content = archive.extractfile(found) if found.isfile() else None
-            if member is None or content is None or found.size != member.size:
-                raise BackupDamaged(file, f"{name[:200]!r} is not as its manifest says")
-            if _write(content, folder / _unspelled(name), at_s=found.mtime) != member.sha256:  # (3) unchanged
-                raise BackupDamaged(file, f"{name[:200]!r} has another SHA-256 than its manifest says")
-        if awaited:  # (4) and all of it
-            raise BackupDamaged(file, f"it lacks {min(awaited)[:200]!r}")
-        while stream.read(CHUNK_BYTES):  # (5) gzip's checksum, at the end, covers the manifest too
-            pass
+        manifest = _manifest(archive, file, Manifest)
+        parts = _require_parts(file, manifest)
+        _extract(stream, archive, manifest, file, folder)
+    for part in parts:
+        with _opened(part, key, folder) as (stream, archive):
+            _extract(stream, archive, _manifest(archive, part, Contents), part, folder)
     return manifest
+
+
+def _require_parts(file: Path, manifest: Manifest) -> list[Path]:
+    """Return the files of a backup's parts; raise `BackupDamaged`, which names each one that is not whole."""
+    if not manifest.parts:
+        return []
+    # A link such as `latest.tar.gz` may lie in another folder than the backup and its parts.
+    folder = parts_folder(file.resolve().parent if file.is_symlink() else file.parent, manifest.facts.market)
+    if any("/" in part.name for part in manifest.parts) or "/" in manifest.facts.market:
+        raise BackupDamaged(file, "it names a part outside its folder of parts")
+    remedy = "copy the parts from another place that has this backup, or use another one"
+    if not folder.is_dir():
+        raise BackupDamaged(file, f"{folder}, the folder of its monthly parts, is missing", remedy)
+    faults = [
+        f"the part {folder / part.name} is {'damaged' if (folder / part.name).exists() else 'missing'}"
+        for part in manifest.parts
+        if not part.is_whole(folder)
+    ]
+    if faults:
+        raise BackupDamaged(file, "; ".join(faults), remedy)
+    return [folder / part.name for part in manifest.parts]
+
+
+def _extract(
+    stream: gzip.GzipFile, archive: tarfile.TarFile, manifest: Contents, file: Path, folder: Path
+) -> None:
+    """Write the members that follow an archive's manifest into a folder."""
+    require_room(folder, sum(each.size for each in manifest.files.values()))
+    for name in sorted(manifest.folders):
+        (folder / _unspelled(name)).mkdir(mode=0o700, exist_ok=True)  # parts share folders
+    awaited = dict(manifest.files)  # (1) the manifest lists what must follow
+    while (found := archive.next()) is not None:
+        name = found.name.removeprefix(TOWN)
+        member = awaited.pop(name, None)  # (2) nothing else, and nothing twice
+        content = archive.extractfile(found) if found.isfile() else None
+        if member is None or content is None or found.size != member.size:
+            raise BackupDamaged(file, f"{name[:200]!r} is not as its manifest says")
+        if _write(content, folder / _unspelled(name), at_s=found.mtime) != member.sha256:  # (3) unchanged
+            raise BackupDamaged(file, f"{name[:200]!r} has another SHA-256 than its manifest says")
+    if awaited:  # (4) and all of it
+        raise BackupDamaged(file, f"it lacks {min(awaited)[:200]!r}")
+    while stream.read(CHUNK_BYTES):  # (5) gzip's checksum, at the end, covers the manifest too
+        pass
 
 
 def require_room(folder: Path, needed_bytes: int) -> None:
@@ -186,15 +285,17 @@ def _opened(
         raise BackupDamaged(file, "its files and folders do not fit together") from error
 
 
-def _manifest(archive: tarfile.TarFile, file: Path) -> Manifest:
+def _manifest(archive: tarfile.TarFile, file: Path, kind: type[ContentsT]) -> ContentsT:
     first = archive.next()
     is_manifest = first is not None and first.name == MANIFEST and first.size <= MAX_MANIFEST_BYTES
     content = archive.extractfile(first) if first is not None and is_manifest and first.isfile() else None
     if content is None:
         raise BackupDamaged(file, f"it does not begin with a {MANIFEST}")
     data = content.read()
-    read_stated(data, f"the backup {file}", FORMAT)
-    manifest = msgspec.json.decode(data, type=Manifest)
+    stated = read_stated(data, f"the backup {file}", FORMAT)
+    if kind is Manifest and stated.keys() == set(Contents.__struct_fields__):
+        raise BackupDamaged(file, "it is one monthly part", "name a backup beside the folder of parts")
+    manifest = msgspec.json.decode(data, type=kind)
     for name in map(_unspelled, (*manifest.folders, *manifest.files)):
         if "\0" in name or {"", ".", ".."} & set(name.split("/")):
             raise BackupDamaged(file, f"{name[:200]!r} is outside the market's folder")
@@ -210,7 +311,17 @@ def _unspelled(name: str) -> str:
     return os.fsdecode(unquote_to_bytes(name))
 
 
-def _member(path: Path) -> ArchivedFile:
+@contextmanager
+def _new_file(path: Path) -> Iterator[IO[bytes]]:
+    files.write_new(path, b"", mode=files.PRIVATE)
+    with path.open("wb") as file:
+        yield file
+        file.flush()
+        os.fsync(file.fileno())
+
+
+def describe_file(path: Path) -> ArchivedFile:
+    """Return a file's size and SHA-256."""
     with path.open("rb") as content:
         return ArchivedFile(path.stat().st_size, hashlib.file_digest(content, "sha256").hexdigest())
 

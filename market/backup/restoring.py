@@ -193,7 +193,9 @@ def _clear_up(folder: Path) -> None:
 
 
 def _make_durable(folder: Path) -> None:
-    for path in (*folder.rglob("*"), folder):
+    # `rglob` would remember each path, and a large market has millions.
+    walked = os.walk(folder, topdown=False)
+    for path in (Path(place, name) for place, _, names in walked for name in (*names, ".")):
         descriptor = os.open(path, os.O_RDONLY)
         try:
             os.fsync(descriptor)

@@ -6,14 +6,12 @@ ahead as it is after a crash, from which every duty goes on.
 """
 
 import hashlib
+import math
 import os
-import re
 import shutil
 import socket
-import stat
 import time
-from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -21,84 +19,41 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from identity import files
-from market.backup import archive, databases, encryption
-from market.backup.archive import BackupError, MarketDescription
+from market.backup import archive, databases, encryption, listing
+from market.backup.archive import ENCRYPTED_SUFFIX, SUFFIX, BackupError, Manifest, MarketDescription, Part
+from market.backup.listing import OF_RESIDENTS, Listing
+from market.backup.part_store import PartStore, Tell
+from market.backup.parts import MonthlyParts
 from market.backup.verifying import height_of, problems_of
-from market.billing.index import INDEX
 from market.billing.invoicing.numbering import last_number
-from market.data.tables.table import MAX_BYTES
 from market.service import contents
-from market.town.folder import PAIRING, Town
-from market.town.last_backup import LAST_BACKUP, note_backup
-from market.town.readings.inbox import UNFINISHED
+from market.town.folder import Town
+from market.town.last_backup import note_backup
 from network.private.files import PayloadFiles
 from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.moved import has_moved
 from network.state.errors import StorageDamaged, StorageFull
 from wattloom.errors import WattloomError
 
-SUFFIX, ENCRYPTED_SUFFIX = ".tar.gz", ".tar.gz.age"
-
 PLAIN_COPY: Final = "backup.new"
-"""The subfolder of the market in which an encrypted backup is assembled.
+"""The subfolder of the market in which a backup is assembled if it is encrypted or has monthly parts.
 
-This keeps unencrypted data away from the backup's destination.
-"""
-
-LEFT_OUT: Final = re.compile(
-    rf"(run|health-[^/]*|ledger/data|meters/[^/]*\.counter|{re.escape(LAST_BACKUP)}|lost\+found)"
-    rf"|{re.escape(INDEX)}"
-    r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-purge|db-journal|db\.format-.*)"
-)
-"""Files that belong to a running process, or are copied in another way. The index of invoices is built anew.
-
-A copy from before a migration is left out too: it may hold homes that were erased since. So are meters'
-rollback counters, by whose absence a restored meter knows that its one-time keys may have been used.
-"""
-
-COUPLED: Final = re.compile(
-    r"(keys|inventory|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml|png|jpe?g)|last-invoices\.json",
-    re.DOTALL,
-)
-"""Files that must be consistent with the databases."""
-
-OF_RESIDENTS: Final = re.compile(rf"keys/[^/]+/({re.escape(PAIRING)}|[^/]+\.der)")
-"""Files that a resident can change at any rate through the portal.
-
-They are copied last, and the backup does not wait for them to stop changing.
+This keeps unencrypted data away from the backup's destination, which may also be unable to hold links.
 """
 
 TIMEOUT_S, LOOK_AGAIN_S = 900, 0.25
-"""Timeout and polling interval of the wait for files to stop changing, s."""
+"""Timeout and polling interval of the wait for files to stop changing, s.
 
-BEING_WRITTEN_S: Final = 5
-"""An empty key or invoice file younger than this is still being written, s."""
-
-DEEPEST_INBOX: Final = 100
-"""Levels of folders that are copied from the inbox; a thousand would exhaust Python's stack."""
-
-LONGEST_INBOX_BYTES: Final = 1_000
-"""Maximum length of a path that is copied from the inbox.
-
-The path must still fit below the folder of a copy or a restore.
+The time for the first two copies does not count, because it grows with the market.
 """
-
-OF_HOMES: Final = re.compile("readings/(homes/[^/]+|refused)/")
-"""The folders that a home can fill. A backup copies at most the size limit of one meter file from each."""
-
-MAX_HOME_ENTRIES: Final = 1_000
-"""Maximum number of files and folders that are copied from one home's inbox."""
-
-Tell = Callable[[str], None]
-Listing = dict[str, tuple[int, int, int] | None]
-"""By name: a file's inode, size in bytes and time of change in nanoseconds; None for a folder."""
 
 
 class BackupResult(NamedTuple):
     """A new backup; `problems` lists damage that the market already had.
 
     `left_out` names each entry of the inbox that is not copied, with the reason. `warnings` names each
-    lost file that can be generated again, with the command.
+    lost file that can be generated again, with the command. `parts` are the monthly parts that the backup
+    uses, and `new_parts` those that it has written.
     """
 
     file: Path
@@ -106,14 +61,22 @@ class BackupResult(NamedTuple):
     problems: list[str]
     left_out: Sequence[str] = ()
     warnings: Sequence[str] = ()
+    parts: Sequence[Part] = ()
+    new_parts: Sequence[Part] = ()
 
 
 def back_up(
-    town: Town, to: Path, *, encrypt_to: Sequence[str] = (), tell: Tell = lambda _: None
+    town: Town,
+    to: Path,
+    *,
+    encrypt_to: Sequence[str] = (),
+    monthly_parts: bool = False,
+    tell: Tell = lambda _: None,
 ) -> BackupResult:
     """Write a backup atomically, to the new file `to` or under a generated name in the folder `to`.
 
-    With `encrypt_to`, only the private keys of these public keys open it.
+    With `encrypt_to`, only the private keys of these public keys open it. With `monthly_parts`, invoices and
+    meter files are stored in a folder beside it, where later backups reuse them.
 
     Raises
     ------
@@ -121,15 +84,18 @@ def back_up(
     """
     encryption.require_public_keys(encrypt_to)
     folder = _folder_of(town, to, ENCRYPTED_SUFFIX if encrypt_to else SUFFIX)
+    store = PartStore(folder, _market_id(town))
+    is_assembled_here = bool(encrypt_to) or monthly_parts
     with (
         _alone(town, tell),
+        store.locked(create=monthly_parts),
         _scratch(folder.resolve() / _unfinished(town)) as scratch,
-        _scratch(town.path.resolve() / PLAIN_COPY) if encrypt_to else nullcontext(scratch) as plain,
+        _scratch(town.path.resolve() / PLAIN_COPY) if is_assembled_here else nullcontext(scratch) as plain,
     ):
         copy, packed = plain / "town", scratch / "packed"
         copy.mkdir(mode=0o700)
-        tell("files and databases are copied")
-        made_at_s = _copy_at_one_moment(town, copy, left_out := set[str]())
+        months = MonthlyParts(town.path, store, plain, scratch, encrypt_to, tell) if monthly_parts else None
+        made_at_s = _copy_at_one_moment(town, copy, left_out := set[str](), months, tell)
         tell("the ledger is copied")
         problems: list[str] = []
         try:
@@ -137,29 +103,30 @@ def back_up(
         except (LedgerFolderError, StorageDamaged) as damage:  # the rest of the market is still worth saving
             problems.append(str(damage))
         tell("the copy is checked")
-        facts = _facts_of(town, copy, made_at_s)
-        warnings: list[str] = []
-        problems += problems_of(copy, note=partial(contents.note_faults, town), warn=warnings.append)
+        facts = _facts_of(town, copy, made_at_s, months.last_invoice if months else 0)
+        warnings = list(months.warnings) if months else []
+        problems += _problems_of(town, copy, months, warnings.append)
         tell("the copy is packed")
-        archive.pack(copy, facts, plain / "packed")
-        if encrypt_to:
-            tell("the copy is encrypted")
-            _encrypt(plain / "packed", packed, encrypt_to)
+        parts = months.parts if months else []
+        manifest = Manifest.of(copy, facts, parts)
+        archive.pack(copy, manifest, packed, encrypt_to=encrypt_to, warn=warnings.append)
         file = (
             _free_name(folder, facts, _encrypted_end(facts) if encrypt_to else SUFFIX) if to.is_dir() else to
         )
         _require_new(file)
+        new_parts = months.move_to_store() if months else []
+        store.note_use(packed, parts, checked=months.checked if months else ())
         packed.rename(file)
         files.sync_folder(folder)
         if not problems:
             note_backup(town, made_at_s=made_at_s, last_invoice=facts.last_invoice)
-    return BackupResult(file, facts, problems, sorted(left_out), warnings)
+    return BackupResult(file, facts, problems, sorted(left_out), warnings, parts, new_parts)
 
 
-def prune(newest: BackupResult, keep: int) -> list[Path]:
+def prune(newest: BackupResult, keep: int, *, warn: Tell = lambda _: None) -> list[Path]:
     """Keep a market's `keep` newest backups in the folder of `newest`; delete and return the others.
 
-    Only files with automatic names count.
+    Only files with automatic names count. Monthly parts are deleted once no backup in the folder uses them.
     """
     folder, timed = newest.file.parent, f"{newest.facts.organisation}-????????T??????Z"
     own = [file for file in folder.glob(timed + _encrypted_end(newest.facts)) if file != newest.file]
@@ -167,9 +134,11 @@ def prune(newest: BackupResult, keep: int) -> list[Path]:
         with suppress(WattloomError, OSError):  # an unreadable file may not be our backup
             if file != newest.file and archive.read_manifest(file).facts.market == newest.facts.market:
                 own.append(file)
-    old = sorted(own, reverse=True)[keep - 1 :]
+    own.sort(reverse=True)
+    old = own[keep - 1 :]
     for file in old:
         file.unlink()
+    PartStore(folder, newest.facts.market).delete_unused([newest.file, *own[: keep - 1]], warn)
     return old
 
 
@@ -213,15 +182,6 @@ def _folder_of(town: Town, to: Path, suffix: str) -> Path:
 def _require_new(file: Path) -> None:
     if os.path.lexists(file):
         raise BackupError(f"--to {file}: exists, and nothing is overwritten; name a new file, or a folder")
-
-
-def _encrypt(plain: Path, out: Path, public_keys: Sequence[str]) -> None:
-    archive.require_room(out.parent, plain.stat().st_size)
-    files.write_new(out, b"", mode=files.PRIVATE)
-    with plain.open("rb") as source, out.open("wb") as file:
-        encryption.encrypt(source, file, public_keys)
-        file.flush()
-        os.fsync(file.fileno())
 
 
 def _encrypted_end(facts: MarketDescription) -> str:
@@ -269,140 +229,69 @@ def _scratch(path: Path) -> Iterator[Path]:
         shutil.rmtree(path, ignore_errors=True)
 
 
-def _copy_at_one_moment(town: Town, copy: Path, left_out: set[str]) -> int:
+def _copy_at_one_moment(
+    town: Town, copy: Path, left_out: set[str], months: MonthlyParts | None, tell: Tell
+) -> int:
     """Copy files and databases consistently; return the time of the snapshot, Unix seconds."""
     own = [databases.file_of(url) for url in databases.urls_of(town).values()]
     apart = {file for file in own if file is not None}
     apart |= {town.path.resolve() / f"{name}.db" for name in databases.MIGRATIONS}
-    listed = _list(town.path, apart, left_out)
+    list_files = partial(listing.list_files, town.path, left_out, apart=apart)
+    if months:
+        list_files = partial(list_files, skips=months.holds)
+    listed = list_files()
     stores = (*apart, town.ledger().data_path / "data.mdb")
-    size = sum(each[1] for each in listed.values() if each) + sum(map(_used_bytes, stores))
+    size = listing.size_of(listed) + sum(map(_used_bytes, stores))
     archive.require_room(copy, 2 * size)  # the copy, and the archive
     copied: Listing = {}
-    until_s = time.monotonic() + TIMEOUT_S
+    attempts, until_s = 0, math.inf
     while time.monotonic() < until_s:
-        _bring_up_to_date(town.path, copy, listed, copied)
+        if months:
+            months.store_changed(left_out)
+        tell("files and databases are copied")
+        listing.bring_up_to_date(town.path, copy, listed, copied)
         with databases.snapshots(town) as snapshots:
             at_s = int(time.time())
-            listed = _list(town.path, apart, left_out)
-            if _coupled(listed) == _coupled(copied) and not _is_being_written(listed):
+            listed = list_files()
+            is_still = listing.coupled(listed) == listing.coupled(copied)
+            is_still = is_still and not listing.is_being_written(listed)
+            if is_still and (months is None or months.are_unchanged(left_out)):
                 others = {name: it for name, it in copied.items() if not OF_RESIDENTS.fullmatch(name)}
                 newest = {name: it for name, it in listed.items() if OF_RESIDENTS.fullmatch(name)}
-                _bring_up_to_date(town.path, copy, others | newest, copied)
+                listing.bring_up_to_date(town.path, copy, others | newest, copied)
                 for snapshot in snapshots:
                     snapshot.copy_to(copy)
                 return at_s
+        attempts += 1
+        if attempts == 2:
+            until_s = time.monotonic() + TIMEOUT_S
         time.sleep(LOOK_AGAIN_S)
     raise BackupError(
         f"{town.path}: its files did not stop changing for {TIMEOUT_S // 60} minutes; try again"
     )
 
 
+def _problems_of(town: Town, copy: Path, months: MonthlyParts | None, warn: Tell) -> list[str]:
+    """Check the copy, and tell the health checks which files have faults."""
+    if months is None:
+        return problems_of(copy, note=partial(contents.note_faults, town), warn=warn)
+
+    def note(names: Iterable[str]) -> None:
+        faulty = list(names)
+        contents.note_faults(town, faulty)
+        months.note_check(faulty)
+
+    with months.linked_into(copy):
+        return problems_of(copy, note=note, warn=warn, skips=months.is_checked)
+
+
+def _market_id(town: Town) -> str:
+    return town.secret_of("backup")[:16]
+
+
 def _used_bytes(file: Path) -> int:
     """Return a file's disk usage; a ledger's file is sparse."""
     return file.stat().st_blocks * 512 if file.exists() else 0
-
-
-def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
-    """List the entries to copy, parents first. Symbolic links are followed, because keys may be elsewhere.
-
-    Other parties write into the inbox. An entry there that cannot be read or exceeds a limit is added to
-    `left_out`.
-    """
-    found: Listing = {}
-    entries = Counter[str]()
-    used_bytes = Counter[str]()
-    skipped = {f"{file}{log}" for file in apart for log in ("", "-wal", "-shm", "-purge")}
-
-    def walk(folder: str, prefix: str, above: tuple[tuple[int, int], ...]) -> None:
-        for entry in sorted(os.scandir(folder), key=lambda each: each.name):
-            name = prefix + entry.name
-            if LEFT_OUT.fullmatch(name) or entry.path in skipped:
-                continue
-            own = match[0] if (match := OF_HOMES.match(name)) else ""
-            entries[own] += 1
-            if own.startswith("readings/homes/") and entries[own] > MAX_HOME_ENTRIES:
-                left_out.add(f"{own}: all beyond its first {MAX_HOME_ENTRIES} entries")
-                return
-            if name.startswith("readings/") and (reason := _why_left_out(entry.path, name, used_bytes[own])):
-                left_out.add(f"{name}: {reason}")
-                continue
-            with suppress(FileNotFoundError):  # it has gone meanwhile
-                status = entry.stat()
-                if stat.S_ISREG(status.st_mode):
-                    found[name] = status.st_ino, status.st_size, status.st_mtime_ns
-                    used_bytes[own] += status.st_size if own else 0
-                elif stat.S_ISDIR(status.st_mode) and (place := (status.st_dev, status.st_ino)) not in above:
-                    found[name] = None
-                    walk(entry.path, f"{name}/", (*above, place))
-
-    walk(str(root.resolve()), "", ((root.stat().st_dev, root.stat().st_ino),))
-    return found
-
-
-def _why_left_out(path: str, name: str, used_bytes: int) -> str:
-    if name.count("/") >= DEEPEST_INBOX or len(os.fsencode(name)) > LONGEST_INBOX_BYTES:
-        return "lies too deep"
-    try:
-        if re.match("readings/homes/[^/]+/", name) and Path(path).is_symlink():
-            return "is a home's link"  # a link could point anywhere, or lead to an endless tree of folders
-        status = Path(path).stat()
-    except OSError as fault:
-        return "" if isinstance(fault, FileNotFoundError) else str(fault.strerror)
-    is_folder = stat.S_ISDIR(status.st_mode)
-    if not is_folder and used_bytes + status.st_size > MAX_BYTES:
-        return "its folder holds too much" if used_bytes else "is larger than a meter file may be"
-    return "" if os.access(path, os.R_OK | os.X_OK if is_folder else os.R_OK) else "Permission denied"
-
-
-def _bring_up_to_date(root: Path, copy: Path, listed: Listing, copied: Listing) -> None:
-    """Copy changed files and remove deleted ones; `copied` is the listing of the copy."""
-    for name in reversed([name for name in copied if listed.get(name, ()) != copied[name]]):
-        if copied.pop(name) is None:
-            shutil.rmtree(copy / name, ignore_errors=True)
-        else:
-            (copy / name).unlink(missing_ok=True)
-    for name, status in listed.items():
-        if name in copied:
-            continue
-        try:
-            if status is None:
-                (copy / name).mkdir(mode=0o700)
-            elif name.endswith(".db") and not COUPLED.fullmatch(name):
-                databases.copy_sqlite(root / name, copy / name)
-            else:
-                (copy / name).touch(mode=files.PRIVATE)
-                shutil.copyfile(root / name, copy / name)
-                os.utime(copy / name, ns=(status[2], status[2]))
-        except FileNotFoundError:  # the next listing lacks it
-            (copy / name).unlink(missing_ok=True)
-        else:
-            copied[name] = status
-
-
-def _coupled(listing: Listing) -> Listing:
-    """Return the entries that must not change during the copy.
-
-    An upload or a home's file may keep growing, even after it is moved. So only the names of moved files are
-    compared: a new name shows that a file was imported.
-    """
-    return {
-        name: None if name.startswith(("readings/done/", "readings/refused/")) else status
-        for name, status in listing.items()
-        if COUPLED.fullmatch(name)
-        and not name.startswith("readings/homes/")
-        and not OF_RESIDENTS.fullmatch(name)
-        and not (name.startswith("readings/") and name.endswith(UNFINISHED))
-    }
-
-
-def _is_being_written(listing: Listing) -> bool:
-    now_ns = time.time_ns()
-    return any(
-        status is not None and status[1] == 0 and abs(now_ns - status[2]) < BEING_WRITTEN_S * 10**9
-        for name, status in listing.items()
-        if name.startswith(("keys/", "invoices/"))
-    )
 
 
 def _copy_ledger(town: Town, copy: Path) -> None:
@@ -420,7 +309,7 @@ def _copy_ledger(town: Town, copy: Path) -> None:
         payloads.copy_to(PayloadFiles(LedgerFolder(copy / "ledger").payloads_path), payload_id)
 
 
-def _facts_of(town: Town, copy: Path, made_at_s: int) -> MarketDescription:
+def _facts_of(town: Town, copy: Path, made_at_s: int, last_in_parts: int) -> MarketDescription:
     is_solo = not town.settings.ledger.gateways
     if is_solo:
         ledger = LedgerFolder(copy / "ledger")
@@ -434,7 +323,7 @@ def _facts_of(town: Town, copy: Path, made_at_s: int) -> MarketDescription:
             genesis_hash, height = "", 0  # the service has not yet run on the network
     return MarketDescription(
         organisation=town.settings.organisation,
-        market=town.secret_of("backup")[:16],
+        market=_market_id(town),
         made_at_s=made_at_s,
         host=socket.gethostname(),
         folder=os.fsencode(town.path.resolve()).decode(errors="replace"),
@@ -442,5 +331,5 @@ def _facts_of(town: Town, copy: Path, made_at_s: int) -> MarketDescription:
         genesis_hash=genesis_hash,
         height=height,
         homes=len(databases.ask(copy / "records.db", "SELECT home FROM households")),
-        last_invoice=last_number(copy / "invoices"),
+        last_invoice=max(last_number(copy / "invoices"), last_in_parts),
     )

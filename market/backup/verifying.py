@@ -63,11 +63,13 @@ def problems_of(
     *,
     note: Callable[[Iterable[str]], None] = lambda _: None,
     warn: Callable[[str], None] = lambda _: None,
+    skips: Callable[[Path], bool] = lambda _: False,
 ) -> list[str]:
     """Return the problems of an unpacked backup; only the databases in the folder are opened.
 
     `note` is called with the names of the faulty files. A file that can be generated again does not count as
-    a problem. Instead, `warn` is called with a sentence that says how to generate it.
+    a problem. Instead, `warn` is called with a sentence that says how to generate it. `skips` tells
+    whether an earlier check has found a file to be sound.
     """
     found = []
     checks = _check_databases, _check_keys, _check_ledger, _check_settings, _check_invoices
@@ -78,8 +80,8 @@ def problems_of(
             found.append(str(error))
     # If the market cannot be opened, the checks above have already reported that.
     with suppress(WattloomError):
-        faults = all_faults(Town(folder))
-        pdfs = pdf_faults(Town(folder))
+        faults = all_faults(Town(folder), skips)
+        pdfs = pdf_faults(Town(folder), skips)
         note(faults | pdfs)
         found += faults.values()
         for sentence in _shortened(pdfs.values(), folder):

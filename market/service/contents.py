@@ -1,8 +1,8 @@
 """The kinds of file in a market's folder, and how health checks and backups verify each kind.
 
-A backup reads every file. The health checks run often, so they read only the newest files of each kind and
-the files in which the last backup found a fault. Files that the market generates again, such as those in
-`run/`, are not listed.
+A backup reads every file, except the invoices of the monthly parts that it reuses. The health checks run
+often, so they read only the newest files of each kind and the files in which the last backup found a fault.
+Files that the market generates again, such as those in `run/`, are not listed.
 """
 
 import heapq
@@ -186,14 +186,15 @@ INVOICE_PDFS: Final = Kind("invoices/issued", r"\d+\.json", _invoice_pdf)
 """Separate from `KINDS`, because a missing PDF can be generated again and so is not a loss of data."""
 
 
-def all_faults(town: Town) -> dict[str, str]:
+def all_faults(town: Town, skips: Callable[[Path], bool] = lambda _: False) -> dict[str, str]:
     """Read the files of `KINDS`; return each fault with its remedy, by the name of the file that shows it."""
-    return _faults(town, inventory.FOLDERS, ((kind, file) for kind in KINDS for file in _files(town, kind)))
+    chosen = ((kind, file) for kind in KINDS for file in _files(town, kind) if not skips(file))
+    return _faults(town, inventory.FOLDERS, chosen)
 
 
-def pdf_faults(town: Town) -> dict[str, str]:
+def pdf_faults(town: Town, skips: Callable[[Path], bool] = lambda _: False) -> dict[str, str]:
     """Return the invoices' PDFs that are lost or cut off, in the form of `all_faults`."""
-    return _faults(town, (), ((INVOICE_PDFS, file) for file in _files(town, INVOICE_PDFS)))
+    return _faults(town, (), ((INVOICE_PDFS, file) for file in _files(town, INVOICE_PDFS) if not skips(file)))
 
 
 def polled_faults(town: Town) -> dict[str, str]:

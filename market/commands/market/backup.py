@@ -62,23 +62,39 @@ def backup(
             "for several. Default: the backup is not encrypted.",
         ),
     ] = None,
+    monthly_parts: Annotated[
+        bool,
+        typer.Option(
+            "--monthly-parts",
+            help="Store each month's invoices and meter files once, in a folder beside the backup, where "
+            "later backups reuse them. Always copy that folder with the backup. Default: one file.",
+        ),
+    ] = False,
 ) -> None:
-    """Write the whole market into one file, also while it runs.
+    """Write a backup of the whole market, also while it runs.
 
     The file holds private keys and all homes' data, so give --encrypt-to. The exit code is 1 if a part of
     the market was damaged already; the file is kept all the same. An invoice's PDF can be generated again,
     so its loss only gives a warning.
     """
-    from market.backup import taking
+    from market.backup import archive, taking
 
     if keep is not None and not to.is_dir():
         fail(f"--keep: needs a folder, and --to {to} is none; make it first")
     town = Town(folder)
     with show_progress() as shown:
-        taken = taking.back_up(town, to, encrypt_to=encrypt_to or (), tell=shown.show)
-    deleted = [] if keep is None or taken.problems else taking.prune(taken, keep)
+        taken = taking.back_up(
+            town, to, encrypt_to=encrypt_to or (), monthly_parts=monthly_parts, tell=shown.show
+        )
+    deleted = [] if keep is None or taken.problems else taking.prune(taken, keep, warn=warn)
     facts = {"file": str(taken.file), "bytes": taken.file.stat().st_size, **_shown(taken.facts)}
+    if monthly_parts:
+        facts["parts"] = len(taken.parts)
+        facts["new_parts"] = len(taken.new_parts)
+        facts["new_part_bytes"] = sum(part.size for part in taken.new_parts)
     show_facts(facts | {"deleted": len(deleted)}, as_json=as_json)
+    if taken.parts:
+        tell(f"it needs {archive.parts_folder(taken.file.parent, taken.facts.market)}: always copy both")
     if encrypt_to:
         tell("it is encrypted: keep it on another machine, and its private key in a third place")
     else:

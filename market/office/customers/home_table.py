@@ -24,7 +24,8 @@ from market.office.customers.damage import as_seen, damage_of, doubts_of_cells
 from market.office.customers.member_cells import OF_NEW_MEMBERS
 from market.office.customers.member_list import as_own_table
 
-MAX_ROWS: Final = 20_000
+MAX_ROWS: Final = 100_000
+"""Enough for 30,000 homes with three rows each: for former tenants, or for several metering points."""
 
 MAX_NAMED_COLUMNS: Final = 200
 """Number of ignored columns that get a warning each; the others share one."""

@@ -14,7 +14,7 @@ from datetime import date
 
 import pytest
 
-from market.backup import archive, databases, taking
+from market.backup import archive, databases, listing, taking
 from market.backup.archive import BackupDamaged, BackupError
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
@@ -110,8 +110,8 @@ def test_an_archive_that_differs_from_its_manifest_is_refused(lost, tmp_path, ch
 
 
 def test_a_backup_of_a_later_release_is_refused(lost, tmp_path):
-    file = repacked(lost.after, tmp_path / "later.tar.gz", lambda members: with_manifest(members, format=2))
-    with pytest.raises(FormatRefused, match="format 2"):
+    file = repacked(lost.after, tmp_path / "later.tar.gz", lambda members: with_manifest(members, format=3))
+    with pytest.raises(FormatRefused, match="format 3"):
         verify(file)
 
 
@@ -240,7 +240,7 @@ def test_an_entry_of_the_inbox_that_cannot_be_read_prevents_no_backup(tmp_path):
 
 
 def test_no_name_size_or_number_of_a_homes_files_prevents_a_whole_backup(tmp_path, monkeypatch):
-    monkeypatch.setattr(taking, "MAX_HOME_ENTRIES", 20, raising=False)
+    monkeypatch.setattr(listing, "MAX_HOME_ENTRIES", 20)
     town = june_town(tmp_path / "town")
     for name in ("homes/ann/a\n.db", "homes/ann/" + f"{'x' * 250}/" * 4 + "a", "done/a", "refused/a"):
         (town.inbox / name).parent.mkdir(parents=True, exist_ok=True)
@@ -265,7 +265,7 @@ def test_no_name_size_or_number_of_a_homes_files_prevents_a_whole_backup(tmp_pat
 
 
 def test_a_homes_files_and_refused_ones_get_only_so_much_room(tmp_path, monkeypatch):
-    monkeypatch.setattr(taking, "MAX_BYTES", 10, raising=False)
+    monkeypatch.setattr(listing, "MAX_BYTES", 10)
     town = june_town(tmp_path / "town")
     for folder in ("done", "homes/ann", "homes/bob", "refused"):
         (town.inbox / folder).mkdir(parents=True)

@@ -1,0 +1,236 @@
+"""Monthly parts are stored once, deleted only when no backup uses them, and restored with their backup."""
+
+import os
+import shutil
+import tarfile
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from market.backup import archive, databases, encryption, listing, taking
+from market.backup.archive import BackupDamaged, BackupError
+from market.backup.taking import back_up, prune
+from market.backup.verifying import verify
+from market.service import contents
+from tests.market.backup.towns import restored
+from tests.releases.shell import ask, attempt
+
+
+@pytest.fixture
+def town(lost, tmp_path):
+    """A market with June's invoices, and with a meter file from each of two earlier months."""
+    town, _ = restored(lost.after, tmp_path / "town", last_invoice=2)
+    shutil.rmtree(town.inbox / "done")
+    for month in (4, 5):
+        add_meter_file(town, f"{month}.csv", month)
+    return town
+
+
+@pytest.fixture
+def backups(tmp_path):
+    (tmp_path / "backups").mkdir()
+    return tmp_path / "backups"
+
+
+def add_meter_file(town, name, month):
+    file = town.inbox / "done" / name
+    file.parent.mkdir(exist_ok=True)
+    file.write_text(f"readings of {name!a}")
+    at_s = datetime(2024, month, 15, tzinfo=UTC).timestamp()
+    os.utime(file, (at_s, at_s))
+    return file
+
+
+def labels(parts):
+    return sorted(part.name.rsplit("-", 2)[0] for part in parts)
+
+
+def stored(backups):
+    return {file.name for file in backups.glob("parts-*/*.tar.gz*")}
+
+
+def names(*taken):
+    return {part.name for each in taken for part in each.parts}
+
+
+def file_of(taken, label):
+    [file] = taken.file.parent.glob(f"parts-*/{label}-*")
+    return file
+
+
+def unpacked(file, folder, key=None):
+    """Return the invoices and meter files of a backup with their contents; None for a folder."""
+    folder.mkdir()
+    archive.unpack(file, folder, key=key)
+    paths = (*folder.glob("invoices/**/*"), *folder.glob("readings/**/*"))
+    return {str(path.relative_to(folder)): path.read_bytes() if path.is_file() else None for path in paths}
+
+
+def test_a_backup_in_parts_has_the_same_files_as_a_backup_in_one_file(town, backups, tmp_path):
+    (town.invoices / "mail").mkdir(exist_ok=True)
+    (town.invoices / "mail" / "invoice-1.json").write_text("{}")
+    (town.invoices / "of a later release" / "deeper").mkdir(parents=True)
+    (town.invoices / "of a later release" / "deeper" / "note").write_text("kept")
+    add_meter_file(town, os.fsdecode(b"Z\xe4hler.csv"), 5)
+    whole = back_up(town, tmp_path / "whole.tar.gz")
+    parted = back_up(town, backups, monthly_parts=True)
+    assert parted.problems == []
+    assert parted.facts.last_invoice == 2
+    assert unpacked(parted.file, tmp_path / "a") == unpacked(whole.file, tmp_path / "b")
+
+
+def test_the_main_file_lists_no_invoice_bank_file_or_meter_file(town, backups):
+    manifest = archive.read_manifest(back_up(town, backups, monthly_parts=True).file)
+    of_folders = [name for name in manifest.files if name.startswith(("invoices/", "readings/"))]
+    assert [name for name in of_folders if name.count("/") > 1] == []
+
+
+def test_without_the_option_a_backup_is_one_file_that_earlier_releases_read(town, backups):
+    taken = back_up(town, backups)
+    assert list(backups.iterdir()) == [taken.file]
+    with tarfile.open(taken.file) as packed:
+        manifest = packed.extractfile("manifest.json").read()
+    assert manifest.startswith(b'{"format":1,')
+    assert b'"parts"' not in manifest
+
+
+def test_a_restored_market_goes_on_with_the_next_invoice_number(town, backups, tmp_path):
+    told = ask("market backup --monthly-parts --to", backups, town.path)
+    assert told["new_parts"] == told["parts"] == len(stored(backups))
+    _, outcome = restored(Path(told["file"]), tmp_path / "new", last_invoice=2)
+    assert outcome.invoices.next_number == 3
+    assert not [note for note in outcome.notes if "damaged" in note]
+
+
+def test_only_a_month_whose_files_have_changed_is_stored_again(town, backups):
+    back_up(town, backups, monthly_parts=True)
+    assert back_up(town, backups, monthly_parts=True).new_parts == []
+    add_meter_file(town, "later.csv", 5)
+    assert labels(back_up(town, backups, monthly_parts=True).new_parts) == ["readings-2024-05"]
+
+
+def test_a_change_that_keeps_size_and_time_is_stored(town, backups, tmp_path):
+    back_up(town, backups, monthly_parts=True)
+    [table] = town.invoices.glob("*/ann-1.csv")
+    before = table.stat()
+    table.write_bytes(table.read_bytes().replace(b"0", b"1"))
+    os.utime(table, ns=(before.st_atime_ns, before.st_mtime_ns))
+    found = unpacked(back_up(town, backups, monthly_parts=True).file, tmp_path / "copy")
+    assert found["invoices/2024-06/ann-1.csv"] == table.read_bytes()
+
+
+def test_all_months_are_stored_again_for_another_key(town, backups, tmp_path):
+    old, new = (encryption.make_key(tmp_path / name) for name in ("old.key", "new.key"))
+    back_up(town, backups, monthly_parts=True)
+    back_up(town, backups, monthly_parts=True, encrypt_to=[old])
+    assert back_up(town, backups, monthly_parts=True, encrypt_to=[old]).new_parts == []
+    taken = back_up(town, backups, monthly_parts=True, encrypt_to=[new])
+    assert taken.new_parts == taken.parts
+    assert all(encryption.is_encrypted(next(backups.glob(f"*/{name}"))) for name in names(taken))
+    assert verify(taken.file, key=tmp_path / "new.key").last_invoice == 2
+
+
+def test_keep_deletes_only_the_parts_that_no_backup_uses_and_needs_no_private_key(town, backups, tmp_path):
+    public = encryption.make_key(tmp_path / "backup.key")
+    taken = []
+    for day in range(4):
+        add_meter_file(town, f"day-{day}.csv", 5)
+        taken.append(back_up(town, backups, monthly_parts=True, encrypt_to=[public]))
+    renamed = taken[0].file.rename(backups / "before the upgrade")
+    assert prune(taken[3], 2) == [taken[1].file]
+    assert stored(backups) == names(taken[0], taken[2], taken[3])
+    assert verify(renamed, key=tmp_path / "backup.key").homes == 2
+
+
+def test_keep_leaves_another_markets_parts_alone(town, backups):
+    other = backups / "parts-00000000" / f"invoices-2024-06-{'0' * 16}-{'0' * 16}.tar.gz"
+    other.parent.mkdir()
+    other.touch()
+    prune(back_up(town, backups, monthly_parts=True), 1)
+    assert other.exists()
+
+
+def test_no_part_is_deleted_while_a_kept_backup_has_lost_its_list(town, backups):
+    first = back_up(town, backups, monthly_parts=True)
+    next(backups.glob("*/used-by-*")).unlink()
+    add_meter_file(town, "later.csv", 5)
+    second = back_up(town, backups, monthly_parts=True)
+    warnings = []
+    prune(second, 2, warn=warnings.append)
+    assert stored(backups) == names(first, second)
+    assert first.file.name in warnings[0]
+
+
+def test_each_missing_or_damaged_part_is_named_before_anything_is_unpacked(town, backups, tmp_path):
+    taken = back_up(town, backups, monthly_parts=True)
+    missing, damaged = file_of(taken, "readings-2024-04"), file_of(taken, "invoices-2024-06")
+    missing.unlink()
+    damaged.write_bytes(damaged.read_bytes()[:-1] + b"!")
+    (tmp_path / "copy").mkdir()
+    with pytest.raises(BackupDamaged) as refusal:
+        archive.unpack(taken.file, tmp_path / "copy")
+    assert f"{missing} is missing" in str(refusal.value)
+    assert f"{damaged} is damaged" in str(refusal.value)
+    assert list((tmp_path / "copy").iterdir()) == []
+
+
+def test_a_backup_without_its_folder_and_a_part_alone_are_refused(town, backups, tmp_path):
+    taken = back_up(town, backups, monthly_parts=True)
+    alone = shutil.copy(taken.file, tmp_path)
+    assert "monthly parts" in " ".join(attempt("market verify-backup", alone).output.split())
+    with pytest.raises(BackupDamaged, match="it is one monthly part"):
+        verify(file_of(taken, "invoices-2024-06"))
+
+
+def test_a_damaged_part_is_not_reused(town, backups):
+    damaged = file_of(back_up(town, backups, monthly_parts=True), "invoices-2024-06")
+    damaged.write_bytes(b"rotten")
+    taken = back_up(town, backups, monthly_parts=True)
+    assert damaged.name in taken.warnings[0]
+    assert verify(taken.file).last_invoice == 2
+
+
+@pytest.mark.parametrize("lost_files", ["*/ann-1.csv", "*/ann-1.*", "issued/1.json"])
+def test_each_backup_reports_an_invoice_that_is_damaged_after_its_month_was_stored(town, backups, lost_files):
+    assert back_up(town, backups, monthly_parts=True).problems == []
+    for file in list(town.invoices.glob(lost_files)):
+        file.unlink()
+    assert back_up(town, backups, monthly_parts=True).problems != []
+    assert back_up(town, backups, monthly_parts=True).problems != []
+
+
+def test_the_invoices_of_a_sound_part_are_not_read_again(town, backups, monkeypatch):
+    back_up(town, backups, monthly_parts=True)
+    monkeypatch.setattr(contents, "_pdf_of", lambda *_: pytest.fail("an invoice was read"))
+    assert back_up(town, backups, monthly_parts=True).problems == []
+
+
+def test_a_file_that_arrives_during_the_copy_is_in_the_backup(town, backups, tmp_path, monkeypatch):
+    snapshots = databases.snapshots
+
+    def after_an_import(town):
+        if not (town.inbox / "done" / "late.csv").exists():
+            add_meter_file(town, "late.csv", 5)
+        return snapshots(town)
+
+    monkeypatch.setattr(databases, "snapshots", after_an_import)
+    monkeypatch.setattr(taking, "LOOK_AGAIN_S", 0)
+    monkeypatch.setattr(taking, "TIMEOUT_S", 0)  # the first copy of a large market takes longer than this
+    taken = back_up(town, backups, monthly_parts=True)
+    assert "readings/done/late.csv" in unpacked(taken.file, tmp_path / "copy")
+    assert stored(backups) == names(taken)
+
+
+def test_a_backup_that_fails_leaves_no_part(town, backups, monkeypatch):
+    monkeypatch.setattr(listing, "is_being_written", lambda _: True)
+    monkeypatch.setattr(taking, "TIMEOUT_S", 0)
+    with pytest.raises(BackupError, match="did not stop changing"):
+        back_up(town, backups, monthly_parts=True)
+    assert stored(backups) == set()
+
+
+def test_a_backup_in_one_file_warns_long_before_its_limit(town, backups, monkeypatch):
+    with tarfile.open(back_up(town, backups).file) as packed:
+        monkeypatch.setattr(archive, "MAX_MANIFEST_BYTES", packed.getmember("manifest.json").size * 3 // 2)
+    assert "--monthly-parts" in back_up(town, backups).warnings[0]
