@@ -4,18 +4,21 @@ A metering point can belong to several communities, and each gets its own shares
 community's file looks like a correction of ours, except for this ID.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache, partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import numpy as np
+
 from market.data.reader_process import read_apart
 from market.data.splits.reading import names_community
 from market.data.tables.table import DataError
 from market.data.tables.zones import Bools
 from market.town.folder import Town
+from market.town.readings.split_months import some_points
 from market.town.records import Records
 from market.town.records.points import MonthKey, PointValues
 
@@ -46,7 +49,7 @@ class CommunityCheck:
     Attributes
     ----------
     communities : the text to store with each month of a metering point; an empty one removes the stored
-        text. Its first line is the accepted ID, if any, and each further line is an ID that was doubted.
+        text. See `_StoredIds`.
     foreign : the months whose stored values belong to a community that the settings do not list
     """
 
@@ -55,44 +58,94 @@ class CommunityCheck:
     warnings: list[str] = field(default_factory=list)
 
 
+@dataclass(slots=True)
+class _StoredIds:
+    """The communities whose files have brought one month of a metering point.
+
+    Attributes
+    ----------
+    accepted : the community of the month's values; empty if it is unknown
+    doubted : IDs that are not accepted, because the market could then refuse its own next file. They are kept
+        so that the month can be replaced once the settings say which ID is ours.
+    further : if the point has changed between listed communities, the quarter hours of the others, as bits
+    """
+
+    accepted: str = ""
+    doubted: set[str] = field(default_factory=set)
+    further: dict[str, int] = field(default_factory=dict)
+
+    @classmethod
+    def parse(cls, text: str) -> "_StoredIds":
+        """Read the stored text. It has a line for each ID, the accepted one first."""
+        accepted, *lines = text.split("\n")
+        pairs = [line.partition("\t") for line in lines]
+        further = {name: int(bits, 16) for name, _, bits in pairs if bits}
+        return cls(accepted, {name for name, _, bits in pairs if not bits}, further)
+
+    def text(self) -> str:
+        """Return the text to store."""
+        further = (f"{name}\t{bits:x}" for name, bits in sorted(self.further.items()))
+        return "\n".join([self.accepted, *sorted(self.doubted), *further])
+
+    def names(self) -> set[str]:
+        """Return all IDs."""
+        return {self.accepted, *self.doubted, *self.further} - {""}
+
+    def owners(self, slots: int) -> Iterator[str]:
+        """Yield the communities that have brought some of these quarter hours, which are given as bits."""
+        for name, bits in self.further.items():
+            if slots & bits:
+                yield name
+            slots &= ~bits
+        if slots:
+            yield self.accepted
+
+
 def check_communities(
     town: Town, records: Records, file: Path, months: Iterable[DeliveredMonth]
 ) -> CommunityCheck:
-    """Raise `DataError` if a file belongs to another community.
+    """Raise `DataError` if a file belongs to another community, or would replace a listed community's shares.
 
     A market without the setting `communities` may have several communities, and stored values whose community
     is unknown. It refuses a file only if it has never accepted the file's ID, and a file with another ID has
     already delivered the same month of the same metering point.
     """
-    stored = {key: text.split("\n") for key, text in records.communities().items()}
+    stored = records.communities()
     listed = town.settings.readings.communities
     check = CommunityCheck()
     doubted = set[str]()
-    ours = set(listed or (accepted for accepted, *_ in stored.values() if accepted))
+    delivered: dict[MonthKey, tuple[str, int]] = {}
+    overlaps: dict[MonthKey, str] = {}
+    ours = set(listed or (text.partition("\n")[0] for text in stored.values())) - {""}
     was_taken = cache(partial(_was_taken, town))
     for month in months:
-        before, *others = stored.get(month.key, [""])
-        if listed and {before, *others} - ours - {""}:
+        before = _StoredIds.parse(stored.get(month.key, ""))
+        if listed and before.names() - ours:
             check.foreign.add(month.key)
             check.communities[month.key] = ""
         if not month.community:
             continue
         if listed is not None and ours and month.community not in ours:
             raise _refusal(file, month.community, ours)
-        if listed is None and before not in ("", month.community):
+        if listed is None and before.accepted not in ("", month.community):
             if month.community not in ours and not was_taken(month.community):
-                raise _refusal(file, month.community, [before])
+                raise _refusal(file, month.community, [before.accepted])
             doubted.add(month.community)
         elif month.community not in ours and _contradicts(records, month):
             doubted.add(month.community)
-        check.communities[month.key] = month.community
-    named = set(check.communities.values()) - {""}
+        slots = _as_bits((month.values.quality > 0) | month.cancelled)
+        delivered[month.key] = month.community, slots
+        if listed and month.key not in check.foreign and (other := _owner(records, month, before, slots)):
+            overlaps[month.key] = other
+    if overlaps:
+        raise _overlap_refusal(town, file, overlaps)
+    named = {name for name, _ in delivered.values()}
     if listed is not None and not ours and len(named) > 1:
         problem = f"has values of several communities ({_named(named)})"
         raise DataError(file=file, problem=problem, remedy="give the files of one community")
-    for key, name in check.communities.items():
-        earlier = [""] if key in check.foreign else stored.get(key, [""])
-        check.communities[key] = _stored_text(earlier, name, is_doubted=name in doubted)
+    for key, (name, slots) in delivered.items():
+        ids = _StoredIds() if key in check.foreign else _StoredIds.parse(stored.get(key, ""))
+        check.communities[key] = _with_id(ids, name, slots if listed else None, is_doubted=name in doubted)
     if new := doubted | (named - ours if ours else set()):
         problem = f"is of the community {_named(new)}, and earlier files may be of another"
         check.warnings.append(f"{file}: {problem}; {IF_NOT_YOURS}")
@@ -102,16 +155,42 @@ def check_communities(
     return check
 
 
-def _stored_text(earlier: Sequence[str], community: str, *, is_doubted: bool) -> str:
-    """Return the text that stores a month's community IDs, with a new file's ID added.
-
-    A doubted ID is not accepted, because the market could then refuse its own next file. It is kept so that
-    the month can be replaced once the settings say which ID is ours.
-    """
-    accepted, *doubted = earlier
+def _with_id(ids: _StoredIds, community: str, slots: int | None, *, is_doubted: bool) -> str:
+    """Return a month's text with a new file's ID added; `slots` are its values' if the ID is listed."""
     if is_doubted:
-        return "\n".join([accepted, *sorted({*doubted, community})])
-    return "\n".join([community, *doubted])
+        ids.doubted.add(community)
+    elif slots is not None and ids.accepted not in ("", community):
+        ids.further[community] = ids.further.get(community, 0) | slots
+    else:
+        ids.accepted = community
+    return ids.text()
+
+
+def _owner(records: Records, month: DeliveredMonth, before: _StoredIds, slots: int) -> str:
+    """Return another community whose stored shares are in some of a file's quarter hours, if there is one."""
+    if not before.accepted or not before.names() - {month.community}:
+        return ""
+    old = _stored_values(records, month)
+    both = 0 if old is None else slots & _as_bits(old.quality > 0)
+    return next((name for name in before.owners(both) if name != month.community), "")
+
+
+def _as_bits(marked: Bools) -> int:
+    return int.from_bytes(np.packbits(marked, bitorder="little").tobytes(), "little")
+
+
+def _stored_values(records: Records, month: DeliveredMonth) -> PointValues | None:
+    start_s, key = month.key
+    return dict(records.point_values(start_s, [key[0]])).get(key)
+
+
+def _overlap_refusal(town: Town, file: Path, overlaps: dict[MonthKey, str]) -> DataError:
+    points = some_points({key for _, key in overlaps})
+    months = ", ".join(sorted({f"{town.settings.calendar.day(start_s):%Y-%m}" for start_s, _ in overlaps}))
+    other = _named(set(overlaps.values()))
+    problem = f"would replace the shares that the community {other} has given to {points} in {months}"
+    remedy = "a market holds one share for each metering point, so bill each community in a market of its own"
+    return DataError(file=file, problem=problem, remedy=remedy)
 
 
 def _was_taken(town: Town, community: str) -> bool:
@@ -127,8 +206,7 @@ def _was_taken(town: Town, community: str) -> bool:
 
 def _contradicts(records: Records, month: DeliveredMonth) -> bool:
     """Tell whether a file's shares differ from the stored shares."""
-    (start_s, key), new = month.key, month.values
-    old = dict(records.point_values(start_s, [key[0]])).get(key)
+    new, old = month.values, _stored_values(records, month)
     if old is None:
         return False
     return bool(((old.quality > 0) & (new.quality > 0) & (old.shared_milli_wh != new.shared_milli_wh)).any())

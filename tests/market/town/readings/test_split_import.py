@@ -125,6 +125,40 @@ def test_an_upgraded_market_learns_its_community_and_may_have_a_second(market):
     assert stored_kwh(market[1]) == 7
 
 
+def test_a_second_listed_community_cannot_replace_the_share_of_the_first(market):
+    choose(market[0], (OURS, OTHER))
+    said(market, record(OURS, 1))
+    refusal = said(market, record(OTHER, 4, made=11))
+    assert refusal.startswith(f"refused: file.xml: would replace the shares that the community {OURS}")
+    assert f"{point_id(1)} (consumption) in 2025-03" in refusal
+    assert stored_kwh(market[1]) == 1
+
+
+def test_a_point_may_change_between_listed_communities_and_each_corrects_only_its_own_days(market):
+    choose(market[0], (OURS, OTHER))
+    later = date(2025, 3, 20)
+    for community, kwh, day, made in (
+        (OURS, 1, date(2025, 3, 3), 10),
+        (OTHER, 10, later, 11),
+        (OURS, 2, date(2025, 3, 3), 12),
+        (OTHER, 20, later, 13),
+    ):
+        assert said(market, record(community, kwh, day=day, made=made)) == ""
+    assert said(market, record(OURS, 5, day=later, made=14)).startswith("refused")
+    assert said(market, record(OTHER, 5, made=14)).startswith("refused")
+    assert stored_kwh(market[1]) == 2 + 20
+
+
+def test_importing_old_files_again_names_a_month_that_an_earlier_release_has_overwritten(market):
+    choose(market[0], (OTHER,))
+    said(market, record(OTHER, 4, made=11))  # an earlier release has kept only this share and this ID
+    choose(market[0], (OURS, OTHER))
+    assert "in 2025-03" in said(market, record(OURS, 1))
+    choose(market[0], (OURS,))
+    assert "replaces whole months" in said(market, record(OURS, 1))
+    assert stored_kwh(market[1]) == 1
+
+
 def test_files_of_one_series_each_give_the_newest_values_in_any_order(market):
     def series(product, kwh, hour):
         data = metering_data(point_id(1), datetime(2025, 3, 3, tzinfo=UTC), [kwh] * 4, product=product)
