@@ -50,7 +50,8 @@ class Neighbourhood(msgspec.Struct, frozen=True, kw_only=True):
     ------
     shared_w : the part of the homes' surplus that other homes have drawn in the same slot
     grid_w : what they have drawn from the grid together; negative: what they have fed in
-    traded_w : what they have traded in that slot's order book; None unless the market is peer-to-peer
+    traded_w : the volume of that slot's order book, which includes what agents order in excess; None unless
+        the market is peer-to-peer
     """
 
     homes: list[SimulatedHome]

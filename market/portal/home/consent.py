@@ -1,14 +1,16 @@
 """Consent: a home grants and withdraws it, and it is enforced for the utility's staff."""
 
+from collections.abc import Collection
 from typing import Final
 
 from flask import Blueprint, abort, g, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import Forbidden
 
-from market.households.consent import Consent, Purpose, answered, chosen
+from market.households.consent import ON_JOINING, Consent, Purpose, answered, chosen
 from market.households.household import Household
 from market.portal.context import Portal, own_household, the_portal
+from market.portal.language import gettext
 from market.portal.people.accounts import OFFICE, Role
 
 bp = Blueprint("consent", __name__)
@@ -97,6 +99,51 @@ def shows_balance_consent(household: Household) -> bool:
     The portal does not know the devices of a home whose agent runs at home.
     """
     return household.has_balance_device or not household.is_hosted or household.allows(Purpose.BALANCE)
+
+
+@bp.app_template_global()
+def consent_words(purpose: Purpose) -> tuple[str, str]:
+    """Return a consent's name, and what happens without it."""
+    return {
+        Purpose.DEVICES: (
+            gettext("My devices tell what they measure"),
+            gettext(
+                "Without this, nothing is steered, Today has no new curves, and bills wait for your meter."
+            ),
+        ),
+        Purpose.TRADING: (
+            gettext("My agent trades ahead with neighbours"),
+            gettext("Without this, they see no new trades of your agent. What is left over is still shared."),
+        ),
+        Purpose.SUPPORT: (
+            gettext("My utility's people may open my pages"),
+            gettext("Without this, they can open only the pages under Money."),
+        ),
+        Purpose.BALANCE: (
+            gettext("My battery and car follow the neighbourhood's live balance"),
+            gettext(
+                "Your utility then sees, several times a minute, how much power your home "
+                "draws or feeds in, and how much it could shift. That shows when you are at home. "
+                "It keeps this for three minutes. Neighbours get only one figure for all homes. "
+                "Without this, your devices follow your own plan."
+            ),
+        ),
+    }[purpose]
+
+
+def ticked_on_joining(portal: Portal, household: Household) -> list[Purpose]:
+    """Return the consents that a home has before its family has been asked, as far as they apply."""
+    given = [each.purpose for each in ON_JOINING if household.allows(each.purpose)]
+    return [purpose for purpose in given if portal.town.mode.has_agents or purpose is Purpose.SUPPORT]
+
+
+def withdraw_consents(portal: Portal, home: str, purposes: Collection[str]) -> None:
+    """Withdraw a home's consent for the named purposes; the others stay as they are."""
+    if purposes and (household := portal.records.household(home)):
+        kept = [purpose for purpose in Purpose if household.allows(purpose) and purpose not in purposes]
+        portal.records.change_household(
+            home, consents=chosen(household.consents, kept, at_s=int(portal.now_s()))
+        )
 
 
 @bp.app_template_global()

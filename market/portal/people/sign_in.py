@@ -10,7 +10,12 @@ from market.households.household import Household
 from market.office.cells import spelled_out
 from market.office.changes.change_log import log_console_account, log_first_sign_in
 from market.portal.context import the_portal
-from market.portal.home.consent import asks_about_balance, save_balance_answer
+from market.portal.home.consent import (
+    asks_about_balance,
+    save_balance_answer,
+    ticked_on_joining,
+    withdraw_consents,
+)
 from market.portal.language import gettext
 from market.portal.market_kind import asks_for_orders
 from market.portal.people.access import current_account, first_page, guests_too, public, start_session
@@ -155,6 +160,9 @@ def accept(code: str) -> ResponseReturnValue:
     # A script that sends no answer leaves the home's setting as it is.
     if _asks_for_orders(used) and (answer := request.form.get("orders")) in ("yes", "no"):
         the_portal().records.choose_orders(account.home, allowed=answer == "yes")
+    if _joining_home(used):
+        unticked = set(request.form.getlist("shown_purpose")).difference(request.form.getlist("purpose"))
+        withdraw_consents(the_portal(), account.home, unticked)
     if (asked := _asked_about_balance(used)) and (answer := request.form.get("balance")) in ("yes", "no"):
         save_balance_answer(the_portal(), asked, is_given=answer == "yes")
     # A family knows of the guests whom it has invited itself.
@@ -168,22 +176,29 @@ def accept(code: str) -> ResponseReturnValue:
 
 def _welcome_page(invitation: AccountInvitation | None, problem: str | None = None) -> str:
     portal = the_portal()
+    household = _joining_home(invitation)
     asks_balance = _asked_about_balance(invitation) is not None
     return render_template(
         "welcome.html",
         invitation=invitation,
         problem=problem,
+        purposes=ticked_on_joining(portal, household) if household else (),
         asks_orders=_asks_for_orders(invitation),
         asks_balance=asks_balance,
         balance_worth=portal.records.balance_worth(int(portal.now_s())) if asks_balance else None,
     )
 
 
-def _asked_about_balance(invitation: AccountInvitation | None) -> Household | None:
-    """Return the home of a joining family, if that family is asked about the live balance."""
+def _joining_home(invitation: AccountInvitation | None) -> Household | None:
+    """Return the home of an invitation that makes a new account for its family."""
     if invitation is None or invitation.role is not Role.HOME or invitation.account:
         return None
-    household = the_portal().records.household(invitation.home)
+    return the_portal().records.household(invitation.home)
+
+
+def _asked_about_balance(invitation: AccountInvitation | None) -> Household | None:
+    """Return the home of a joining family, if that family is asked about the live balance."""
+    household = _joining_home(invitation)
     return household if household is not None and asks_about_balance(household) else None
 
 

@@ -23,6 +23,10 @@ Estimates from a few days scatter, so a narrower limit would single out one hour
 GAP_SHARE: Final = 1 / 2
 """An estimate in this lower share of the day's range does not interrupt a period of cheap hours."""
 
+PATIENCE_S: Final = 12 * 3_600
+WAIT_NANO_PER_WH: Final = 5_000
+"""Each hour of waiting beyond `PATIENCE_S` must save half a cent more, so a whole day must save eight."""
+
 SPARE_W: Final = 500
 """The solar surplus from which it is worth starting an appliance."""
 
@@ -82,6 +86,17 @@ def _advice_on_habits(figures: TodayPage, hours: Sequence[PriceHour]) -> Advice 
 
 
 def _best_period(figures: TodayPage, hours: Sequence[PriceHour]) -> list[PriceHour]:
+    """Return the cheapest period, or an earlier one if the saving is not worth the long wait."""
+    cheapest = _cheapest_period(figures, hours)
+    long_wait_s = cheapest[0].from_s - hours[0].from_s - PATIENCE_S
+    if long_wait_s <= 0:
+        return cheapest
+    sooner = _best_period(figures, [hour for hour in hours if hour.from_s < cheapest[0].from_s])
+    worth = NOTABLE_NANO_PER_WH + WAIT_NANO_PER_WH * long_wait_s / 3_600
+    return cheapest if _mean_price(sooner) - _mean_price(cheapest) >= worth else sooner
+
+
+def _cheapest_period(figures: TodayPage, hours: Sequence[PriceHour]) -> list[PriceHour]:
     """Return the first run of hours that is about as cheap as any, without a call of the grid operator."""
     now = hours[0]
     free = [hour for hour in hours if hour is now or _call_during_run(figures, hour.from_s) is None]

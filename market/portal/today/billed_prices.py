@@ -52,6 +52,10 @@ from wattloom import DAY_S
 LOOKS_BACK_S: Final = (COMPARED_DAYS + 2) * DAY_S
 """This allows for two days that are not billed yet."""
 
+FEW_DAYS: Final = 3
+POOLED_S: Final = 5_400
+"""With at most `FEW_DAYS` bills, a slot is pooled with those that begin this long before or after it."""
+
 
 class _BeingCorrected(Exception):
     """Raised for a bill that is being corrected, so that no result for it is cached."""
@@ -77,8 +81,10 @@ def billed_levels(
                 days.append(levels)
     if not days:
         return {}
-    cost, earning, usual = np.array(days)[..., by_clock(ahead.starts, calendar.zone)].swapaxes(0, 1)
-    low, high = np.quantile(cost, RANGE_QUANTILES, axis=0)
+    billed = np.array(days)
+    places = by_clock(ahead.starts, calendar.zone)
+    cost, earning, usual = pooled_levels(billed)[..., places].swapaxes(0, 1)
+    low, high = np.quantile(billed[:, 0, places], RANGE_QUANTILES, axis=0)
     rows = np.array([cost.mean(axis=0), low, high, earning.mean(axis=0), usual.mean(axis=0)]).T.tolist()
     found = {}
     for place, (start_s, estimate) in enumerate(zip(ahead.starts, ahead.sharing, strict=False)):
@@ -89,6 +95,20 @@ def billed_levels(
                 mean_cost, low_cost, high_cost, mean_earning, None if kind == "sharing" else mean_usual
             )
     return found
+
+
+def pooled_levels(levels: FloatArray) -> FloatArray:
+    """Return the levels of some days, (days, 3, T), each as the median of its neighbours if days are few.
+
+    One hour's cooking would otherwise make that hour of every coming day look expensive. Unlike a mean, the
+    median keeps the step at sunrise and sunset.
+    """
+    days, _, slots = levels.shape
+    if days > FEW_DAYS:
+        return levels
+    reach = POOLED_S * slots // DAY_S
+    neighbours = [np.roll(levels, shift, axis=-1) for shift in range(-reach, reach + 1)]
+    return np.asarray(np.median(neighbours, axis=0))
 
 
 @lru_cache(8_000)  # a week of 1,000 homes; a correction is another bill

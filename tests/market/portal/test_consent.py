@@ -1,9 +1,13 @@
+import re
+import time
 from datetime import timedelta
 
 import pytest
 
+from market.households.consent import ON_JOINING
 from market.households.readings import Reading, Source
 from market.portal.people.accounts import Role
+from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.living_portal import SUNDAY, go_on, living, portal  # noqa: F401 - fixtures
 
 
@@ -65,3 +69,21 @@ def test_without_consent_people_of_the_utility_open_bills_alone(app, sign_in, ro
     assert opened - {"healthz", "office"} == {"money", "homes", "console", "account", "openapi"}
     assert "guest@" not in office.get("/account.json").text
     assert home.get("/today").status_code == 200
+
+
+@pytest.mark.parametrize(
+    ("form", "expected"),
+    [
+        ({"shown_purpose": ["devices", "trading", "support"], "purpose": ["devices"]}, ["devices"]),
+        ({}, ["devices", "trading", "support"]),
+    ],
+    ids=["a family unticks two", "a script sends no answer"],
+)
+def test_an_invitation_shows_the_consents_that_are_ticked(browser, portal, form, expected):  # noqa: F811
+    portal.records.change_household("home0001", consents=ON_JOINING)
+    link = f"/welcome/{portal.accounts.invite(Role.HOME, 'home0001', now_s=int(time.time()))}"
+    ticked = re.findall(r'name="purpose" value="(\w+)" checked', browser.get(link).text)
+    assert ticked == ["devices", "trading", "support"]
+    browser.post(link, data={"name": "ann", "password": PASSWORD, **form})
+    given = [each.purpose for each in portal.records.household("home0001").consents if each.is_given]
+    assert given == expected

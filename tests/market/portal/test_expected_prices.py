@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import timedelta
 
+import numpy as np
 import pytest
 from flask import Flask
 
@@ -15,6 +16,7 @@ from chaincode.metering.slot_bill import SlotTerms
 from chaincode.metering.stand_ins import Pools, PoolTerms
 from market.agents.forecast.area_sun import AreaSun
 from market.agents.forecast.sharing_prices import SharingEstimate
+from market.portal.today.billed_prices import pooled_levels
 from market.portal.today.expected_prices import BilledLevels
 from market.portal.trading.gains import SlotOutlook
 from market.portal.trading.recent_terms import recent_terms
@@ -161,6 +163,34 @@ def test_only_an_hour_near_the_tariff_interrupts_the_advised_period(
 
     monkeypatch.setattr("market.portal.today.hosted.billed_levels", levels)
     assert advice_of(sign_in(BUYER)) == f"Best time for appliances: {period} per kWh."
+
+
+@pytest.mark.parametrize(("level_at_10", "waits"), [(0.45, False), (0.1, True)])
+def test_waiting_a_day_is_advised_only_if_it_saves_much(
+    sign_in, portal, app, monkeypatch, level_at_10, waits
+):
+    """At noon a kWh costs 18.6 ct. Tomorrow at 10:00 it costs 14.1 ct, or 7.8 ct."""
+    by_hour = {10: level_at_10, 11: 0.7, 12: 0.7}
+
+    def levels(portal, _household, ahead, _rates):
+        costs = {start_s: by_hour.get(portal.local(start_s).hour, 1) for start_s in ahead.starts}
+        return {start_s: BilledLevels(cost, cost, cost, 0, cost) for start_s, cost in costs.items()}
+
+    monkeypatch.setattr("market.portal.today.hosted.billed_levels", levels)
+    browser = sign_in(BUYER)
+    at_11_s = portal.slots_of(portal.today())[11]
+    replace(portal, now_s=lambda: at_11_s).attach(app)
+    assert ("tomorrow, 10:00" in advice_of(browser)) is waits
+
+
+@pytest.mark.parametrize(("days", "expected"), [(1, 0.4), (3, 0.4), (4, 1)])
+def test_one_expensive_hour_of_a_few_days_does_not_count_but_the_sunset_does(days, expected):
+    day = np.ones(96)
+    day[4 * 9 : 4 * 18] = 0.4
+    day[4 * 15 : 4 * 16] = 1
+    [[pooled, *_], *_] = pooled_levels(np.tile(day, (days, 3, 1)))
+    assert pooled[4 * 15 + 2] == expected
+    assert list(pooled[4 * 18 - 1 : 4 * 18 + 1]) == [0.4, 1]
 
 
 def test_a_suggested_start_is_asked_for_with_the_expected_prices(sign_in, portal):
