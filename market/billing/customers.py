@@ -18,8 +18,8 @@ from market.billing.vat import require_treatments
 from wattloom.form import FieldError, WrongField
 from wattloom.yaml_form import read_form
 
-MAX_CUSTOMERS_BYTES: Final = 8 << 20
-"""Room for some 30,000 homes."""
+MAX_CUSTOMERS_BYTES: Final = 16 << 20
+"""Room for 30,000 homes with address, e-mail address and mandate."""
 
 Text = Annotated[str, Meta(min_length=1, max_length=70)]
 """A name or a line of an address; banks take no longer ones."""

@@ -315,6 +315,12 @@ def stamp_of(path: Path | str) -> str:
     return f"{found.st_ino} {found.st_size} {found.st_mtime_ns} {found.st_ctime_ns}"
 
 
+def folder_stamps(folder: Path) -> list[str]:
+    """Return texts that change when a file is added to a folder of invoices, replaced in it, or removed."""
+    inner = sorted(folder.glob("*/")) if folder.is_dir() else []
+    return [stamp_of(path) for path in (folder, *inner)]
+
+
 def _is_indexed(folder: Path) -> bool:
     """Tell whether a folder has an index. A market's own folder gets one when it has grown large enough."""
     file = folder.parent / INDEX

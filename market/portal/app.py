@@ -38,6 +38,7 @@ from market.portal.notices import page as notices
 from market.portal.office import pages as office
 from market.portal.official_split import in_place_of, is_offered, leave_out_agents, leave_out_trading
 from market.portal.order_status import explain_orders
+from market.portal.paging import page_of, page_url
 from market.portal.people import access, account, homes, sign_in, sign_on, unsent
 from market.portal.people.passwords import WrongPassword
 from market.portal.periods import UnknownPeriod
@@ -128,7 +129,7 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
     )
     name_cookies(app, is_secure=is_secure, port=parts.port if url else port)
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
-    app.jinja_env.globals.update(navigation=NAVIGATION, waiting=waiting)
+    app.jinja_env.globals.update(navigation=NAVIGATION, waiting=waiting, page_of=page_of, page_url=page_url)
     portal.attach(app)
     app.extensions[appliances.SITE] = devices.appliance_site
     app.extensions[OWN_VAT] = lambda: vat_rates(portal, own_household(), portal.today())

@@ -25,6 +25,7 @@ from market.town.folder import Town
 from market.town.read_model_lag import lag_of
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeWay
+from market.town.size_cache import SizeCache
 from network.client.shared import SharedQueries
 from wattloom.supervision import Supervisor
 
@@ -40,6 +41,7 @@ class Portal:
     now_s : the market's time, Unix seconds; in a replay it is not the real time
     ledger : tells how to reach the ledger, for people's own orders
     tasks : supervises the portal's background tasks; their checks stand in the town's list
+    by_size : what the console's first page has computed from all homes
     guesses : wrong passwords or codes for a name from one source, such as a network
     by_name, by_address : attempts of unknown browsers for a name from anywhere, and for any name by a network
     """
@@ -56,6 +58,7 @@ class Portal:
     by_name: Throttle = field(default_factory=lambda: Throttle(most=50, within_s=300))
     by_address: Throttle = field(default_factory=lambda: Throttle(most=30, within_s=300))
     mandates: KnownMandates = field(default_factory=KnownMandates)
+    by_size: SizeCache = field(default_factory=SizeCache)
 
     @cached_property
     def queries(self) -> SharedQueries:
@@ -73,7 +76,7 @@ class Portal:
 
         def look(_round: int) -> bool:
             try:
-                return lag_of(self.town, self.records, self.views) is not None
+                return lag_of(self.town, self.records, self.views, self.by_size) is not None
             except SQLAlchemyError:  # pages that need the database say so themselves
                 return False
 

@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from datetime import date
+from functools import partial
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
@@ -24,6 +25,7 @@ from market import inventory
 from market.agents.private.desk import PRIVATE
 from market.billing.bank import account_terms, journal, orders, waiting
 from market.billing.bank.collection import Collection
+from market.billing.index import stamp_of
 from market.billing.invoicing import numbering, terms
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.letters.reminders import read_reminder
@@ -36,6 +38,7 @@ from market.town.heartbeat import file_of, read_note, write_note
 from market.town.meter_enrolment import require_register
 from market.town.on_demand import read_rounds
 from market.town.price_corrections import read_corrections
+from market.town.size_cache import SizeCache
 from wattloom.errors import WattloomError
 
 NEWEST: Final = 12
@@ -61,12 +64,14 @@ class Kind(NamedTuple):
     read : raises an error if the file is damaged
     is_polled : whether the health checks look for such files; false for kinds that have a folder for each
         home
+    is_large : whether such a file grows with the number of homes
     """
 
     folder: str
     name: str
     read: Callable[[Town, Path], object]
     is_polled: bool = True
+    is_large: bool = False
 
 
 class _Noted(msgspec.Struct, frozen=True):
@@ -162,15 +167,22 @@ KINDS: Final = (
     Kind("invoices", r"accounts\.json", lambda town, _: account_terms.read_terms(town.invoices)),
     Kind("invoices", r"terms\.json", lambda town, _: terms.read_terms(town.invoices, "month")),
     Kind("invoices", r"restored\.json", lambda town, _: numbering.read_gap(town.invoices)),
-    Kind("invoices", r"last-run\.json", lambda town, _: last_run(town)),
+    Kind("invoices", r"last-run\.json", lambda town, _: last_run(town), is_large=True),
     Kind("invoices", r"late-corrections\.json", lambda town, _: read_late_corrections(town)),
     Kind("invoices", r"decisions\.json", lambda town, _: read_decisions(town.invoices)),
     Kind("invoices", r"raised-credit\.json", _json),
     Kind("invoices/issued", r"\d+\.json", _invoice),
     Kind("invoices/reminders", r"\d+\.json", _reminder),
-    Kind("invoices/bank", r"waiting\.json", lambda town, _: waiting.read_waiting(town.invoices)),
-    Kind("invoices/bank", r"booked-\d+\.json", lambda _, file: journal.read_step(file)),
-    Kind("invoices/bank", r"owed-\d+-\d+\.json", lambda _, file: decode(file.read_bytes(), Collection)),
+    Kind(
+        "invoices/bank", r"waiting\.json", lambda town, _: waiting.read_waiting(town.invoices), is_large=True
+    ),
+    Kind("invoices/bank", r"booked-\d+\.json", lambda _, file: journal.read_step(file), is_large=True),
+    Kind(
+        "invoices/bank",
+        r"owed-\d+-\d+\.json",
+        lambda _, file: decode(file.read_bytes(), Collection),
+        is_large=True,
+    ),
     Kind("invoices/bank", rf"({orders.FILE.pattern})\.xml", lambda _, file: orders.read_file(file)),
     Kind("identity", "FORMAT", _json),
     Kind("identity", r"identity\.db", lambda _, file: require_register(file)),
@@ -197,11 +209,12 @@ def pdf_faults(town: Town, skips: Callable[[Path], bool] = lambda _: False) -> d
     return _faults(town, (), ((INVOICE_PDFS, file) for file in _files(town, INVOICE_PDFS) if not skips(file)))
 
 
-def polled_faults(town: Town) -> dict[str, str]:
+def polled_faults(town: Town, cache: SizeCache | None = None) -> dict[str, str]:
     """Return the faults of the newest files, and of those that `note_faults` has named."""
     noted = (read_note(file_of(town, NOTE), _Noted) or _Noted()).names
     kinds = (INVOICE_PDFS, *KINDS)  # if an invoice has faults of both kinds, the later kind is shown
-    chosen = [(kind, file) for kind in kinds if kind.is_polled for file in _files(town, kind, NEWEST)]
+    cache = cache or SizeCache()
+    chosen = [(kind, file) for kind in kinds if kind.is_polled for file in _newest_files(town, kind, cache)]
     chosen += [
         (kind, town.path / name)
         for name in noted
@@ -209,12 +222,28 @@ def polled_faults(town: Town) -> dict[str, str]:
         if name.startswith(kind.folder.partition("*")[0]) and re.fullmatch(kind.name, Path(name).name)
     ]
     folders = (inventory.FOLDERS - {PRIVATE}) | {str(Path(name).parent) for name in noted}
-    return _faults(town, folders, chosen)
+    return _faults(town, folders, chosen, cache)
 
 
 def note_faults(town: Town, names: Iterable[str]) -> None:
     """Make the health checks read these files too. The list replaces the previous one."""
     write_note(file_of(town, NOTE), _Noted(sorted(names)[:1_000]))
+
+
+def _newest_files(town: Town, kind: Kind, cache: SizeCache) -> list[Path]:
+    """Return the newest files of a kind. The folders of invoices are listed only when they have changed."""
+    if not kind.folder.startswith("invoices/"):
+        return list(_files(town, kind, NEWEST))
+    stamp = stamp_of(town.path / kind.folder)
+    return cache.get((kind.folder, kind.name), stamp, lambda: list(_files(town, kind, NEWEST)))
+
+
+def _read(town: Town, kind: Kind, file: Path, cache: SizeCache | None) -> None:
+    """Raise an error if a file is damaged. With a cache, a large file is read only when it has changed."""
+    if cache is not None and kind.is_large:
+        cache.get(file, stamp_of(file), partial(_read, town, kind, file, None))
+    else:
+        kind.read(town, file)
 
 
 def _files(town: Town, kind: Kind, newest: int | None = None) -> Iterator[Path]:
@@ -226,11 +255,13 @@ def _files(town: Town, kind: Kind, newest: int | None = None) -> Iterator[Path]:
             yield from (folder / name for name in sorted(names))
 
 
-def _faults(town: Town, folders: Iterable[str], chosen: Iterable[tuple[Kind, Path]]) -> dict[str, str]:
+def _faults(
+    town: Town, folders: Iterable[str], chosen: Iterable[tuple[Kind, Path]], cache: SizeCache | None = None
+) -> dict[str, str]:
     found = {file: loss for name in sorted(folders) for file, loss in inventory.lost(town.path / name)}
     for kind, file in chosen:
         try:
-            kind.read(town, file)
+            _read(town, kind, file, cache)
         except (WattloomError, OSError, ValueError, msgspec.DecodeError) as error:
             if file.exists():  # otherwise the file has just been removed, or is already reported as missing
                 is_named = isinstance(error, WattloomError) and str(town.path) in str(error)

@@ -6,8 +6,10 @@ from typing import Final, Literal
 import msgspec
 
 from identity import files
+from market.billing.index import folder_stamps
 from market.billing.invoicing.numbering import last_number, read_gap
 from market.town.folder import SALT_KEY, Town
+from market.town.size_cache import SizeCache
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
 
@@ -47,11 +49,16 @@ def note_backup(town: Town, *, made_at_s: int, last_invoice: int) -> None:
     files.replace(town.path / LAST_BACKUP, msgspec.json.encode(note), mode=files.PRIVATE)
 
 
-def check_backup(town: Town, *, now_s: int) -> Iterator[Check]:
+def check_backup(town: Town, *, now_s: int, cache: SizeCache | None = None) -> Iterator[Check]:
     """Yield the check of the last backup's age, and a warning if a restore still holds invoices back."""
-    yield BACKUP.run(lambda: _age(town, now_s))
+    yield BACKUP.run(lambda: _age(town, now_s, cache or SizeCache()))
     if (since_s := read_gap(town.invoices).held_since_s) is not None:
         yield RESTORE.warning("invoices are held since the restore", since_s=min(since_s, now_s))
+
+
+def last_invoice(town: Town, cache: SizeCache) -> int:
+    """Return the highest invoice number in use, without listing the invoices each time."""
+    return cache.get("last invoice", folder_stamps(town.invoices), lambda: last_number(town.invoices))
 
 
 def last_backup(town: Town) -> LastBackup | None:
@@ -62,14 +69,14 @@ def last_backup(town: Town) -> LastBackup | None:
         return None
 
 
-def _age(town: Town, now_s: int) -> Check:
+def _age(town: Town, now_s: int, cache: SizeCache) -> Check:
     if (last := last_backup(town)) is None:
         founded_s = int((town.keys / SALT_KEY).stat().st_mtime)
         if now_s - founded_s < LATE_S or not (town.mode.runs_continuously or last_number(town.invoices)):
             return BACKUP.ok("none yet; the market is new")
         return BACKUP.warning("no backup is known", since_s=founded_s + LATE_S)
     age_s = now_s - last.made_at_s
-    newest = last_number(town.invoices)
+    newest = last_invoice(town, cache)
     sentence = f"the last one is {max(age_s, 0) // 3_600} hours old"
     # In other modes, nothing changes between invoice runs.
     if age_s >= TOO_LATE_S and town.mode.runs_continuously:

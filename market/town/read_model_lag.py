@@ -5,9 +5,10 @@ from market.read_model.views import Views
 from market.town.agenda import DONE, INCOMPLETE, Duty
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.size_cache import SizeCache
 
 
-def lag_of(town: Town, records: Records, views: Views) -> str | None:
+def lag_of(town: Town, records: Records, views: Views, cache: SizeCache | None = None) -> str | None:
     """Describe how the read model lags behind the service's work; None if no lag is detected.
 
     This compares it with the records, so it works while the ledger is away. Blocks are applied in order, so
@@ -21,7 +22,11 @@ def lag_of(town: Town, records: Records, views: Views) -> str | None:
     is_billed = morning.outcome in (DONE, INCOMPLETE)  # else its statements may not have reached the ledger
     if (day_s := records.last_billed_day(before_s=morning.subject_s + is_billed)) is None:
         return None
-    if sum(each.billed_homes for each in views.totals(day_s, day_s + 1)) >= len(records.billed_homes(day_s)):
+    known = sum(each.billed_homes for each in views.totals(day_s, day_s + 1))
+    billed = (cache or SizeCache()).get(
+        ("billed", day_s), (morning, known), lambda: len(records.billed_homes(day_s))
+    )
+    if known >= billed:
         return None
     reached = local_time(standing.time_s, town.settings.zone)
     day = town.settings.calendar.day(day_s)

@@ -104,6 +104,7 @@ def _documents(shell):
     shell.record("market join-accounts --json", "town home0001 home0002 --anyway")
     shell.record("market remind --json", "town --anyway")
     shell.record("market mail --json", "town")
+    shell.record("market by-post --json", "town")
     shell.record("market changes --json", "town")
     shell.record("market users --json", "town")
     shell.record("market verify-log --json", "town")

@@ -12,10 +12,10 @@ from xml.parsers import expat
 from market.billing.bills.key import BillingError
 from market.data.standards.other_formats import START_BYTES, name_of_text_file
 
-MAX_BYTES: Final = 64 << 20
-"""Size limit of a file, and of an unpacked archive: about 50,000 payments with details."""
+MAX_BYTES: Final = 128 << 20
+"""Size limit of a file, and of an unpacked archive: 30,000 payments of 4 kB and 130 elements each."""
 
-MAX_FILES, MAX_ELEMENTS, MAX_DEPTH = 2_000, 2_000_000, 40
+MAX_FILES, MAX_ELEMENTS, MAX_DEPTH = 2_000, 4_000_000, 40
 
 DOWNLOAD: Final = "download the statement from your bank again, as camt.053, camt.052 or camt.054"
 

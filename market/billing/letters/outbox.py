@@ -96,7 +96,7 @@ def read_mailings(folder: Path, since: date | None) -> dict[str, Mailing]:
         for number in sorted(numbers, reverse=True) if since else ():
             if (name := f"{kind}-{number}") not in found:
                 try:
-                    if _written_on(folder, kind, number) < (since or date.max):
+                    if written_on(folder, kind, number) < (since or date.max):
                         break  # lower numbers are older
                     found[name] = Mailing(document=name)
                 except BillingError as damage:
@@ -133,7 +133,8 @@ def _read_mailing(file: Path) -> Mailing:
         raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
 
 
-def _written_on(folder: Path, kind: str, number: int) -> date:
+def written_on(folder: Path, kind: str, number: int) -> date:
+    """Return the date of an invoice or a reminder. May raise `BillingError`."""
     return (
         read_reminder(folder, number) if kind == "reminder" else read_invoices(folder, [number])[0]
     ).issued_on

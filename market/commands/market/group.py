@@ -30,7 +30,7 @@ _COMMANDS_IN: Final = {
     "invoices": "invoices",
     "late_corrections": "late-corrections",
     "keys": "renew-keys replace-key",
-    "letters": "remind mail",
+    "letters": "remind mail by-post",
     "meter_certificates": "trust-manufacturer enrol-meter meter-settings meters revoke-meter",
     "moves": "move change-meter",
     "portal": "portal invite",
@@ -83,7 +83,7 @@ PANELS: Final[Panels] = {
         "mark-paid",
     ),
     "Customers' accounts": ("account", "write-off", "join-accounts", "deposit", "approvals"),
-    "Letters to customers": ("remind", "mail"),
+    "Letters to customers": ("remind", "mail", "by-post"),
     "Backups and keys": (
         *("backup", "backup-key", "verify-backup", "restore", "resume-invoices"),
         *("renew-keys", "replace-key", "remove-root-key", "recertify"),

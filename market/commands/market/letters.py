@@ -1,15 +1,17 @@
-"""Commands of `wattloom market` that write to customers: reminders, and documents by e-mail."""
+"""Commands of `wattloom market` that write to customers: reminders, and documents by e-mail or by post."""
 
 import time
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from identity import files
 from market.billing.invoicing.ranges import name_invoices
 from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.reminders import REMINDERS, read_reminders
@@ -27,7 +29,7 @@ from market.office.today import market_now_s
 from market.town.folder import Town
 from market.town.mail import NoMailServer
 from market.units import money
-from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
+from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 
 
 def remind(
@@ -129,6 +131,68 @@ def mail(
         tell("nothing is sent now; add --send")
     if send and any(each.reason for each in found):
         raise typer.Exit(1)
+
+
+def by_post(
+    folder: Folder,
+    to: Annotated[
+        Path | None,
+        typer.Option(help="Folder for a PDF of each batch that is not printed yet. Default: only list them."),
+    ] = None,
+    two_sided: Annotated[
+        bool, typer.Option("--two-sided", help="Add blank pages, so that each document begins a new sheet.")
+    ] = False,
+    printed: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="BATCH", help="Batch to mark as printed, such as 10-invoices-3-30. Default: none."
+        ),
+    ] = None,
+    since: Annotated[
+        datetime | None,
+        typer.Option(
+            formats=["%Y-%m-%d"],
+            metavar="DAY",
+            help="First day to include, such as 2026-06-01; --to then writes printed batches too. "
+            "Default: 100 days before the newest document.",
+        ),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """List the invoices and reminders that go by post, and write them into PDFs for printing.
+
+    A batch has the documents of one day, up to 500. Their customers have no valid e-mail address.
+    """
+    from market.office.documents import by_post as post  # loads slowly
+
+    town = Town(folder)
+    if to is not None and not to.is_dir():
+        fail(f"--to {to}: is no folder; make it first")
+    with closing(town.records()) as records:
+        for batch in [post.find_batch(town, records, name.removesuffix(".pdf")) for name in printed or ()]:
+            post.mark_printed(town, batch)
+        batches = post.list_batches(town, records, since=since.date() if since else None)
+    wanted = [batch for batch in batches if since or not batch.is_printed]
+    if to is not None:
+        with show_progress() as shown:
+            for batch in wanted:
+                shown.show(f"{batch.name}.pdf is written")
+                pdfs = [pdf for _, pdf in post.documents_of(town, batch)]
+                content = post.join_pdfs(pdfs, is_two_sided=two_sided)
+                files.replace(to / f"{batch.name}.pdf", content, mode=files.PRIVATE)
+    if as_json:
+        show_json(batches)
+    elif batches:
+        rows = [(e.name, e.issued_on, len(e.numbers), "yes" if e.is_printed else "no") for e in batches]
+        show_table(("batch", "day", "documents", "printed"), rows)
+    else:
+        typer.echo("no document goes by post")
+    if wanted:
+        tell(
+            f"print the PDFs in {to}, then give each batch to --printed"
+            if to
+            else "for PDFs, add --to FOLDER"
+        )
 
 
 def _show_reminders(invoices: Path, reminders: Sequence[ListedReminder]) -> None:

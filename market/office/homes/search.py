@@ -69,7 +69,8 @@ def find_homes(
 ) -> FoundHomes:
     """Return the homes whose names, address or meter IDs contain every word of a search.
 
-    Case and accents do not count. Without `with_people`, customers are neither searched nor returned.
+    A whole e-mail address, IBAN or mandate reference finds its customer too. Case and accents do not count.
+    Without `with_people`, customers are neither searched nor returned.
     """
     problems: list[str] = []
     customers: dict[str, Customer] = {}
@@ -84,6 +85,7 @@ def find_homes(
         problems.append(str(error))
         owed = None
     words = _plain(search).split()
+    identifier = _compact(search)
     read_s = records.last_read_days()
     found = []
     points = records.points()
@@ -92,7 +94,8 @@ def find_homes(
         named = ", ".join(dict.fromkeys(point.point for point in points.get(stored.home, ())))
         each = replace(stored, meter=named) if named else stored
         customer = customers.get(each.home) or Customer(name="")
-        if state in (None, state_of(each, today)) and (not search.strip() or _has(words, each, customer)):
+        fits = not identifier or identifier in _identifiers(customer) or _has(words, each, customer)
+        if fits and state in (None, state_of(each, today)):
             day_s = read_s.get(each.home)
             until_s = ended_s.get(each.home)
             found.append(
@@ -135,6 +138,17 @@ def _has(words: list[str], home: Household, customer: Customer) -> bool:
     person = customer.name, *customer.address, customer.number or ""
     text = _plain(" ".join((home.home, *home.meters, *former, *person)))
     return bool(words) and all(word in text for word in words)
+
+
+def _identifiers(customer: Customer) -> list[str]:
+    """Return what messages and banks name. They must match whole, or `17` would find every second IBAN."""
+    reference = customer.mandate.reference if customer.mandate else ""
+    return [_compact(text) for text in (customer.email, customer.iban, reference)]
+
+
+def _compact(text: str) -> str:
+    """Return a text in lower case, without spaces, and without the brackets around an e-mail address."""
+    return "".join(text.casefold().split()).removeprefix("<").removesuffix(">")
 
 
 def _plain(text: str) -> str:

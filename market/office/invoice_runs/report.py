@@ -4,19 +4,21 @@ import secrets
 from collections import Counter
 from contextlib import suppress
 from datetime import date
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
 from identity import files
 from market.billing.bank.sepa import PaymentWay, way_of
 from market.billing.bills.key import BillingError
+from market.billing.index import stamp_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import state_format
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.size_cache import SizeCache
 
 LAST_RUN: Final = "last-run.json"
 
@@ -207,6 +209,26 @@ def last_run(town: Town) -> RunReport | None:
         return None
     except msgspec.DecodeError as error:
         raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+
+
+class UnfinishedRun(NamedTuple):
+    """A run that is writing or was interrupted: its day, and the numbers of its invoices."""
+
+    today: date
+    numbers: range
+
+
+def unfinished_run(town: Town, cache: SizeCache) -> UnfinishedRun | None:
+    """Return the last run, unless it is finished; raise `BillingError` if its report is damaged."""
+
+    def read() -> UnfinishedRun | None:
+        run = last_run(town)
+        if run is None or run.is_finished:
+            return None
+        first = min((each.number for each in run.invoices), default=1)
+        return UnfinishedRun(run.today, range(first, first + len(run.invoices)))
+
+    return cache.get("unfinished run", stamp_of(town.invoices / LAST_RUN), read)
 
 
 def keep_run(town: Town, run: RunReport) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
+from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -22,12 +23,14 @@ from market.households.household import Household
 from market.households.readings import Reading, Source, metered
 from market.portal.console.trading import DayTrading, day_trading
 from market.portal.context import Portal
+from market.portal.market_kind import is_peer_to_peer_on
 from market.read_model.records import BookRecord, DayTotals, SessionRecord
 from market.tariffs.tariff import TariffError
 from market.town.agenda import Duty
 from network.client import Client, Refused, list_all
 
 OPEN_BOOKS: Final = 4
+BILLED_WITHIN: Final = timedelta(days=62)
 NOTES: Final = 200
 """Number of recent journal entries searched for the reason why a day has no session."""
 
@@ -40,6 +43,7 @@ class Energy(msgspec.Struct, frozen=True, kw_only=True):
     reporting : how many homes are in each slot's sums
     shared_wh : what some homes fed in while others drew it
     peak_w, peak_s : the highest mean power from the grid in a slot, and when that began; 0 without any
+    missing_meters : the homes whose meters lack a value of the day
     """
 
     homes: int
@@ -52,6 +56,7 @@ class Energy(msgspec.Struct, frozen=True, kw_only=True):
     peak_w: int
     peak_s: int
     peak_export_w: int
+    missing_meters: int = 0
 
 
 class Convergence(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,6 +97,7 @@ class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
     utility_nano_per_wh, feed_in_nano_per_wh : the tariff in each slot; empty where it has no price
     sessions : for this day, and for the next
     session_at : the time of day at which sessions open; empty if the market has none
+    has_sessions : whether sessions are switched on, and a home has something to plan in them
     books : those that are matched, the latest first
     open_books : the next that take orders, on today's page
     totals : once its metering period is opened
@@ -111,6 +117,39 @@ class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
     open_books: list[Slot]
     totals: DayTotals | None
     trading: DayTrading | None = None
+    has_sessions: bool = True
+
+
+class BilledDay(msgspec.Struct, frozen=True, kw_only=True):
+    """A day that has bills; the fields are those of `MarketDay`."""
+
+    day: date
+    start_s: int
+    slot_s: int
+    slots: int
+    energy: Energy
+    totals: DayTotals
+    is_peer_to_peer: bool
+
+
+def last_billed_day(portal: Portal, today: date) -> BilledDay | None:
+    """Return the newest day on which a home is billed; None if the last two months have none."""
+    span_s = (portal.slots_of(day).start for day in (today - BILLED_WITHIN, today))
+    billed = [each for each in portal.views.totals(*span_s) if each.billed_homes]
+    if not billed:
+        return None
+    totals = max(billed, key=lambda each: each.slot_start_s)
+    day = portal.local(totals.slot_start_s).date()
+    slots = portal.slots_of(day)
+    return BilledDay(
+        day=day,
+        start_s=slots.start,
+        slot_s=slots.step,
+        slots=len(slots),
+        energy=_cached_energy(portal, day, _homes_on(portal, day)),
+        totals=totals,
+        is_peer_to_peer=is_peer_to_peer_on(portal, day),
+    )
 
 
 def market_day(portal: Portal, day: date) -> MarketDay:
@@ -124,21 +163,26 @@ def market_day(portal: Portal, day: date) -> MarketDay:
         utility, feed_in = [], []
     journal = portal.records.journal(NOTES, without=Duty.SLOT)
     notes = {each.subject_s: each.note for each in journal if each.duty is Duty.SESSION}
-    households = [home for home in portal.records.households() if home.takes_part(day)]
+    households = _homes_on(portal, day)
+    has_planners = portal.by_size.of_homes(("planners", day), None, lambda: any(map(_may_plan, households)))
+    books = portal.views.books(slots.start, slots.stop)[::-1]
+    trading = partial(day_trading, portal, day, households)
+    totals = next(iter(portal.views.totals(slots.start, slots.stop)), None)
     return MarketDay(
         day=day,
         start_s=slots.start,
         slot_s=slots.step,
         slots=len(slots),
-        energy=_energy(portal, day, households),
+        energy=_cached_energy(portal, day, households),
         utility_nano_per_wh=utility,
         feed_in_nano_per_wh=feed_in,
         sessions=[_session(portal, each, notes) for each in (day, day + timedelta(days=1))],
         session_at="" if settings.trading.coordination == "none" else settings.day.session,
-        books=portal.views.books(slots.start, slots.stop)[::-1],
+        books=books,
         open_books=[],
-        totals=next(iter(portal.views.totals(slots.start, slots.stop)), None),
-        trading=day_trading(portal, day, households),
+        totals=totals,
+        trading=portal.by_size.of_homes(("trading", day), (len(books), totals, journal[:1]), trading),
+        has_sessions=has_planners and settings.trading.coordination != "none",
     )
 
 
@@ -165,6 +209,15 @@ def with_ledger(figures: MarketDay, portal: Portal, client: Client) -> MarketDay
         # The ledger's time may be ahead of the portal's, and have cleared a book that seems open here.
         open_books = list(islice((each for each in slots if each.status is SlotStatus.OPEN), OPEN_BOOKS))
     return replace(figures, sessions=sessions, open_books=open_books)
+
+
+def _homes_on(portal: Portal, day: date) -> list[Household]:
+    homes = portal.by_size.homes(portal.records)
+    return portal.by_size.of_homes(("homes", day), None, lambda: [e for e in homes if e.takes_part(day)])
+
+
+def _may_plan(home: Household) -> bool:
+    return not home.is_hosted or home.is_flexible
 
 
 def _session(portal: Portal, day: date, notes: dict[int, str]) -> DaySession:
@@ -210,13 +263,21 @@ def _uncounted(client: Client, session_id: str, organisation: str) -> list[Uncou
     ]
 
 
+def _cached_energy(portal: Portal, day: date, households: Sequence[Household]) -> Energy:
+    start_s = portal.slots_of(day).start
+    changes = portal.records.reading_changes(before_s=start_s + 1)
+    return portal.by_size.of_homes(("energy", day), changes, partial(_energy, portal, day, households))
+
+
 def _energy(portal: Portal, day: date, households: Sequence[Household]) -> Energy:
     slots = portal.slots_of(day)
     homes = list(_readings(portal, day, households))
     net_wh = np.zeros((len(homes), len(slots)), np.int64)
     known = np.zeros((len(homes), len(slots)), np.bool_)
-    for row, both in enumerate(homes):
-        for reading in both:
+    complete_meters = 0
+    for row, (live, meter) in enumerate(homes):
+        complete_meters += not meter.missing
+        for reading in (live, meter) if live.net_wh else (meter,):
             present = np.arange(min(len(reading.net_wh), len(slots)))
             if reading.missing:
                 present = np.setdiff1d(present, reading.missing)
@@ -229,7 +290,7 @@ def _energy(portal: Portal, day: date, households: Sequence[Household]) -> Energ
     net = drawn - fed_in
     peak_wh = int(net.max(initial=0))
     return Energy(
-        homes=len(homes),
+        homes=len(households),
         reporting=reporting.tolist(),
         drawn_wh=drawn.tolist(),
         fed_in_wh=fed_in.tolist(),
@@ -239,17 +300,19 @@ def _energy(portal: Portal, day: date, households: Sequence[Household]) -> Energ
         peak_w=peak_wh * 3_600 // slots.step,
         peak_s=slots[int(net.argmax())] if peak_wh else 0,
         peak_export_w=-int(net.min(initial=0)) * 3_600 // slots.step,
+        missing_meters=len(households) - complete_meters,
     )
 
 
 def _readings(
     portal: Portal, day: date, households: Sequence[Household]
 ) -> Iterator[tuple[Reading, Reading]]:
-    """Yield each home's device telemetry of a day, paired with its meter readings."""
+    """Yield the device telemetry of a day, paired with the meter readings, of each home that has either."""
     slots = portal.slots_of(day)
     live, drawn, fed_in = (
         portal.records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
         for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER)
     )
     for household in households:
-        yield live.get(household.home, Reading(net_wh=[])), metered(household, drawn, fed_in, slots)
+        if any(household.home in readings for readings in (live, drawn, fed_in)):
+            yield live.get(household.home, Reading(net_wh=[])), metered(household, drawn, fed_in, slots)

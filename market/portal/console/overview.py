@@ -1,4 +1,4 @@
-"""The console's first page: items that need attention, then a day of the market."""
+"""The console's first page: items that need attention, the clerk's work, and a day of the market."""
 
 import shlex
 from collections.abc import Sequence
@@ -16,7 +16,8 @@ from market.portal import axes, charts
 from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
-from market.portal.console.market_day import MarketDay, market_day, with_ledger
+from market.portal.console.market_day import BilledDay, MarketDay, last_billed_day, market_day, with_ledger
+from market.portal.console.office_work import RunUnderWay, run_under_way, waiting_work
 from market.portal.console.proposals import ShownProposal, awaiting_vote
 from market.portal.console.words import day_of_text, rounded
 from market.portal.context import the_portal
@@ -43,6 +44,9 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     next_steps : a treasurer's progress with the last invoice period; None in a utility's market
     period : that of the charts; it ends with the market's day
     surplus_days, price_days : the billed days and all days of a week or a month, the oldest first
+    last_billed : the newest day with bills, in a market that bills each morning
+    invoice_run : the run that is writing invoices, or was interrupted
+    waiting : by kind, how many things wait for a person with the account's permissions
     """
 
     organisation: str
@@ -56,6 +60,9 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     period: Period = "day"
     surplus_days: list[DaySurplus] = []
     price_days: list[DayPrices] = []
+    last_billed: BilledDay | None = None
+    invoice_run: RunUnderWay | None = None
+    waiting: dict[str, int] = {}
 
 
 class LogChart(NamedTuple):
@@ -75,7 +82,7 @@ class LogChart(NamedTuple):
 @bp.get("/console", endpoint="show")
 @bp.get("/console.json", endpoint="as_json")
 def overview() -> PageResponse[Overview]:
-    """Show what needs attention, and today's market or that of `day`.
+    """Show what needs attention, the last billed day, and today's market or that of `day`.
 
     The charts cover the `period` that ends with that day: `day`, `week` or `month`.
     """
@@ -85,10 +92,15 @@ def overview() -> PageResponse[Overview]:
     checks = shown_checks()
     at_s, market, proposals, problem = None, None, [], ""
     steps, surplus, prices = None, [], []
+    billed, run, waiting = None, None, {}
     try:
         at_s = int(portal.now_s())
         steps = next_steps(portal.town, portal.records, portal.local(at_s).date())
         market = market_day(portal, day or portal.local(at_s).date())
+        if portal.town.mode.opens_days_ahead:
+            billed = last_billed_day(portal, portal.local(at_s).date())
+        run = run_under_way(portal)
+        waiting = waiting_work(portal)
         if period != "day":
             surplus = surplus_days(portal, days_of(period, market.day))
             prices = price_days(portal, period, market.day)
@@ -111,6 +123,9 @@ def overview() -> PageResponse[Overview]:
         period=period,
         surplus_days=surplus,
         price_days=prices,
+        last_billed=billed,
+        invoice_run=run,
+        waiting=waiting,
     )
     folder = shlex.quote(str(portal.town.path.resolve()))
     return show("overview.html", figures, log_chart=log_chart, one_day=timedelta(days=1), folder=folder)

@@ -1,7 +1,5 @@
 """The page Accounts: all customers' balances, and each one's statement of account; for staff."""
 
-from typing import Final
-
 import msgspec
 from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
@@ -19,9 +17,6 @@ from market.portal.home.visits import CUSTOMER, note_visits
 
 bp = Blueprint("accounts", __name__)
 
-SHOWN: Final = 200
-"""Accounts on the page; the JSON has all."""
-
 
 class Balances(msgspec.Struct, frozen=True, kw_only=True):
     """The accounts that fit a search: first those with unbacked payouts, then by balance, highest first."""
@@ -36,7 +31,7 @@ def accounts() -> PageResponse[Balances]:
     sought = request.args.get("q", "").strip().casefold()[:140]
     found = balances_of(open_books(the_portal().town.invoices))
     found = [each for each in found if sought in " ".join([each.name, *each.homes]).casefold()]
-    return show("accounts.html", Balances(accounts=found), shown=SHOWN)
+    return show("accounts.html", Balances(accounts=found))
 
 
 @bp.get("/office/accounts/<name>", endpoint="statement")

@@ -22,7 +22,7 @@ from market.portal.people.access import PermissionMissing
 bp = Blueprint("approvals", __name__)
 
 SHOWN: Final = 200
-"""Rows of each table on the page; the JSON has all."""
+"""Rows of each table in a request's preview; the JSON has all."""
 
 
 class Approvals(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,9 +43,13 @@ class ApprovalPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/approvals.json", endpoint="as_json")
 def approvals() -> PageResponse[Approvals]:
     """List the requests that wait for a second person."""
+    return show("approvals.html", Approvals(requests=requests_of_account()), kind_of=kind_of)
+
+
+def requests_of_account() -> list[ApprovalRequest]:
+    """Return the waiting requests that the account's permissions cover, the oldest first."""
     held = the_account().permissions
-    found = [each for each in waiting_requests(the_portal().records) if _need(each).is_met_by(held)]
-    return show("approvals.html", Approvals(requests=found), shown=SHOWN, kind_of=kind_of)
+    return [each for each in waiting_requests(the_portal().records) if _need(each).is_met_by(held)]
 
 
 @bp.get("/office/approvals/<int:number>", endpoint="review")

@@ -27,6 +27,7 @@ from market.portal.context import the_account, the_portal
 from market.portal.formats import money
 from market.portal.language import gettext, locale
 from market.portal.office.uploads import uploaded
+from market.portal.paging import page_of
 from market.tariffs.invoice_lines import NANO_PER_CENT
 
 T = TypeVar("T")
@@ -34,7 +35,7 @@ T = TypeVar("T")
 bp = Blueprint("bank", __name__)
 
 SHOWN: Final = 200
-"""Movements on one page."""
+"""Rows of each table in the preview of a booking."""
 
 
 class Bank(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,17 +52,19 @@ class Bank(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Movements(msgspec.Struct, frozen=True, kw_only=True):
-    """The newest of the `found` movements that fit a search."""
+    """A `page` of the `found` movements that fit a search, the newest first."""
 
     lines: list[MovementLine]
     found: int
+    page: int = 1
+    pages: int = 1
 
 
 @bp.get("/office/bank", endpoint="show")
 @bp.get("/office/bank.json", endpoint="as_json")
 def bank() -> PageResponse[Bank]:
     """Show overdue invoices with their age, refunds that are due, and movements in doubt."""
-    return show("bank.html", _figures(), ages=AGES, shown=SHOWN)
+    return show("bank.html", _figures(), ages=AGES)
 
 
 @bp.get("/office/bank/movements", endpoint="movements")
@@ -77,7 +80,9 @@ def movements() -> PageResponse[Movements]:
         for each in lines_of(Receivables(the_portal().town.invoices))
         if numbers & each.shares.keys() or _fits(each, sought)
     ]
-    return show("bank_movements.html", Movements(lines=found[::-1][:SHOWN], found=len(found)))
+    page = page_of(found[::-1])
+    figures = Movements(lines=list(page.rows), found=len(found), page=page.number, pages=page.pages)
+    return show("bank_movements.html", figures)
 
 
 @bp.post("/office/bank/statement")
@@ -175,7 +180,7 @@ def _order(*, is_debit: bool) -> ResponseReturnValue:
 def _refused(error: BillingError) -> ResponseReturnValue:
     """Show the Bank page again with the error's lines and status 422."""
     refusal = str(error).replace(" (--anyway)", "").splitlines()
-    return render_template("bank.html", figures=_figures(), ages=AGES, shown=SHOWN, refusal=refusal), 422
+    return render_template("bank.html", figures=_figures(), ages=AGES, refusal=refusal), 422
 
 
 def at_desk(act: Callable[[BankService], Awaitable[T]]) -> T:

@@ -1,7 +1,6 @@
 """Certified meters: staff enrol a home's meter by its certificate, see what it has signed, and revoke it."""
 
 from collections.abc import Callable
-from typing import Final
 
 import msgspec
 from flask import Blueprint, redirect, render_template, request, url_for
@@ -19,8 +18,6 @@ from market.town.records.certified_meters import CertifiedMeter
 
 bp = Blueprint("meters", __name__)
 
-SHOWN_METERS: Final = 200
-
 
 class CertifiedMetersPage(msgspec.Struct, frozen=True, kw_only=True):
     """The manufacturers that the market trusts, and its certified meters: all, or those of `?home=`."""
@@ -33,7 +30,7 @@ class CertifiedMetersPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/meters.json", endpoint="as_json")
 def meters() -> PageResponse[CertifiedMetersPage]:
     """Show the certified meters."""
-    return show("certified_meters.html", _figures(), most=SHOWN_METERS, typed=request.args)
+    return show("certified_meters.html", _figures(), typed=request.args)
 
 
 @bp.post("/office/meters")
@@ -70,7 +67,7 @@ def _answer(enter: Callable[[], CertifiedMeter], done: str) -> ResponseReturnVal
     try:
         enter()
     except (MeterRefused, ConsoleError) as refusal:
-        shown = {"most": SHOWN_METERS, "typed": request.form, "problem": translated(str(refusal))}
+        shown = {"typed": request.form, "problem": translated(str(refusal))}
         return render_template("certified_meters.html", figures=_figures(), **shown), 422
     return redirect(url_for(".show", done=done), code=303)
 

@@ -40,6 +40,7 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
+from market.portal.paging import page_of
 from market.portal.people.access import may_open
 from market.portal.refusals import translated
 from market.town.on_demand import is_asked, read_rounds
@@ -48,8 +49,8 @@ bp = Blueprint("invoices", __name__)
 
 PAGE: Final = 50
 
-MAX_PACKED: Final = 5_000
-"""PDFs in one ZIP file."""
+MAX_PACKED: Final = 50_000
+"""PDFs in one ZIP file: a month of 30,000 homes, with corrections."""
 
 WAIT_S: Final = 5.0
 """Time that a request waits for its job, s, so that a small market sees no progress bar."""
@@ -90,9 +91,8 @@ def invoices() -> PageResponse[InvoicesPage]:
     """
     town = the_portal().town
     found = find_invoices(the_portal().town, the_portal().records, _query())
-    pages = max(-(-len(found) // PAGE), 1)
-    page = min(max(request.args.get("page", 1, type=int), 1), pages)
-    listed = read_listed(town, found[(page - 1) * PAGE : page * PAGE])
+    page = page_of(found, size=PAGE)
+    listed = read_listed(town, page.rows)
     figures = InvoicesPage(
         is_billing=is_asked(town.path),
         waiting_days=waiting_days(town, the_portal().records, the_portal().today()),
@@ -101,8 +101,8 @@ def invoices() -> PageResponse[InvoicesPage]:
         job=_job(),
         last_run=last_run(town),
         found=len(found),
-        page=page,
-        pages=pages,
+        page=page.number,
+        pages=page.pages,
         listed=listed,
         payments=_payments(listed),
     )

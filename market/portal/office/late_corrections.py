@@ -1,7 +1,6 @@
 """The page Late corrections: changes after the ledger's deadline, whose amounts a clerk confirms."""
 
 import asyncio
-from typing import Final
 
 import msgspec
 from flask import Blueprint, abort, redirect, request, url_for
@@ -15,9 +14,6 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 
 bp = Blueprint("late_corrections", __name__)
-
-SHOWN: Final = 200
-"""Rows of the table; the JSON has all."""
 
 
 class LateCorrectionsPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,7 +31,7 @@ def late_corrections() -> PageResponse[LateCorrectionsPage]:
     corrections = asyncio.run(list_late_corrections(portal.town, portal.records, portal.ledger))
     ready = choose(corrections, is_settled=False)
     figures = LateCorrectionsPage(corrections=corrections, digest=preview_of(ready).digest)
-    return show("late_corrections.html", figures, shown=SHOWN, ready=ready, preview_of=preview_of)
+    return show("late_corrections.html", figures, ready=ready, preview_of=preview_of)
 
 
 @bp.post("/office/late-corrections")

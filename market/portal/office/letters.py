@@ -4,9 +4,10 @@ from itertools import islice
 from typing import Final
 
 import msgspec
-from flask import Blueprint, Response, render_template, request
+from flask import Blueprint, Response, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
+from market.billing.bills.key import BillingError
 from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.reminders import pdf_of, read_reminder, reminder_numbers
 from market.office.bank.reminders import (
@@ -16,14 +17,17 @@ from market.office.bank.reminders import (
     preview_reminders,
     write_reminders,
 )
+from market.office.documents import by_post
+from market.office.documents.by_post import PrintBatch
 from market.office.documents.mailing import PostRoom, document_name, mailings_of
 from market.office.invoice_runs.single_documents import DocumentRefused, cents_of
 from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
-from market.portal.home.visits import CUSTOMER, note_visit
+from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
-from market.portal.office.bank import SHOWN, at_desk
+from market.portal.office.bank import at_desk
+from market.portal.paging import page_of
 
 bp = Blueprint("letters", __name__)
 
@@ -32,20 +36,29 @@ MAX_SENT: Final = 50
 
 
 class RemindersPage(msgspec.Struct, frozen=True, kw_only=True):
-    """The reminders that are due or held back, and the newest that were written."""
+    """The reminders that are due or held back, and a `page` of those that were written."""
 
     due: ReminderRun
     written: list[ListedReminder]
+    page: int = 1
+    pages: int = 1
 
 
 class MailPage(msgspec.Struct, frozen=True, kw_only=True):
-    """The number of documents in each state, the newest that were not sent, and the last attempt."""
+    """The number of documents in each state, a `page` of those that were not sent, and the last attempt.
+
+    `by_post` has the recent documents that go by post, in batches to print, unless there is a `problem`.
+    """
 
     has_server: bool
     is_automatic: bool
     counts: dict[MailState, int]
     unsent: list[Mailing]
     last_s: int
+    page: int = 1
+    pages: int = 1
+    by_post: list[PrintBatch] = []
+    problem: str = ""
 
 
 @bp.get("/office/reminders", endpoint="reminders")
@@ -104,12 +117,33 @@ def send() -> ResponseReturnValue:
     return render_template("mail.html", figures=_mail(), sent=sent)
 
 
+@bp.get("/office/mail/<name>.pdf")
+def batch_pdf(name: str) -> Response:
+    """Return a batch of documents that go by post, as one PDF; with `sides=2`, for printing on both sides."""
+    portal = the_portal()
+    documents = by_post.documents_of(portal.town, by_post.find_batch(portal.town, portal.records, name))
+    content = by_post.join_pdfs([pdf for _, pdf in documents], is_two_sided=request.args.get("sides") == "2")
+    note_visits({home for home, _ in documents}, CUSTOMER)
+    return download(content, f"{name}.pdf", "application/pdf")
+
+
+@bp.post("/office/mail/printed")
+def mark_printed() -> ResponseReturnValue:
+    """Record that the `batch` of this name has been printed."""
+    portal = the_portal()
+    batch = by_post.find_batch(portal.town, portal.records, request.form.get("batch", ""))
+    by_post.mark_printed(portal.town, batch)
+    return redirect(url_for(".mail", _anchor="by-post"), 303)
+
+
 def _reminders() -> RemindersPage:
     portal = the_portal()
-    newest = sorted(reminder_numbers(portal.town.invoices), reverse=True)[:SHOWN]
+    page = page_of(sorted(reminder_numbers(portal.town.invoices), reverse=True))
     return RemindersPage(
         due=preview_reminders(portal.town, portal.records, portal.today()),
-        written=[listed(read_reminder(portal.town.invoices, each)) for each in newest],
+        written=[listed(read_reminder(portal.town.invoices, each)) for each in page.rows],
+        page=page.number,
+        pages=page.pages,
     )
 
 
@@ -118,10 +152,19 @@ def _mail() -> MailPage:
     found = mailings_of(town)
     settings = town.mail
     unsent = [each for each in reversed(found) if each.state is not MailState.SENT]
+    page = page_of(sorted(unsent, key=lambda each: each.state is MailState.BY_POST))
+    try:
+        batches, problem = by_post.list_batches(town, the_portal().records), ""
+    except BillingError as error:  # the other documents can still be sent
+        batches, problem = [], str(error)
     return MailPage(
         has_server=settings is not None,
         is_automatic=bool(settings and settings.invoices_from),
         counts={state: sum(each.state is state for each in found) for state in MailState},
-        unsent=sorted(unsent, key=lambda each: each.state is MailState.BY_POST)[:SHOWN],
+        unsent=list(page.rows),
+        page=page.number,
+        pages=page.pages,
+        by_post=batches,
+        problem=problem,
         last_s=max((each.last_s for each in found), default=0),
     )

@@ -28,8 +28,6 @@ from market.portal.people.users import (
 bp = Blueprint("users", __name__)
 bp.add_app_template_global(spelled_out)
 
-SHOWN: Final = 200
-"""Rows of each table on the page; the JSON has all."""
 
 FEWEST_STAFF: Final = 2
 """The minimum number of staff accounts that the console keeps, so that no clerk can remove all others."""
@@ -44,9 +42,7 @@ def users() -> PageResponse[Users]:
     found = users_of(portal.accounts, request.args.get("q", "")[:140], now_s=int(time.time()))
     staff = [each for each in portal.accounts.of_home("") if each.role is Role.STAFF]
     lacks_fallback = not any(e.is_local and Permission.ADMINISTRATION in e.permissions for e in staff)
-    return show(
-        "users.html", found, shown=SHOWN, has_colleagues=len(staff) > 1, lacks_fallback=lacks_fallback
-    )
+    return show("users.html", found, has_colleagues=len(staff) > 1, lacks_fallback=lacks_fallback)
 
 
 @bp.post("/office/users/remove")

@@ -14,6 +14,7 @@ from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.context import the_portal
 from market.portal.order_status import statuses_of
+from market.portal.paging import page_of
 from market.portal.people.access import guests_too, look_at, require_office, sees_customer
 from market.portal.people.visits import Visit
 
@@ -76,8 +77,9 @@ class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/homes", endpoint="show")
 @bp.get("/homes.json", endpoint="as_json")
 def homes() -> PageResponse[HomesPage]:
-    """List the homes whose name, address or meter ID matches `q`, optionally by `state` and `page`.
+    """List the homes that match `q`, optionally by `state` and `page`.
 
+    `q` finds a name, address or meter ID, and a whole e-mail address, IBAN or mandate reference.
     Each home has its state, such as `active`, its last reading and its open amount. A page has 50 homes.
     Without `page`, the JSON has all of them.
     """
@@ -92,10 +94,8 @@ def homes() -> PageResponse[HomesPage]:
         with_people=sees_customer(),
     )
     is_paged = "page" in asked or not request.path.endswith(".json")
-    size = PAGE_SIZE if is_paged else len(found.homes) + 1
-    pages = max(-(-len(found.homes) // size), 1)
-    page = min(max(asked.get("page", 1, type=int), 1), pages)
-    shown = found.homes[(page - 1) * size : page * size]
+    page = page_of(found.homes, size=PAGE_SIZE if is_paged else len(found.homes) + 1)
+    shown = page.rows
     statuses = statuses_of([home.household for home in shown])
     listed = [_listed(home, statuses.get(home.household.home)) for home in shown]
     figures = HomesPage(
@@ -103,8 +103,8 @@ def homes() -> PageResponse[HomesPage]:
         listed=listed,
         found=len(found.homes),
         agreed=sum(home.household.agent_orders for home in found.homes),
-        page=page,
-        pages=pages,
+        page=page.number,
+        pages=page.pages,
         problems=found.problems,
         visits=portal.accounts.visits.newest(most=SHOWN_VISITS),
     )

@@ -27,7 +27,8 @@ def check_bank(moment: CheckMoment) -> Iterator[Check]:
     if (folder / BANK).is_dir() and (moment.last or not moment.town.is_simulated):  # else no day is known
         parts = (folder / name for name in (BANK, ISSUED, COUNTED))
         changed_ns = tuple(each.stat().st_mtime_ns for each in parts if each.exists())
-        yield STATEMENTS.run(partial(_statements, folder, moment.today, changed_ns))
+        probe = partial(_statements, folder, moment.today, changed_ns)
+        yield moment.cache.get("statements", (moment.today, changed_ns), partial(STATEMENTS.run, probe))
 
 
 @lru_cache(maxsize=1)

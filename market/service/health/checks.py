@@ -11,6 +11,8 @@ from typing import Final, Literal
 import msgspec
 from sqlalchemy.exc import SQLAlchemyError
 
+from market.billing.index import stamp_of
+from market.office.customers.lookup import CUSTOMERS
 from market.office.homes.home_copies import hold_database
 from market.read_model.views import Views
 from market.service.health import (
@@ -32,6 +34,7 @@ from market.town.heartbeat import file_of, read_heartbeat, read_note, write_note
 from market.town.read_model_lag import lag_of
 from market.town.records import Records
 from market.town.records.journal import Entry
+from market.town.size_cache import SizeCache
 from wattloom.databases import DatabaseUnusable, require_primary
 from wattloom.health import Check, CheckDefinition, Part, dated, is_foreseen, reason_of
 from wattloom.logs import log
@@ -97,7 +100,7 @@ class Health:
     """The health checks, for a process that keeps its databases open; thread-safe."""
 
     def __init__(self, town: Town, records: Records, views: Views) -> None:
-        self._look = partial(_look, town, lambda: records, lambda: views)
+        self._look = partial(_look, town, lambda: records, lambda: views, SizeCache())
         self._looking = threading.Lock()
         self._found: list[Check] = []
         self._found_s = 0.0
@@ -127,10 +130,13 @@ def town_checks(town: Town) -> list[Check]:
             town,
             lambda: stack.enter_context(closing(town.records())),
             lambda: Views(stack.enter_context(closing(open_views(town)))),
+            SizeCache(),
         )
 
 
-def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[[], Views]) -> list[Check]:
+def _look(
+    town: Town, open_records: Callable[[], Records], open_model: Callable[[], Views], cache: SizeCache
+) -> list[Check]:
     records: Records | None = None
     views: Views | None = None
     last: Entry | None = None
@@ -142,7 +148,7 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
         found = [RECORDS.failing(reason_of(error))]
     try:
         (views := open_model()).standing()
-        if records is not None and (lag := lag_of(town, records, views)):
+        if records is not None and (lag := lag_of(town, records, views, cache)):
             views = None  # otherwise the checks would report its missing days as unbilled
             found.append(VIEWS_BEHIND.warning(lag))
         else:
@@ -154,7 +160,7 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
     if town.settings.trading.hold_node:
         found.append(DECLARED.run(partial(_declared, town)))
     moment = CheckMoment(
-        town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last, records
+        town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last, records, cache
     )
     for name, probe in PROBES.items():
         found += _guarded(name, partial(probe, moment))
@@ -183,19 +189,24 @@ def _declared(town: Town) -> Check:
 
 
 def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterator[Check]:
-    homes = records.households()
+    homes = moment.cache.homes(records)
     yield from work.check_journal(moment, records)
     if views is not None:
         yield from work.check_days(moment, records, views, homes)
     yield from work.check_late_corrections(moment, records)
     yield from work.check_order_batches(moment.town, homes)
-    yield from meter_checks.check_meters(moment, records)
+    # No cheap key shows a change of a certified meter, so this one changes twice a minute.
+    check_meters = partial(meter_checks.check_meters, moment, records)
+    yield from moment.cache.get("meters", moment.now_s // 30, lambda: list(check_meters()))
     yield from payments.check_payments(moment, records)
     yield from notices.check_notices(moment, records)
     yield from expiry.check_expiry(moment, records, views, homes)
     if keys := files.check_home_keys(moment.town, homes):
         yield keys
-    if customers := files.check_customers(moment.town, records, homes):
+    check_customers = partial(files.check_customers, moment.town, records, homes)
+    if customers := moment.cache.of_homes(
+        "customers", stamp_of(moment.town.path / CUSTOMERS), check_customers
+    ):
         yield customers
 
 

@@ -17,9 +17,10 @@ from market.billing.bank.checks import has_lapsed
 from market.billing.bank.order_lookup import last_debits
 from market.billing.bank.pain import Collected, last_collections
 from market.billing.bills.key import BillingError
+from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK
 from market.households.household import Household
-from market.office.customers.lookup import customers_of
+from market.office.customers.lookup import CUSTOMERS, customers_of
 from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
 from market.tariffs.invoice_lines import to_cents
@@ -111,15 +112,18 @@ def check_expiry(
     town = moment.town
     if town.is_simulated:
         return
-    present = [each.home for each in homes if each.until is None or each.until >= moment.today]
+    today, cache = moment.today, moment.cache
+    present = cache.of_homes("present", today, lambda: [e.home for e in homes if (e.until or today) >= today])
     if (low := read_note(file_of(town, LOW_CREDIT), LowCredit)) and low.names:
         yield CREDIT.warning(f"more than three quarters of the credit are used: {some_of(low.names)}")
     if (keys := _key_ends(moment, present)).ending:
         first = moment.day(keys.first_end_s)
         yield MEMBER_CERTIFICATES.warning(f"certificates end from {first} on: {some_of(keys.ending)}")
     if views is not None and town.settings.has_agenda:
-        yield from _agent_mandates(moment, views, present)
-    yield from _sepa_mandates(moment, records, present)
+        # Mandates are announced months before they end, so the cache's own expiry is soon enough.
+        yield from cache.of_homes("agents", today, lambda: list(_agent_mandates(moment, views, present)))
+    inputs = today, stamp_of(town.path / CUSTOMERS), stamp_of(town.invoices / BANK)
+    yield from cache.of_homes("mandates", inputs, lambda: list(_sepa_mandates(moment, records, present)))
     yield from _api_tokens(moment)
 
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from identity.credentials import load_pem
 from identity.parsing import load_certificate, to_seconds
 from market.billing.bills.key import BillingError
+from market.billing.index import folder_stamps, stamp_of
 from market.billing.invoicing.numbering import require_whole
 from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
@@ -137,18 +138,22 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
     folders = (town.path, town.path / "ledger", town.invoices, town.inbox)
     yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own
     yield KEYS.run(partial(_keys, moment))
-    if faults := list(dict.fromkeys(polled_faults(town).values())):
+    if faults := list(dict.fromkeys(polled_faults(town, moment.cache).values())):
         yield DAMAGED_FILES.failing(faults[0] + (f"; and {len(faults) - 1} more" if faults[1:] else ""))
-    if unfinished := check_unfinished_keys(town):
+    # Keys are replaced only under the service's lock, and taking that lock changes its file.
+    lock = stamp_of(town.path / "service.lock"), moment.is_served
+    if unfinished := moment.cache.get("unfinished keys", lock, partial(check_unfinished_keys, town)):
         yield unfinished
     if homes := sorted(refused_homes(town)):
         yield REFUSED_HOMES.warning(f"cannot be registered on the ledger: {some_of(homes)}")
     try:
-        require_whole(town.invoices)
+        moment.cache.get(
+            "whole invoices", folder_stamps(town.invoices), partial(require_whole, town.invoices)
+        )
     except BillingError as lost:
         yield INVOICE_FILES.failing(str(lost))
     if not town.is_simulated:
-        yield from check_backup(town, now_s=moment.now_s)
+        yield from check_backup(town, now_s=moment.now_s, cache=moment.cache)
     if moment.last is not None or not town.is_simulated:  # else its day is unknown
         yield TARIFF.run(partial(_tariff, moment))
     if town.spot_prices.waiting_days():
@@ -235,7 +240,8 @@ def check_unfinished_keys(town: Town) -> Check | None:
 
 def check_home_keys(town: Town, homes: Sequence[Household]) -> Check | None:
     """Check the home keys that the service once failed to read. Return None if there are none."""
-    if not (noted := sorted(noted_homes(town) & {each.home for each in homes})):
+    failed = noted_homes(town)
+    if not (failed and (noted := sorted(failed & {each.home for each in homes}))):
         return None
     if faults := {home: fault for home in noted if (fault := key_fault(town, home))}:
         first = next(iter(faults.values()))

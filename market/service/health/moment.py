@@ -1,7 +1,7 @@
 """The input that all probes of one round of health checks share."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date
 from typing import Final
 
@@ -10,6 +10,7 @@ from market.town.folder import Town
 from market.town.heartbeat import Heartbeat
 from market.town.records import Records
 from market.town.records.journal import Entry
+from market.town.size_cache import SizeCache
 
 NAMED: Final = 5
 
@@ -24,6 +25,7 @@ class CheckMoment:
     service : the service's last heartbeat
     last : the journal's newest entry; None if there is none, or the database is down
     records : None if the database is down
+    cache : for results whose cost grows with the number of homes
     """
 
     town: Town
@@ -32,6 +34,7 @@ class CheckMoment:
     service: Heartbeat | None
     last: Entry | None
     records: Records | None = None
+    cache: SizeCache = field(default_factory=SizeCache)
 
     @property
     def market_s(self) -> int:

@@ -10,10 +10,11 @@ from chaincode.api.records import decode, encode
 from market.billing.bank.planning import preview
 from market.billing.bank.waiting import WAITING
 from market.billing.customers import MarketCustomers
+from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK
 from market.office.approval_requests.actions import Payouts
 from market.office.approval_requests.store import waiting_requests
-from market.office.customers.lookup import customers_of
+from market.office.customers.lookup import CUSTOMERS, customers_of
 from market.office.customers.second_person import payout_approvers
 from market.office.invoice_runs.old_records import old_records_warning
 from market.service.health.moment import NAMED, CheckMoment, some_of
@@ -53,6 +54,12 @@ def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
     def probe() -> Check:
         if not (folder / BANK / WAITING).exists():
             return PAYMENTS.ok("no payment waits")
+        with records.change_log() as log:
+            last_change = log.last_row()  # approvals and requests are logged
+        inputs = moment.today, last_change, stamp_of(folder / BANK), stamp_of(moment.town.path / CUSTOMERS)
+        return moment.cache.of_homes("payments", inputs, check_waiting)
+
+    def check_waiting() -> Check:
         customers = encode(customers_of(moment.town, records))
         actions = [request.action for request in waiting_requests(records)]
         asked = frozenset(

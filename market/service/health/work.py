@@ -1,6 +1,6 @@
 """Check that duties run on time, days are opened, readings are complete, and bills and invoices are made."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final, NamedTuple
@@ -10,7 +10,7 @@ from market.billing.bills.key import BillingError
 from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS
 from market.office.invoice_runs.late_corrections import waiting_warnings
-from market.office.invoice_runs.report import LAST_RUN, last_run
+from market.office.invoice_runs.report import LAST_RUN, unfinished_run
 from market.office.invoice_runs.tariff_entry import read_next
 from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
@@ -28,7 +28,7 @@ from market.town.agenda import (
 )
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
-from market.town.readings.incomplete_days import completed_days
+from market.town.readings.incomplete_days import completed_days, load_incomplete_days
 from market.town.readings.silent_meters import estimated_days
 from market.town.records import Records
 from market.town.records.journal import Entry
@@ -191,8 +191,8 @@ def check_invoice_run(moment: CheckMoment) -> Iterator[Check]:
     """
     with suppress(FileNotFoundError, BillingError):  # the next run will report a damaged file
         begun_s = int((moment.town.invoices / LAST_RUN).stat().st_mtime)
-        if moment.now_s - begun_s >= STUCK_S and (last := last_run(moment.town)) and not last.is_finished:
-            yield INVOICE_RUN.warning(f"the run of {last.today} is not finished", since_s=begun_s + STUCK_S)
+        if moment.now_s - begun_s >= STUCK_S and (run := unfinished_run(moment.town, moment.cache)):
+            yield INVOICE_RUN.warning(f"the run of {run.today} is not finished", since_s=begun_s + STUCK_S)
 
 
 def _under_way(moment: CheckMoment, entry: Entry) -> Check:
@@ -225,8 +225,10 @@ def _duties(moment: CheckMoment, last: Entry, failing: Sequence[FailingDuty]) ->
 def check_order_batches(town: Town, homes: Sequence[Household]) -> Iterator[Check]:
     """Recommend batches to a large peer-to-peer market that sends its orders one by one."""
     trading = town.settings.trading
+    if trading.kind != "peer-to-peer":
+        return
     ordering = sum(home.is_hosted and home.agent_orders for home in homes)
-    if trading.kind != "peer-to-peer" or ordering <= MANY_ORDERING_HOMES:
+    if ordering <= MANY_ORDERING_HOMES:
         return
     noted = read_next(town)
     if not trading.batch_orders:
@@ -257,11 +259,21 @@ def check_days(
     yield _opened([day for day in days if day not in billed], today)
     last_bills = records.last_of(Duty.BILL)
     until_s = max(moment.market_s - BILLING_S, 0 if last_bills is None else last_bills.at_s)
+    due = {day: count for day, count in billed.items() if _due_s(moment, day) <= until_s}
+    changes = records.reading_changes(before_s=settings.slots_of(today).start)
+    inputs = today, due, changes, records.due_days(), load_incomplete_days(moment.town)
+    yield from moment.cache.of_homes("days", inputs, lambda: list(_due_days(moment, records, homes, due)))
+
+
+def _due_days(
+    moment: CheckMoment, records: Records, homes: Sequence[Household], billed: Mapping[date, int]
+) -> Iterator[Check]:
+    """Yield the checks for missing readings and bills, given the number of bills of each day that is due."""
+    today = moment.today
     unbilled = {
         day: lacking
         for day, count in billed.items()
-        if _due_s(moment, day) <= until_s
-        and (lacking := sum(each.takes_part(day) for each in homes) - count) > 0
+        if (lacking := sum(each.takes_part(day) for each in homes) - count) > 0
     }
     yield _readings(moment, records, homes, sorted(unbilled))
     waiting = [day for day in completed_days(moment.town, records) if day in unbilled]

@@ -19,13 +19,13 @@ from market.households.household import Household
 from market.town.records.bills import BillRecords
 from market.town.records.certified_meters import MeterRecords
 from market.town.records.change_log import ChangeLog
-from market.town.records.changes import Transaction, put_homes
+from market.town.records.changes import Transaction, note_changed_homes, put_homes, read_homes_version
 from market.town.records.community_days import CommunityRecords
 from market.town.records.journal import JournalRecords
 from market.town.records.late_corrections import LateRecords
 from market.town.records.plans import PlanRecords
 from market.town.records.points import PointRecords, erase_values
-from market.town.records.tables import customers, households, metadata, put_rows, split_statements, statements
+from market.town.records.tables import customers, households, metadata, split_statements, statements
 from wattloom import databases
 
 MIGRATIONS: Final = Path(__file__).parent / "migrations"
@@ -75,6 +75,11 @@ class Records(
         self._decoded = decoded
         self._decoded_until_s = time.monotonic() + DECODED_FOR_S
         return homes
+
+    def homes_version(self) -> int:
+        """Return a number that grows whenever any process changes a home or a customer."""
+        with self._database.reading() as connection:
+            return read_homes_version(connection)
 
     @contextmanager
     def transaction(self) -> Iterator[Transaction]:
@@ -134,7 +139,7 @@ class Records(
         with self._database.writing() as connection:
             known = connection.execute(select(households.c.household).where(households.c.home == home))
             changed = replace(decode_household(known.scalar_one()), **fields)
-            put_rows(connection, households, [{"home": home, "household": msgspec.json.encode(changed)}])
+            put_homes(connection, [changed], {})
         return changed
 
     def choose_orders(self, home: str, *, allowed: bool) -> Household:
@@ -151,4 +156,5 @@ class Records(
             for table in metadata.tables.values():
                 if "home" in table.c and table.name != "change_log":
                     connection.execute(delete(table).where(table.c.home == home))
+            note_changed_homes(connection)
         self._decoded = {}

@@ -27,6 +27,7 @@ from market.town.records.tables import (
     put_rows,
     reading_changes,
     readings,
+    seen_in_files,
     set_aside,
     statements,
 )
@@ -48,6 +49,9 @@ class Owner(NamedTuple):
 
 
 DayRows = dict[Owner, Reading]
+
+_HOMES_VERSION: Final = {"subject": "homes-version", "home": ""}
+"""The key of the row that counts changes of homes. Earlier releases ignore it."""
 
 FEW_HOMES: Final = 100
 """Largest number of homes whose rows are selected by name; for more, reading the whole day is as fast."""
@@ -201,6 +205,18 @@ def put_homes(connection: Connection, homes: Iterable[Household], people: Mappin
     put_rows(
         connection, customers, [{"home": home, "customer": _encode(each)} for home, each in people.items()]
     )
+    note_changed_homes(connection)
+
+
+def read_homes_version(connection: Connection) -> int:
+    """Return a number that grows with each change of a home or a customer."""
+    return int(connection.scalar(select(seen_in_files.c.cells).filter_by(**_HOMES_VERSION)) or 0)
+
+
+def note_changed_homes(connection: Connection) -> None:
+    """Count a change of homes or customers, so that other processes renew what they have cached."""
+    version = read_homes_version(connection) + 1
+    put_rows(connection, seen_in_files, [{**_HOMES_VERSION, "cells": _encode(version)}])
 
 
 def note_new_readings(connection: Connection, day_start_s: int) -> None:

@@ -249,6 +249,8 @@ TABLE = {
         GET /office/invoices/drafts/<int:number>.pdf
         GET /office/mail[.json]
         POST /office/mail
+        GET /office/mail/<name>.pdf
+        POST /office/mail/printed
         GET /office/mail/settings[.json]
         POST /office/mail/settings
         POST /office/mail/test

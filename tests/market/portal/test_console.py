@@ -20,6 +20,7 @@ from chaincode.auction.batch_records import PlaceBatch
 from chaincode.auction.records import SlotStatus
 from chaincode.governance.messages import AnyAction, Upgrade
 from chaincode.transactive.circle_records import Fate
+from market.households.household import Household
 from market.households.readings import Source
 from market.portal.app import create_app
 from market.portal.console import block_list, explorer, market_day
@@ -36,6 +37,7 @@ from market.service.views import open_views
 from tests.market.portal.conftest import PASSWORD, copy_of, with_ledger
 from tests.market.portal.consortium import HOSTILE, OWED_NANO, client_of, make_consortium
 from tests.market.portal.support import signed_in
+from tests.market.portal.walks import text_of
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 
 
@@ -98,6 +100,28 @@ def test_the_days_energy_and_peak_are_the_sums_of_its_meters(console):
     assert len(session["convergence"]["primal_nano_kwh"]) == session["session"]["iterations"] > 0
     exported = rows_of(console.auditor.get(f"/console/day.csv?day={console.day}"))
     assert [int(row["drawn_wh"]) - int(row["fed_in_wh"]) for row in exported] == net
+
+
+def test_the_overview_opens_on_the_last_billed_day(console):
+    billed = console.auditor.get("/console.json").json["last_billed"]
+    same_day = console.auditor.get(f"/console.json?day={console.day}").json["market"]
+    assert billed["day"] == str(console.day)
+    assert billed["energy"] == same_day["energy"]
+    assert billed["totals"]["billed_homes"] == billed["energy"]["homes"]
+    assert billed["energy"]["missing_meters"] == 0
+    assert "Last billed day" in console.auditor.get("/console").text
+
+
+def test_a_market_of_ordinary_meters_shows_missing_meters_and_no_sessions_or_books(console, monkeypatch):
+    records = console.portal.records
+    homes = [Household(home=home.home, meter=home.meter) for home in records.households()]
+    monkeypatch.setattr(records, "households", lambda: [*homes, Household(home="silent", meter="AT0")])
+    monkeypatch.setattr(console.portal.views, "sessions", lambda *_: [])
+    monkeypatch.setattr(console.portal.views, "books", lambda *_: [])
+    page = text_of(console.auditor.get("/console"))
+    assert "Meters missing 1 " in page
+    assert "Session for" not in page
+    assert "order books" not in page
 
 
 def test_a_book_that_the_ledger_has_cleared_is_not_listed_as_open(console):

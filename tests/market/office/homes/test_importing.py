@@ -174,7 +174,7 @@ def test_files_that_are_no_table_of_homes_are_refused(take):
         (template(), "has no rows"),
         ("meter,Zähler,name\n1,2,A\n", "meter and Zähler mean the same"),
         ("meter,name,PLZ\n1,A,4020\n", "without their streets"),
-        ("meter,name\n" + "1,A\n" * 20_001, "more than 20000 rows"),
+        ("meter,name\n" + "1,A\n" * 100_001, "more than 100000 rows"),
     ):
         with pytest.raises(CellProblem, match=sentence):
             take(content)
