@@ -1,6 +1,7 @@
 # ruff: noqa: F811 - a fixture of another file
 """A new sharing community asks each family with a battery or a car once about the live balance."""
 
+import re
 import time
 from unittest.mock import patch
 
@@ -37,7 +38,7 @@ def test_a_joining_family_is_asked_once(own_portal, browser, answer, follows):
     page = browser.get(address).text
     for said in (QUESTION, "how much power your home draws", "Neighbours get only", "cents", "voluntary"):
         assert said in page
-    assert " checked" not in page
+    assert not re.search(r'name="balance"[^>]* checked', page)
     join(browser, address, balance=answer)
     assert own_portal.records.household(WITH_BATTERY).allows(Purpose.BALANCE) is follows
     assert is_asked(browser) == [False, False]

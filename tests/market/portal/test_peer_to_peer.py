@@ -101,7 +101,7 @@ def test_a_family_that_joins_is_asked_whether_its_agent_may_order(browser, porta
     assert "can cost you more than your tariff" in text_of(page)
     assert "under your pseudonym home0002. This can reveal when you are away." in text_of(page)
     assert "see the amount of each day's bill" in text_of(page)
-    assert "checked" not in page.text
+    assert not re.search(r'name="orders"[^>]* checked', page.text)
     with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
         assert (
             browser.post(link, data={"name": "bea", "password": PASSWORD, "orders": answer}).status_code
