@@ -61,6 +61,18 @@ class CachedForecast(NamedTuple):
     changes: int | None = None
 
 
+class EarlierPeak(NamedTuple):
+    """A home's highest energy in a slot of the month before `day`, and the store's count of changes then."""
+
+    day: date | None = None
+    changes: int | None = None
+    energy_wh: int = 0
+
+    def holds(self, day: date, changes: int) -> bool:
+        """Tell whether it is still right for a day."""
+        return (self.day, self.changes) == (day, changes)
+
+
 class Agent:
     """The agent of one home. After a restart it resumes from its store, losing only this slot's telemetry.
 
@@ -77,6 +89,7 @@ class Agent:
     open_slots : the energy so far of each slot that is not closed yet, by its start
     habit : the day on which it last learned what its battery does alone, and that
     peak_need : the same for the energy that its battery keeps for the community's peak, Wh by time of day
+    earlier_peak : under a peak charge, a cache of what `own_tariffs` has read
     house, house_day : what it has learned of the house, and on which day; None unless the family wants that
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
     override : the family's last button, which may have ended
@@ -116,6 +129,7 @@ class Agent:
         self.learned: CachedForecast | None = None
         self.habit: tuple[date | None, Habit | None] = None, None
         self.peak_need: tuple[date | None, FloatArray | None] = None, None
+        self.earlier_peak = EarlierPeak()
         self.house: HouseFit | None = None
         self.house_day: date | None = None
         self.planned_for: tuple[object, ...] = ()

@@ -106,7 +106,9 @@ def read_days(homes: Sequence[Household], ledger: StandaloneLedger, store: Store
         if (real := day_of(home, store, slots, Source.LIVE))
     }
     first_s = ledger.calendar.slots_of(day - timedelta(days=HISTORY_DAYS)).start
-    for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER) if days else ():
+    if ledger.tariff.peak:  # the simulated home begins the day with the real one's peak of the month
+        first_s = min(first_s, ledger.calendar.slots_of(day.replace(day=1)).start)
+    for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER, Source.BILLED) if days else ():
         for start_s, by_home in store.readings(first_s, slots.start, source=source, homes=list(days)).items():
             for name, reading in by_home.items():
                 days[name].history[source, start_s] = reading

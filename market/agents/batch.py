@@ -22,6 +22,7 @@ from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promise_updates import known_promises, update_promises
 from market.agents.grid.promises import AgentPromise
 from market.agents.ledger import Exchange, Ledger, exchange_over, planned_over
+from market.agents.plan.peak_prices import own_tariffs
 from market.agents.plan.plan_task import failed_plan
 from market.agents.plan.slot_plans import PlanningInputs, batches_of, complete_plans, prepare_jobs
 from market.agents.store import AgentFault, Plan
@@ -338,7 +339,7 @@ def planning_inputs(
 ) -> PlanningInputs:
     """Return the inputs of a slot's planning; see `plan_slot`. May raise `TariffError`."""
     starts = slots_ahead(agents, start_s)
-    tariffs = agents[0].ledger.tariffs([each.household for each in agents], starts)
+    tariffs = own_tariffs(agents, starts)
     nothing = np.zeros((len(agents), len(starts)), dtype=np.int64)
     exchange = exchange or Exchange(nothing, nothing)
     envelopes = exchange.envelopes or Envelopes.wide(len(agents), len(starts))

@@ -12,7 +12,7 @@ from market.households.household import Household
 
 
 class Source(StrEnum):
-    """The origin of a reading: live telemetry, the billed meters, a simulation or an estimate."""
+    """The origin of a reading: live telemetry, the billed meters, a simulation, an estimate or a bill."""
 
     LIVE = "live"
     METER = "meter"
@@ -22,6 +22,8 @@ class Source(StrEnum):
     ESTIMATE = "estimate"
     """The market's estimate for a silent meter."""
     FEED_IN_ESTIMATE = "feed-in-estimate"
+    BILLED = "billed"
+    """The energy of a day's bill that a peak charge prices. It is stored only under such a charge."""
 
 
 class Reading(msgspec.Struct, frozen=True, kw_only=True):

@@ -30,8 +30,7 @@ def lay_over(
     TariffError : peaks of the utility's energy and of all energy are charged together
     """
     prices = tariff.prices_at(calendar)
-    first_day = int(calendar.day[0])
-    peaks = [peak for peak in tariff.peak if peak.covers(first_day)]
+    peaks = tariff.peaks_in_month(date.fromordinal(int(calendar.day[0])))
     if len({peak.energy_from for peak in peaks}) > 1:
         remedy = "write the same energy_from for all of them"
         raise TariffError(

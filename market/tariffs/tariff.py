@@ -255,6 +255,11 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         vat_percent = self.vat_on(date.fromordinal(day))
         return self.time_zone, self.currency, vat_percent, current, is_hourly, bool(self.bill_both_registers)
 
+    def peaks_in_month(self, day: date, *, since: date = date.min) -> list[Peak]:
+        """Return the peak charges in the month of `day`: those of the month's first day from `since` on."""
+        first = max(day.replace(day=1), self.valid_from, since)
+        return [peak for peak in self.peak if peak.covers(first.toordinal())]
+
     def changes(self, spans: Iterable[Validity] | None = None) -> list[int]:
         """Return the tariff's first day, and each day on which a line (or one of `spans`) starts or stops."""
         if spans is None:

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from market.agents.control.alone_battery import AloneBattery
 from market.agents.control.balance import BalanceReport, Signal
 from market.agents.control.battery_batch import BELOW_EXPORT_LIMIT_W
+from market.agents.control.below_peak import below_peak
 from market.agents.control.levels import Levels
 from market.agents.control.limiting import Reach, Steered
 from market.agents.control.slot_energy import SlotEnergy
@@ -77,7 +78,7 @@ def report_of(
     if targets is None:
         return BalanceReport(draw_w=float(round(telemetry.grid_w)))
     left_h = _hours_left(targets, telemetry)
-    targets = for_rest_of_slot(targets, energy, left_h=left_h)
+    targets = _for_now(targets, telemetry, energy, step_s=SHORTEST_S, before_w=telemetry.car_w)
     if energy is not None and energy.aim is not None and may_aim(targets, telemetry):
         targets, telemetry = aimed(targets, telemetry, energy.aim, left_h=left_h)
     rest_w, battery, car = found = _choices(targets, telemetry)
@@ -116,7 +117,8 @@ def set_points(
     if not _applies(targets, telemetry):
         return SetPoints(until_s=until_s)
     left_h = _hours_left(targets, telemetry)
-    targets = for_rest_of_slot(targets, energy, left_h=left_h)
+    before_w = None if before is None else before.car_w
+    targets = _for_now(targets, telemetry, energy, step_s=until_s - telemetry.at_s, before_w=before_w)
     signal = signal if signal is not None and signal.is_fresh(telemetry.at_s) else None
     if not (signal is not None and signal.keeps_peak):
         targets = _by_habit(targets)
@@ -142,6 +144,20 @@ def set_points(
     return SetPoints(
         until_s=until_s, battery_w=battery_w, car_w=powers.car_w, heat_pump_c=targets.heat_pump_c
     )
+
+
+def _for_now(
+    planned: SlotTargets,
+    telemetry: Telemetry,
+    energy: SlotEnergy | None,
+    *,
+    step_s: float,
+    before_w: float | None,
+) -> SlotTargets:
+    """Return the targets for the rest of the slot; see `below_peak` for the parameters."""
+    left_h = _hours_left(planned, telemetry)
+    targets = for_rest_of_slot(planned, energy, left_h=left_h)
+    return below_peak(planned, targets, telemetry, energy, left_h=left_h, step_s=step_s, before_w=before_w)
 
 
 def _by_habit(targets: SlotTargets) -> SlotTargets:
@@ -323,7 +339,7 @@ def _choices(targets: SlotTargets, telemetry: Telemetry) -> _Choices:
         # A battery that we do not steer keeps the meter at zero, but its energy is not spare sun.
         discharge_w = 0.0 if has_battery else max(-(telemetry.battery_w or 0.0), 0.0)
         own_w = _clip(targets.firm_w - rest_w - discharge_w, targets.car.planned_w, targets.car.with_sun_w)
-        own_w = car_goes_on_w(targets.car, own_w, drawn_w)
+        own_w = car_goes_on_w(targets.car, max(own_w, targets.car.early_w), drawn_w)
         own_w = car_can_w(targets.car, _clip(targets.connection_w - rest_w, 0.0, own_w))
         most_w = min(targets.car.with_neighbours_w, targets.peak_w - rest_w)
         most_w = max(car_can_w(targets.car, most_w), own_w)

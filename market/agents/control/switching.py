@@ -88,7 +88,8 @@ def _car_targets(car: CarTargets, taken_wh: float, slot_h: float) -> CarTargets:
         return mean_w if mean_w >= car.least_w else car.least_w * (mean_w * slot_h - taken_wh > NOTHING_WH)
 
     planned_w = power_w(car.planned_w)
-    return replace(car, planned_w=planned_w, can_wait_w=planned_w - power_w(car.planned_w - car.can_wait_w))
+    can_wait_w = planned_w - power_w(car.planned_w - car.can_wait_w)
+    return replace(car, planned_w=planned_w, can_wait_w=can_wait_w, early_w=power_w(car.early_w))
 
 
 def car_goes_on_w(car: CarTargets, wanted_w: float, drawn_w: float) -> float:

@@ -40,6 +40,9 @@ LEAD_H: Final = 1.5
 
 TARGET_STEP_K: Final = 0.5
 
+USUAL_ERROR_W: Final = 300.0
+"""A charger at its minimum power does not pause for other loads that exceed their forecast by this much."""
+
 
 class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
     """A battery's levels at the four prices of a slot.
@@ -74,6 +77,9 @@ class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
 
     To keep a limit, it may charge `can_wait_w` less than planned, or up to `most_w`. Below `least_w` it does
     not charge.
+
+    Under a peak charge, it may take up to `early_w`, because the plan's later slots are no cheaper. It does
+    not give way to a peak below `lowest_peak_w`, which its minimum power makes unavoidable.
     """
 
     planned_w: float
@@ -82,6 +88,8 @@ class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
     can_wait_w: float = 0.0
     most_w: float = 0.0
     least_w: float = 0.0
+    early_w: float = 0.0
+    lowest_peak_w: float = 0.0
 
 
 class PowerBounds(msgspec.Struct, frozen=True, kw_only=True):
@@ -259,6 +267,8 @@ def _with_devices(
             )
     if home.car is not None and planned.car_wh:
         car = _car(home.car, planned, batch.prices[row], slot_h=slot_h)
+        if batch.peaks_w[row] < plain.connection_w:
+            car = _under_peak_charge(car, planned, batch.prices[row], batch.need_kwh[row, 0], slot_h=slot_h)
     return replace(
         plain,
         peak_w=batch.peaks_w[row],
@@ -445,17 +455,10 @@ def _around_preferred_c(pump: HeatPump, preferred_c: float, planned: SolvedPlan,
 
 def _car(car: HomeCar, planned: SolvedPlan, prices: HorizonPrices, *, slot_h: float) -> CarTargets:
     """Return a car's targets. Energy planned for a dearer slot of the same stay may be charged now."""
-    levels_wh = np.array([planned.start.car_wh, *planned.car_wh])
-    # A plan counts no more than the car's need, so a car that has taken more is not one that has left.
-    levels_wh[0] = levels_wh[:2].min()
-    rises_wh = np.diff(levels_wh)
-    has_left = rises_wh < 0
-    taken_wh = np.where(has_left, levels_wh[1:], rises_wh)
-    bought_wh = np.clip(planned.beyond_wh, 0, taken_wh)[1:] * (np.cumsum(has_left[1:]) == 0)
-    later_per_kwh, most_w = prices.buy[1:], 1_000 * car.power_kw
+    most_w = 1_000 * car.power_kw
 
     def power_w(price_per_kwh: float) -> float:
-        return min(float(taken_wh[0] + bought_wh[later_per_kwh > price_per_kwh].sum()) / slot_h, most_w)
+        return min(_car_wh(planned, prices.buy > price_per_kwh) / slot_h, most_w)
 
     return CarTargets(
         planned_w=power_w(np.inf),
@@ -465,3 +468,30 @@ def _car(car: HomeCar, planned: SolvedPlan, prices: HorizonPrices, *, slot_h: fl
         most_w=most_w,
         least_w=car.least_w,
     )
+
+
+def _under_peak_charge(
+    car: CarTargets, planned: SolvedPlan, prices: HorizonPrices, need_kwh: float, *, slot_h: float
+) -> CarTargets:
+    """Add the targets for a peak charge; `need_kwh` is the first slot's net load with the car.
+
+    Room below the peak that the car leaves unused is lost, and later slots may have less than forecast.
+    """
+    early_w = min(_car_wh(planned, prices.buy >= prices.buy[0]) / slot_h, car.most_w)
+    if not (car.least_w and car.planned_w):
+        return replace(car, early_w=early_w)
+    others_w = WH_PER_KWH * float(need_kwh) / slot_h - car.planned_w
+    lowest_peak_w = min(car.planned_w, car.least_w) + others_w + USUAL_ERROR_W
+    return replace(car, early_w=early_w, lowest_peak_w=lowest_peak_w)
+
+
+def _car_wh(planned: SolvedPlan, is_moved: Bools) -> float:
+    """Return the car's energy in the first slot, plus what it is to buy in some later slots of this stay."""
+    levels_wh = np.array([planned.start.car_wh, *planned.car_wh])
+    # A plan counts no more than the car's need, so a car that has taken more is not one that has left.
+    levels_wh[0] = levels_wh[:2].min()
+    rises_wh = np.diff(levels_wh)
+    has_left = rises_wh < 0
+    taken_wh = np.where(has_left, levels_wh[1:], rises_wh)
+    bought_wh = np.clip(planned.beyond_wh, 0, taken_wh)[1:] * (np.cumsum(has_left[1:]) == 0)
+    return float(taken_wh[0] + bought_wh[is_moved[1:]].sum())

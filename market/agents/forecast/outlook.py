@@ -26,6 +26,7 @@ from market.agents.forecast.weather import outdoor_with, sun_with
 from market.agents.grid.promises import obligation_of
 from market.agents.home_problem import build_home_problem
 from market.agents.plan.appliances import expected_kwh, in_joint_plan
+from market.agents.plan.peak_prices import own_tariffs, with_daily_peak_price
 from market.agents.ports import DeviceError
 from market.agents.store import CountingStore
 from market.executor import Executor
@@ -158,7 +159,7 @@ def _problems(
     homes = [each.household for each in agents]
     known = recent_days(ledger.calendar, agents[0].store, homes, at_s)
     load_kwh, sun_kwh = _usual(learned, slots, _area_at(agents, at_s))
-    tariffs = ledger.tariffs(homes, slots)
+    tariffs = own_tariffs(agents, slots)
     read_runs(agents, at_s)
 
     def problem_of(row: int, agent: Agent) -> Home:
@@ -176,7 +177,7 @@ def _problems(
             obligation = obligation_of(plan.pledges, slots, home.battery, WH_PER_KWH * (load - sun))
         return build_home_problem(
             home,
-            tariffs[row],
+            with_daily_peak_price(tariffs[row], home, outlook),
             outlook,
             load_kwh=load,
             sun_kwh=sun,

@@ -19,6 +19,7 @@ from market.agents.grid.promised_power import PromiseCandidate, weigh
 from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.agents.grid.services import Services
 from market.agents.ledger import Exchange, exchange_over
+from market.agents.plan.peak_prices import own_tariffs
 from market.executor import INLINE, Executor
 from market.homes.home import SlotTariff
 from market.homes.isolation import each_apart
@@ -188,7 +189,7 @@ def _weighing_tasks(
         forecast = forecast_homes([agents[row] for row in rows], starts)
         task = _WeighingTask(
             [asked[row] for row in rows],
-            ledger.tariffs(forecast.homes, starts),
+            own_tariffs([agents[row] for row in rows], starts),
             forecast,
             exchange.of(list(rows)),
             starts,

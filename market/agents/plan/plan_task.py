@@ -125,7 +125,8 @@ def _plans_together(task: PlanTask) -> list[Plan]:
         home = ahead.homes[row]
         tariff = task.tariffs[row]
         basis = None if task.obligations[row] or _orders_by_plan(task, row) else bases[row]
-        if (plan := kept(task.last_plans[row], basis, home, tariff, slot_s=task.starts.step)) is None:
+        plan = kept(task.last_plans[row], basis, home, tariff, slot_s=task.starts.step)
+        if plan is None or _may_give_way(plan, ahead.states[row], tariff):
             due[row] = basis
             continue
         plans[row] = plan
@@ -139,6 +140,11 @@ def _plans_together(task: PlanTask) -> list[Plan]:
         replace(plan, faults=[no_plan(planned.failure)]) if planned.failure else replace(plan, course=targets)
         for plan, planned, targets in zip(plans, found, _targets(task, found), strict=True)
     ]
+
+
+def _may_give_way(plan: Plan, state: DeviceState, tariff: SlotTariff) -> bool:
+    """Tell whether a car charges under a peak charge now. Only a new plan says how long it can wait."""
+    return bool(tariff.peak_price_per_kw and plan.car_wh) and plan.car_wh[0] > state.car_wh
 
 
 def _orders_by_plan(task: PlanTask, row: int) -> bool:

@@ -10,6 +10,7 @@ from market.agents.home_problem import build_home_problem
 from market.agents.kinds.planners import PLANNERS
 from market.agents.plan.actions import actions_of
 from market.agents.plan.min_power import with_min_power
+from market.agents.plan.peak_prices import with_daily_peak_price
 from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.checks import BadHome, FloatArray, SolveFailed
 from market.homes.home import Home, Schedule, SlotTariff
@@ -67,7 +68,7 @@ def plan_on(
         try:
             homes[row] = build_home_problem(
                 households[row],
-                tariffs[row],
+                with_daily_peak_price(tariffs[row], households[row], outlooks[row]),
                 outlooks[row],
                 load_kwh=load_kwh[row],
                 sun_kwh=sun_kwh[row],

@@ -36,7 +36,7 @@ def readings_of(
             slots.start, {}
         )
         for source in Source
-        if source is not Source.ALONE
+        if source not in (Source.ALONE, Source.BILLED)
     }
     found = DayReadings({}, [])
     for household in records.households() if homes is None else homes:
