@@ -24,20 +24,34 @@ SHORTEST_PAUSE_S: Final = 300
 """A charger at its minimum power pauses for at least about this time, to spare its relay and the car."""
 
 
-class _Room(NamedTuple):
-    """The power that is left for the car.
+class _Slot(NamedTuple):
+    """The running slot.
 
     Attributes
     ----------
-    steady_w : beside the other loads as they are now
-    rest_w : the same for the rest of the slot, after what the slot has drawn so far
+    energy : its energy so far; None if that is unknown
+    others_w : the meter's power without the car
     left_s, step_s : the rest of the slot, and how long a set point lasts
     """
 
-    steady_w: float
-    rest_w: float
+    energy: SlotEnergy | None
+    others_w: float
     left_s: float
     step_s: float
+
+    def rest_w(self, mean_w: float) -> float:
+        """Return the meter's power in the rest of the slot that gives the whole slot a mean of `mean_w`."""
+        if self.energy is None:
+            return mean_w
+        return mean_w - (3600 * self.energy.net_wh - mean_w * self.energy.heard_s) / self.left_s
+
+    def limit_w(self, peak_w: float) -> float:
+        """Return the car's highest power in the rest of the slot that keeps a peak."""
+        return self.rest_w(peak_w) - self.others_w
+
+    def aim_w(self, peak_w: float) -> float:
+        """Return a power safely below that. It leaves missed energy to later slots, and so stays steady."""
+        return min(self.limit_w(peak_w), peak_w - self.others_w) - MARGIN_W
 
 
 def below_peak(
@@ -59,30 +73,21 @@ def below_peak(
     """
     if planned.peak_w >= planned.connection_w:
         return targets
-    slot_h = (planned.end_s - planned.start_s) / 3600
     if telemetry.at_s >= planned.end_s:  # the next plan is late, and the finished slot says nothing of now
         energy = None
-    rest_peak_w = min(_for_rest_w(planned.peak_w, energy, left_h), planned.connection_w)
-    if planned.car is None or targets.car is None:
+    slot = _Slot(energy, _others_w(targets, telemetry), 3600 * left_h, step_s)
+    rest_peak_w = min(slot.rest_w(planned.peak_w), planned.connection_w)
+    if (car := targets.car) is None:
         return replace(targets, peak_w=rest_peak_w)
-    others_w = _others_w(targets, telemetry)
-    peak_w = max(planned.peak_w, planned.car.lowest_peak_w)
-    room = _Room(peak_w - others_w, _for_rest_w(peak_w, energy, left_h) - others_w, 3600 * left_h, step_s)
-    taken_wh = energy.drawn_wh[CAR] if energy else 0.0
-    due_w = targets.car.planned_w - targets.car.can_wait_w
-    if not planned.car.least_w:  # the guard may have charged faster, shortly before the car leaves
-        due_w = max(min(due_w, (due_w * slot_h - taken_wh) / left_h), 0.0)
-    car_w = max(_car_w(targets.car, room, before_w or 0.0), due_w)
-    planned_w = min(targets.car.planned_w, car_w)
-    car = replace(targets.car, planned_w=planned_w, can_wait_w=max(planned_w - due_w, 0.0), early_w=car_w)
+    due_w = car.planned_w - car.can_wait_w
+    if energy is not None and not car.least_w:
+        # Shortly before the car leaves, the guard may have charged it faster than planned.
+        due_wh = due_w * (planned.end_s - planned.start_s) / 3600 - energy.drawn_wh[CAR]
+        due_w = max(min(due_w, due_wh / left_h), 0.0)
+    car_w = max(_car_w(car, planned.peak_w, slot, before_w or 0.0), due_w)
+    planned_w = min(car.planned_w, car_w)
+    car = replace(car, planned_w=planned_w, can_wait_w=max(planned_w - due_w, 0.0), early_w=car_w)
     return replace(targets, peak_w=rest_peak_w, car=car)
-
-
-def _for_rest_w(mean_w: float, energy: SlotEnergy | None, left_h: float) -> float:
-    """Return the power in the rest of the slot that gives the whole slot a mean of `mean_w`."""
-    if energy is None:
-        return mean_w
-    return mean_w - (energy.net_wh - mean_w * energy.heard_s / 3600) / left_h
 
 
 def _others_w(targets: SlotTargets, telemetry: Telemetry) -> float:
@@ -93,27 +98,30 @@ def _others_w(targets: SlotTargets, telemetry: Telemetry) -> float:
     return telemetry.grid_w - (telemetry.car_w or 0.0) - battery_w
 
 
-def _car_w(car: CarTargets, room: _Room, before_w: float) -> float:
-    """Return the highest power that fits into the room. A set point is kept while it is nearly that."""
-    wanted_w = max(car.planned_w, car.early_w)
-    aim_w = max(min(wanted_w, room.steady_w - MARGIN_W, room.rest_w - MARGIN_W), 0.0)
+def _car_w(car: CarTargets, peak_w: float, slot: _Slot, before_w: float) -> float:
+    """Return the car's power: as planned below `peak_w`, and more below the peak that is paid for."""
+    wishes = (car.planned_w, peak_w), (car.early_w, car.paid_peak_w)
+    aim_w = max(0.0, *(min(wanted_w, slot.aim_w(below_w)) for wanted_w, below_w in wishes))
+    limit_w = max(min(wanted_w, slot.limit_w(below_w)) for wanted_w, below_w in wishes)
+    if before_w and max(aim_w - RAISE_BY_W, car.least_w) <= before_w <= limit_w:
+        return before_w
     if aim_w >= car.least_w:
-        is_near = max(aim_w - RAISE_BY_W, car.least_w) <= before_w <= min(wanted_w, room.rest_w)
-        return before_w if is_near and before_w and aim_w < wanted_w else aim_w
-    if not car.planned_w:  # charging early is not worth a start and a stop within one slot
-        return car.least_w if before_w and min(wanted_w, room.rest_w) >= car.least_w else 0.0
-    return car.least_w if _fits_at_minimum(car, room, is_charging=before_w > 0) else 0.0
+        return aim_w
+    limit_w = slot.limit_w(max(peak_w, car.lowest_peak_w))
+    if car.planned_w and _fits_at_minimum(limit_w / car.least_w, slot, is_charging=before_w > 0):
+        return car.least_w
+    return 0.0
 
 
-def _fits_at_minimum(car: CarTargets, room: _Room, *, is_charging: bool) -> bool:
-    """Tell whether a charger that has no room to spare should run at its minimum power now.
+def _fits_at_minimum(share: float, slot: _Slot, *, is_charging: bool) -> bool:
+    """Tell whether a charger runs at its minimum power now, if it may for a `share` of the rest of the slot.
 
-    It meets the slot's mean by one pause at the end, and so loses little more energy than the peak demands.
+    It keeps the slot's mean by one pause at the end, and so loses little more energy than the peak demands.
     """
-    affordable_s = room.left_s * room.rest_w / car.least_w
+    affordable_s = share * slot.left_s
     if not is_charging:
-        return affordable_s >= max(room.step_s, SHORTEST_PAUSE_S) and room.left_s > 2 * SHORTEST_PAUSE_S
-    if room.rest_w >= car.least_w:
+        return affordable_s >= max(slot.step_s, SHORTEST_PAUSE_S) and slot.left_s > 2 * SHORTEST_PAUSE_S
+    if share >= 1:
         return True
-    is_time_to_pause = SHORTEST_PAUSE_S - room.step_s < room.left_s <= SHORTEST_PAUSE_S
-    return affordable_s >= room.step_s and not is_time_to_pause
+    is_time_to_pause = SHORTEST_PAUSE_S - slot.step_s < slot.left_s <= SHORTEST_PAUSE_S
+    return affordable_s >= slot.step_s and not is_time_to_pause

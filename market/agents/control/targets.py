@@ -78,8 +78,8 @@ class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
     To keep a limit, it may charge `can_wait_w` less than planned, or up to `most_w`. Below `least_w` it does
     not charge.
 
-    Under a peak charge, it may take up to `early_w`, because the plan's later slots are no cheaper. It does
-    not give way to a peak below `lowest_peak_w`, which its minimum power makes unavoidable.
+    Under a peak charge, it may take up to `early_w` while the home stays below `paid_peak_w`, because the
+    plan's later slots are no cheaper. At its minimum power, it lets the home draw up to `lowest_peak_w`.
     """
 
     planned_w: float
@@ -89,6 +89,7 @@ class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
     most_w: float = 0.0
     least_w: float = 0.0
     early_w: float = 0.0
+    paid_peak_w: float = 0.0
     lowest_peak_w: float = 0.0
 
 
@@ -226,6 +227,7 @@ def targets_of(
         aims_wh=aims_wh,
         trades_wh=trades_wh,
         peaks_w=peaks_w,
+        paid_peaks_w=[1_000 * tariff.peak_so_far_kw for tariff in tariffs],
         envelopes=envelopes,
         obligations=obligations,
         allowed=allowed,
@@ -268,7 +270,7 @@ def _with_devices(
     if home.car is not None and planned.car_wh:
         car = _car(home.car, planned, batch.prices[row], slot_h=slot_h)
         if batch.peaks_w[row] < plain.connection_w:
-            car = _under_peak_charge(car, planned, batch.prices[row], batch.need_kwh[row, 0], slot_h=slot_h)
+            car = _under_peak_charge(car, batch, row)
     return replace(
         plain,
         peak_w=batch.peaks_w[row],
@@ -470,19 +472,16 @@ def _car(car: HomeCar, planned: SolvedPlan, prices: HorizonPrices, *, slot_h: fl
     )
 
 
-def _under_peak_charge(
-    car: CarTargets, planned: SolvedPlan, prices: HorizonPrices, need_kwh: float, *, slot_h: float
-) -> CarTargets:
-    """Add the targets for a peak charge; `need_kwh` is the first slot's net load with the car.
+def _under_peak_charge(car: CarTargets, batch: BatteryBatch, row: int) -> CarTargets:
+    """Add the targets for a peak charge.
 
     Room below the peak that the car leaves unused is lost, and later slots may have less than forecast.
     """
-    early_w = min(_car_wh(planned, prices.buy >= prices.buy[0]) / slot_h, car.most_w)
-    if not (car.least_w and car.planned_w):
-        return replace(car, early_w=early_w)
-    others_w = WH_PER_KWH * float(need_kwh) / slot_h - car.planned_w
+    buy = batch.prices[row].buy
+    early_w = min(_car_wh(batch.plans[row], buy >= buy[0]) / batch.slot_h, car.most_w)
+    others_w = WH_PER_KWH * float(batch.need_kwh[row, 0]) / batch.slot_h - car.planned_w
     lowest_peak_w = min(car.planned_w, car.least_w) + others_w + USUAL_ERROR_W
-    return replace(car, early_w=early_w, lowest_peak_w=lowest_peak_w)
+    return replace(car, early_w=early_w, paid_peak_w=batch.paid_peaks_w[row], lowest_peak_w=lowest_peak_w)
 
 
 def _car_wh(planned: SolvedPlan, is_moved: Bools) -> float:

@@ -9,6 +9,7 @@ from typing import Final
 import numpy as np
 
 from market.homes.checks import FloatArray
+from market.homes.devices.storage import Battery
 from market.homes.home import Home, Schedule
 from market.households.devices import Charger
 
@@ -26,19 +27,36 @@ def with_min_power(home: Home, plan: Schedule, least_w: float) -> Home | None:
     planned_kwh, least_kwh = plan.net_demand_kwh[charger.name], least_w / 1_000 * home.slot_s / 3600
     if not ((planned_kwh > NOISE_KWH) & (planned_kwh < least_kwh - NOISE_KWH)).any():
         return None
-    most_kwh = _gathered_kwh(charger, planned_kwh, least_kwh, home.tariff.energy_prices(home.slots))
+    prices = home.tariff.energy_prices(home.slots)
+    # What a slot lacks of the minimum is bought in it.
+    added_kwh = np.maximum(least_kwh - planned_kwh, 0.0)
+    added_cost = added_kwh * (prices - prices[charger.most_kwh > 0].min())
+    if home.tariff.peak_price_per_kw:
+        added_cost += _peak_cost(home, plan, planned_kwh + added_kwh)
+    most_kwh = _gathered_kwh(charger, planned_kwh, least_kwh, added_cost)
     fixed = replace(charger, most_kwh=most_kwh)
     return replace(home, devices=tuple(fixed if each is charger else each for each in home.devices))
 
 
+def _peak_cost(home: Home, plan: Schedule, car_kwh: FloatArray) -> FloatArray:
+    """Return each slot's part of the cost of a higher peak if the car takes `car_kwh` in it, (T,).
+
+    The slots of an hour share that cost. A battery is left out, because it can charge in other slots.
+    """
+    slot_h = home.slot_s / 3600
+    others = (each for each in home.devices if not isinstance(each, Charger | Battery))
+    draw_kwh = car_kwh + sum(plan.net_demand_kwh[each.name] for each in others)
+    paid_kwh = max(home.tariff.peak_so_far_kw * slot_h, float(plan.grid_kwh.max()))
+    return np.asarray(home.tariff.peak_price_per_kw * np.maximum(draw_kwh - paid_kwh, 0.0))
+
+
 def _gathered_kwh(
-    charger: Charger, planned_kwh: FloatArray, least_kwh: float, prices: FloatArray
+    charger: Charger, planned_kwh: FloatArray, least_kwh: float, added_cost: FloatArray
 ) -> FloatArray:
     """Gather the planned charging into fewer slots, (T,) kWh, keeping the energy due at each deadline."""
     found_kwh = np.zeros(planned_kwh.size)
     slots = np.arange(planned_kwh.size)
-    # What a slot lacks of the minimum is bought in it. Among equal slots, the fuller and earlier come first.
-    added_cost = np.maximum(least_kwh - planned_kwh, 0.0) * (prices - prices[charger.most_kwh > 0].min())
+    # Among equal slots, the fuller and earlier come first.
     ranked = np.lexsort((slots, -planned_kwh.round(2), added_cost.round(4)))
     ranked = ranked[charger.most_kwh[ranked] >= least_kwh - NOISE_KWH]
     stay_of_slot = np.cumsum(charger.stays == 0)
