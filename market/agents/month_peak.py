@@ -16,7 +16,7 @@ from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source, metered
 from market.local_time import SlotCalendar
-from market.tariffs.charges import EnergyFrom
+from market.tariffs.charges import exempts_neighbours
 from market.tariffs.invoice_lines import peak_charge
 from market.tariffs.tariff import Tariff
 from market.units import WH_PER_KWH
@@ -88,7 +88,7 @@ def month_peak(
         nano_per_kw=round(with_vat * sum(peak.per_kw_month for peak in peaks) * 10**9),
         is_billed=highest.is_billed,
         has_gaps=highest.known_slots < due_slots,
-        exempts_neighbours=any(peak.energy_from is EnergyFrom.UTILITY for peak in peaks),
+        exempts_neighbours=exempts_neighbours(peaks),
     )
 
 
@@ -104,7 +104,10 @@ def highest_slots(
     for day in days:
         slots = calendar.slots_of(day)
         for home in (each for each in homes if each.takes_part(day)):
-            if (bill := billed.get(slots.start, {}).get(home.home)) is not None:
+            bill = billed.get(slots.start, {}).get(home.home)
+            if bill is not None and len(bill.net_wh) == len(
+                slots
+            ):  # a former market may have had other slots
                 highest = _highest(bill.net_wh, slots)._replace(is_billed=True)
             else:
                 # Most days have a bill, so the other sources are read only from the first day without one.

@@ -250,6 +250,7 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     trading_gain_nano : the estimated gain of its trades against not trading; None without trades
     gain_nano, gain_by_trading_nano : the whole gain against the tariff, and the part that trades have added,
         both with VAT; a utility of release 0.6.0 does not say
+    peak_wh : the energy that a peak charge prices; empty without one, and from a utility of release 0.9.0
     """
 
     day: date
@@ -265,6 +266,7 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     trading_gain_nano: int | None = None
     gain_nano: int | None = None
     gain_by_trading_nano: int | None = None
+    peak_wh: list[int] = []
 
 
 class KnownBills(msgspec.Struct, frozen=True, kw_only=True):

@@ -34,6 +34,8 @@ REMARKS: Final = {
     "holidays": "public holidays of this country or region have Sunday's prices",
     "extra_holidays": 'further days with Sunday\'s prices, such as "08-15" or "easter+1"',
     "export_limit_kw": "your inverter curtails solar power above this export",
+    "peak_per_kw_month": "with VAT, not in cents: the price of each kW of a month's highest quarter hour",
+    "peak_least_kw": "the lowest power that the peak charge bills",
     "efficiency": "one way, 0 to 1",
     "wear_per_kwh": "what a kWh through the battery costs you, in the tariff's currency",
     "reserve_share": "the part that always stays in it, 0 to 1",

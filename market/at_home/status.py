@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from market.agents.month_peak import MonthPeak, month_peak
 from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.at_home.alone.saving import DAYS_NOTE, DaySaving
@@ -73,7 +74,7 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
 
     `last_step` is None unless the agent is running. `bills` holds the last seven bills. For a home without a
     market, `portal` is empty, `savings` holds the last seven estimated days, and `holidays` holds the next
-    twelve months' holidays that have Sunday's prices.
+    twelve months' holidays that have Sunday's prices. `peak` is None unless the tariff has a peak charge.
     """
 
     home: str
@@ -87,6 +88,7 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
     has_left: bool = False
     savings: list[DaySaving] = []
     holidays: list[date] = []
+    peak: MonthPeak | None = None
 
     @property
     def problems(self) -> list[str]:
@@ -114,6 +116,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
     store = folder.store(settings, facts)
     own_tariff = settings.tariff if settings.is_alone else None
     today = facts.calendar.day(int(time.time()))
+    now_s = int(time.time()) if step is None else step.at_s
     return HomeStatus(
         home=facts.party_id,
         portal=settings.portal,
@@ -126,6 +129,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
         has_left=not settings.is_alone and bool(store.note(HAS_LEFT, bool)),
         savings=(store.note(DAYS_NOTE, list[DaySaving]) or [])[-7:] if settings.is_alone else [],
         holidays=own_tariff.holidays_from(today) if own_tariff else [],
+        peak=month_peak(store.known, store, facts.calendar, facts.tariff, now_s),
     )
 
 
@@ -156,6 +160,8 @@ def in_words(status: HomeStatus, folder: HomeFolder | None = None) -> dict[str, 
         lines["saving"] = (
             _saving(status.savings[-1], status.currency) if status.savings else "no whole day yet"
         )
+    if status.peak is not None:
+        lines["month's peak"] = _peak(status.peak, status)
     return lines
 
 
@@ -174,6 +180,15 @@ def cost_in_words(bill: DayCost, currency: str) -> str:
 def _saving(day: DaySaving, currency: str) -> str:
     amount = f"{day.saved_nano / NANO:.2f} {currency}"
     return f"{day.day}: about {amount}, against the inverter's self-consumption mode"
+
+
+def _peak(peak: MonthPeak, status: HomeStatus) -> str:
+    words = "none yet"
+    if peak.start_s is not None:
+        began = local_time(peak.start_s, time_zone(status.time_zone))
+        words = f"{peak.power_w / 1_000:.3f} kW from {began:%Y-%m-%d %H:%M}"
+    words += f"; {peak.charge_nano / NANO:.2f} {status.currency} for {peak.billed_w / 1_000:.3f} kW"
+    return words + "; some readings are missing" * peak.has_gaps
 
 
 def _power(seen: Telemetry) -> str:

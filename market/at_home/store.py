@@ -103,6 +103,12 @@ class HomeStore:
         """Return the readings of the days that begin from `first_s` until before `end_s`."""
         if home not in {None, self.known.home} or (homes is not None and self.known.home not in homes):
             return {}
+        if source is Source.BILLED:
+            return {
+                bill.start_s: {self.known.home: Reading(net_wh=bill.peak_wh or bill.metered_wh)}
+                for bill in self.bills()
+                if first_s <= bill.start_s < end_s
+            }
         asked = "SELECT day_start_s, reading FROM readings WHERE source = ? AND day_start_s BETWEEN ? AND ?"
         with self._open() as db:
             rows = sorted(db.execute(asked, (source.value, first_s, end_s - 1)))

@@ -184,6 +184,11 @@ def power(watts: int) -> str:
     return f"{_decimal(round(abs(watts) / 1_000, 1), locale())} kW"
 
 
+def exact_power(watts: int) -> str:
+    """Return a power in kW to the watt, as an invoice states it."""
+    return f"{exact_kwh(watts)} kW"
+
+
 def degrees(celsius: float) -> str:
     """Return a temperature."""
     return f"{_decimal(round(float(celsius), 1), locale())} °C"
@@ -254,6 +259,7 @@ WORDS: Final = (
     energy,
     weight,
     power,
+    exact_power,
     degrees,
     percent,
     clock,

@@ -130,6 +130,11 @@ class Peak(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
             raise WrongField("energy_from", "is neighbours; write any, or utility")
 
 
+def exempts_neighbours(peaks: Iterable[Peak]) -> bool:
+    """Tell whether a month's peak charges count only the utility's energy. A market's agree in that."""
+    return any(peak.energy_from is EnergyFrom.UTILITY for peak in peaks)
+
+
 class Fixed(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A standing charge, per month or per day.
 

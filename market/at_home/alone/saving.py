@@ -13,6 +13,7 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
+from market.agents.month_peak import highest_slots
 from market.agents.saving import day_of, wear_nano
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.at_home.store import HomeStore
@@ -22,6 +23,7 @@ from market.households.kinds import LOADS, without
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar
 from market.tariffs.errors import NoPrice
+from market.tariffs.invoice_lines import peak_charge
 from market.tariffs.tariff import SlotPrices, Tariff
 from market.units import WH_PER_KWH
 
@@ -48,6 +50,8 @@ class DaySaving(msgspec.Struct, frozen=True, kw_only=True):
     ahead_wh, ahead_nano : how much more energy the real battery held at midnight than the simulated one, and
         the value of that energy. The value is added to this day's saving and deducted from the next day's
     wear_nano : the cost of extra battery wear, which the saving includes; None in earlier releases
+    peak_nano : the part of the saving that comes from a peak charge; see `SavingsBook._with_peak_charge`
+    normal_peak_wh : the highest slot of the simulated day; None if the day was not simulated
     """
 
     day: date
@@ -57,6 +61,8 @@ class DaySaving(msgspec.Struct, frozen=True, kw_only=True):
     ahead_wh: int = 0
     ahead_nano: int = 0
     wear_nano: int | None = None
+    peak_nano: int = 0
+    normal_peak_wh: int | None = None
 
 
 class OwnSavings(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,7 +97,7 @@ class SavingsBook:
         """Estimate the recent days that have no estimate yet, except days with missing readings or prices."""
         for day in (today - timedelta(days=ago) for ago in range(CATCH_UP_DAYS, 0, -1)):
             if (not self._days or self._days[-1].day < day) and (found := self._estimate(day)):
-                self._days = [*self._days[-SHOWN_DAYS:], found]
+                self._days = [*self._days[-SHOWN_DAYS:], self._with_peak_charge(found)]
                 self._store.put_note(DAYS_NOTE, self._days)
 
     def _estimate(self, day: date) -> DaySaving | None:
@@ -130,7 +136,31 @@ class SavingsBook:
             ahead_wh=ahead_wh,
             ahead_nano=ahead_nano,
             wear_nano=extra_wear_nano,
+            normal_peak_wh=max(*normal.net_wh, 0),
         )
+
+    def _with_peak_charge(self, saving: DaySaving) -> DaySaving:
+        """Add what the day has changed in the month's saving on the peak charge.
+
+        So a month's days add up to the difference between the charges on the simulated and the real peak.
+        A day that was not simulated has its real peak in both.
+        """
+        peaks = self._tariff.peaks_in_month(saving.day)
+        if not peaks:
+            return saving
+        first = saving.day.replace(day=1)
+        month = {each.day: each for each in (*self._days, saving) if each.day >= first}
+        real_wh = normal_wh = 0
+        for day in (first + timedelta(days=more) for more in range(saving.day.day)):
+            [real] = highest_slots(self._calendar, self._store, [self._store.known], day, day)
+            simulated_wh = month[day].normal_peak_wh if day in month else None
+            real_wh = max(real_wh, real.energy_wh)
+            normal_wh = max(normal_wh, real.energy_wh if simulated_wh is None else simulated_wh)
+        both_wh = np.array([normal_wh, real_wh])
+        charges_nano = [peak_charge(peak, both_wh, self._calendar.slot_s)[1] for peak in peaks]
+        normal_nano, real_nano = np.sum(charges_nano, axis=0).tolist()
+        peak_nano = normal_nano - real_nano - sum(each.peak_nano for each in month.values())
+        return replace(saving, saved_nano=saving.saved_nano + peak_nano, peak_nano=peak_nano)
 
     def _level_at_end_wh(self, day: date) -> int | None:
         slots = self._calendar.slots_of(day)

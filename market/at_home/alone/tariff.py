@@ -15,7 +15,7 @@ from msgspec.structs import asdict
 from market.agents.pairing import MemberFacts
 from market.local_time import SlotCalendar
 from market.tariffs.bidding_zones import NAMES
-from market.tariffs.charges import HIGHEST_CENTS, Charge, ChargePart, EnergyFrom, Rate
+from market.tariffs.charges import HIGHEST_CENTS, Charge, ChargePart, EnergyFrom, Peak, Rate
 from market.tariffs.spot import QUARTER_S, Spot
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import TimeWindow
@@ -132,6 +132,9 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         "2027-12-24", "easter-2"]`. `DE-BY` lacks 15 August, and `CH` without a canton lacks Easter
     export_limit_kw : the export above which the inverter curtails solar power. The battery keeps room for
         those hours, unless it has modes only
+    peak_per_kw_month : the price of each kW of a calendar month's highest quarter hour, in whole units of
+        the currency. Divide a price per year by 12
+    peak_least_kw : the lowest power that the peak charge bills, such as 2.5 in Flanders
     """
 
     time_zone: Annotated[str, Meta(description="a time zone such as Europe/Berlin")]
@@ -151,6 +154,8 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     )
     extra_holidays: Annotated[tuple[Holiday, ...], Meta(max_length=20)] | UnsetType = UNSET
     export_limit_kw: Annotated[float, Meta(ge=0, le=1_000)] | UnsetType = UNSET
+    peak_per_kw_month: Annotated[float, Meta(ge=0, le=100)] | UnsetType = UNSET
+    peak_least_kw: Annotated[float, Meta(ge=0, le=100)] | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         for holiday in self.extra_holidays or ():
@@ -159,10 +164,11 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         if not self.feed_in_follows_spot:
             periods = self.feed_in_periods or ()
             _require_cents("feed_in_cents_per_kwh", self.feed_in_cents_per_kwh, "feed_in_periods", periods)
-        if (self.export_limit_kw or 0) > self.connection_kw:
-            raise WrongField(
-                "export_limit_kw", f"is above connection_kw; write {self.connection_kw:g} or less, in kW"
-            )
+        for name in ("export_limit_kw", "peak_least_kw"):
+            if (getattr(self, name) or 0) > self.connection_kw:
+                raise WrongField(name, f"is above connection_kw; write {self.connection_kw:g} or less, in kW")
+        if self.peak_least_kw and self.peak_per_kw_month is UNSET:
+            raise WrongField("peak_per_kw_month", "is missing; add it, or leave out peak_least_kw")
         if self.spot_source:
             self._require_spot_fields()
         elif self.feed_in_follows_spot or self.hourly:
@@ -223,6 +229,7 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             vat_percent=Decimal(0),
             charges=tuple(charges),
             feed_in=tuple(feed_in),
+            peak=self._peaks(),
             spot=spot,
         )
         return tariff.with_holidays(self._holidays()) if self.holidays or self.extra_holidays else tariff
@@ -232,6 +239,12 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         holidays = self._holidays()
         days = (first + timedelta(days=ahead) for ahead in range(365))
         return [day for day in days if day in holidays]
+
+    def _peaks(self) -> tuple[Peak, ...]:
+        if not self.peak_per_kw_month:
+            return ()
+        least_kw = round(_exact(self.peak_least_kw or 0), 3)
+        return (Peak(name="Peak", per_kw_month=_exact(self.peak_per_kw_month), least_kw=least_kw),)
 
     def _holidays(self) -> _Holidays:
         return _Holidays(_public_holidays(self.holidays) if self.holidays else (), self.extra_holidays or ())

@@ -9,6 +9,7 @@ import numpy as np
 from msgspec.structs import asdict, replace
 
 from market.agents.control.override import Button, Override
+from market.agents.month_peak import month_peak
 from market.agents.pairing import SettledDay
 from market.agents.plan.reasons import Action
 from market.agents.ports import Telemetry
@@ -113,6 +114,7 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
         saving=None,
         ahead=_ahead(source, at_s),
     )
+    figures = replace(figures, peak=month_peak(household, source.store, calendar, source.tariff(), at_s))
     if figures.car is not None and (taken_wh := source.car_wh()) is not None:
         figures = replace(figures, car=replace(figures.car, taken_wh=taken_wh))
     if status.is_learning:  # the plan has no battery, and so no levels to show

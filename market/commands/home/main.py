@@ -122,7 +122,8 @@ def init(
         typer.Option(
             "--alone",
             help="Run without a market, by your own tariff. It is asked, or given as with --set "
-            "tariff.cents_per_kwh=32. To pair later, run this command with --portal.",
+            "tariff.cents_per_kwh=32. State a peak charge with --set tariff.peak_per_kw_month=4.5 --set "
+            "tariff.peak_least_kw=2.5. To pair later, run this command with --portal.",
         ),
     ] = False,
 ) -> None:

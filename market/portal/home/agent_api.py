@@ -33,11 +33,13 @@ from market.agents.pairing import (
 from market.agents.private import facts as private
 from market.agents.private.desk import AskedOrder
 from market.agents.private.trade import LONGEST_S, MAX_NANO_PER_WH
+from market.billing.bills.peak_energy import peak_energy_wh
 from market.grid.baselines import own_baseline
 from market.holds.declarations import countersign
 from market.households.consent import Purpose
 from market.households.household import Household
 from market.households.readings import Source
+from market.local_time import Ints
 from market.portal.context import Portal, the_portal
 from market.portal.home import custody, moving
 from market.portal.home.consent import owes_balance_answer
@@ -47,6 +49,7 @@ from market.portal.money.savings import gain_in
 from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
 from market.service.private_trading import desk_of, trading_facts
+from market.tariffs.charges import exempts_neighbours
 from market.town.area_sun import load_area_sun
 from market.units import WH_PER_KWH
 from network.client import ClientError, Refused
@@ -183,9 +186,19 @@ def bills() -> Response:
                     trading_gain_nano=trading_gain_nano(portal, household.home, [bill]),
                     gain_nano=gain.total_nano if gain else None,
                     gain_by_trading_nano=gain.trading_nano if gain else None,
+                    peak_wh=_peak_wh(portal, household, bill.slot_start_s, slots.neighbours_wh),
                 )
             )
     return answer(pairing.NewBills(days=days))
+
+
+def _peak_wh(portal: Portal, household: Household, start_s: int, neighbours_wh: Ints) -> list[int]:
+    """Return the energy of a billed day that a peak charge prices; nothing without such a charge."""
+    peaks = portal.tariff.peaks_in_month(portal.local(start_s).date())
+    statements = portal.records.statements(start_s, start_s + 1, home=household.home) if peaks else []
+    if not statements:
+        return []
+    return peak_energy_wh(statements[0], neighbours_wh if exempts_neighbours(peaks) else 0)
 
 
 @bp.post(pairing.BASELINE)

@@ -8,6 +8,7 @@ from datetime import date
 import msgspec
 from msgspec.structs import replace
 
+from market.agents.month_peak import MonthPeak
 from market.households.kinds import LOADS, DeviceKind, loads_w
 from market.portal.gain import Gain
 from market.portal.periods import Period
@@ -179,6 +180,7 @@ class TodayPage(msgspec.Struct, frozen=True, kw_only=True):
     traded : None if it has no trade for the running slot, and at home
     meter_day : the newest complete day of a home whose devices report nothing; None at home
     awaits_readings : yesterday cannot be billed before more of its readings arrive
+    peak : the month's peak so far; None unless the tariff charges for it
     """
 
     home: str
@@ -202,3 +204,4 @@ class TodayPage(msgspec.Struct, frozen=True, kw_only=True):
     traded: TradeNow | None = None
     meter_day: MeterDay | None = None
     awaits_readings: bool = False
+    peak: MonthPeak | None = None

@@ -3,6 +3,7 @@
 from msgspec.structs import replace
 
 from chaincode.metering.records import Trades
+from market.agents.month_peak import month_peak
 from market.households.household import Household
 from market.households.readings import Reading
 from market.portal.context import Portal
@@ -46,6 +47,7 @@ def hosted_day(portal: Portal, household: Household) -> TodayPage:
         traded=_trade_now(portal, trades, ahead.start_s),
         meter_day=last_meter_day(portal, household, day) if heard_s is None else None,
         awaits_readings=awaits_readings(portal, household, day),
+        peak=month_peak(household, portal.records, calendar, portal.tariff, at_s),
     )
     rates = vat_rates(portal, household, day)
     billed = billed_levels(portal, household, ahead, rates)

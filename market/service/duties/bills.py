@@ -24,6 +24,7 @@ from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.households.household import Household
 from market.households.readings import Reading
+from market.service.duties.billed_peaks import save_billed_peaks
 from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late
 from market.service.duties.opening import AHEAD
@@ -103,6 +104,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     statements = await asyncio.to_thread(_build_statements, market, day, period, homes, parties, counted)
     measured = await _commit_readings(market, homes, statements)
     amounts, too_large = await _settle_bills(market, homes, statements, sums_version)
+    await save_billed_peaks(market, day, statements)
     awaits_estimate = day in (market.due_estimates or ())
     if not (lacking or too_large or awaits_estimate):
         await keep_community_day(market, period, homes.households, statements, sum(amounts.values()))

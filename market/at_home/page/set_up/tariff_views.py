@@ -20,6 +20,7 @@ from wattloom.form import WrongField
 FIXED, TIME_OF_DAY, SPOT = "fixed", "time-of-day", "spot"
 
 NUMBERS: Final = ("cents_per_kwh", "feed_in_cents_per_kwh", "connection_kw")
+OPTIONAL_NUMBERS: Final = ("export_limit_kw", "peak_per_kw_month", "peak_least_kw")
 PERIOD_FIELDS: Final = ("from", "until", "cents_per_kwh")
 OPTIONAL_PERIOD_FIELDS: Final = ("days", "months", "valid_from", "valid_until")
 
@@ -93,7 +94,7 @@ def _tariff_of(given: Mapping[str, str], stored: OwnTariff | None) -> OwnTariff:
     fields |= {"time_zone": given.get("time_zone", ""), "currency": given.get("currency", "").upper()}
     if missing := next((name for name, value in fields.items() if not value), None):
         raise WrongField(missing, "is empty")
-    fields["export_limit_kw"] = as_number(given.get("export_limit_kw", ""))
+    fields |= {name: as_number(given.get(name, "")) for name in OPTIONAL_NUMBERS}
     if stored is not None and stored.feed_in_periods:  # the form does not show them
         fields["feed_in_periods"] = msgspec.to_builtins(stored.feed_in_periods)
     if given.get("kind") in {TIME_OF_DAY, SPOT}:

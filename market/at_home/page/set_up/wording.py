@@ -133,6 +133,8 @@ def tariff_labels(*, is_spot: bool) -> dict[str, str]:
         "token": gettext("Token of the source"),
         "connection_kw": gettext("Highest power of your grid connection, in kW"),
         "export_limit_kw": gettext("Export limit of your inverter, if it has one, in kW"),
+        "peak_per_kw_month": gettext("Price per kW and month, with VAT; not in cents"),
+        "peak_least_kw": gettext("Lowest power that is billed, in kW"),
         "holidays": gettext("Country or region, if its public holidays have Sunday's prices"),
         "extra_holidays": gettext("Further holidays, as month and day or counted from Easter"),
         "time_zone": gettext("Time zone"),
