@@ -88,6 +88,9 @@ def build_home_problem(
         own_sun = OwnSun(np.maximum(net_kwh, 0.0), 0.0, household.battery.efficiency, steered=names)
     elif household.battery is not None and not resale and (trades_wh is None or trades_wh.min() < 0):
         own_sun = OwnSun(net_kwh, state.own_sun_wh / WH_PER_KWH, household.battery.efficiency, steered=names)
+    settled_kwh = None
+    if tariff.peak_price_per_kw and tariff.peak_at_meter and trades_wh is not None and trades_wh.any():
+        settled_kwh = trades_wh / WH_PER_KWH
     return Home(
         household.home,
         net_kwh.size,
@@ -97,6 +100,7 @@ def build_home_problem(
         trade_limit_kwh=limit_kwh,
         own_sun=own_sun,
         envelope=bounds,
+        settled_kwh=settled_kwh,
     )
 
 

@@ -105,9 +105,7 @@ def highest_slots(
         slots = calendar.slots_of(day)
         for home in (each for each in homes if each.takes_part(day)):
             bill = billed.get(slots.start, {}).get(home.home)
-            if bill is not None and len(bill.net_wh) == len(
-                slots
-            ):  # a former market may have had other slots
+            if bill is not None and len(bill.net_wh) == len(slots):  # a former market's slots may differ
                 highest = _highest(bill.net_wh, slots)._replace(is_billed=True)
             else:
                 # Most days have a bill, so the other sources are read only from the first day without one.

@@ -43,6 +43,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     faults : a sentence for each device that the link can read but not steer
     left_out : devices that the guard does not steer now, so that no plan or promise counts on them
     budgeted : devices with a budget of writes, whose set points should change seldom
+    short_of_writes : those of them that have used more than half of the writes that they can save up
     """
 
     at_s: int
@@ -62,6 +63,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     faults: dict[str, str] = {}
     left_out: tuple[str, ...] = ()
     budgeted: tuple[str, ...] = ()
+    short_of_writes: tuple[str, ...] = ()
     other_batteries_w: float | None = None
     is_cooling: bool = False
     in_other_mode: tuple[str, ...] = ()

@@ -33,6 +33,10 @@ class WriteBudget:
         accrued = max(self.per_day - self._most, 0.0) * max(at_s - self.at_s, 0.0) / DAY_S
         return min(self.left + accrued, self._most)
 
+    def is_low(self, at_s: float) -> bool:
+        """Tell whether less than half of the writes that can be saved up are left."""
+        return self.left_at(at_s) < self._most / 2
+
     def choose(
         self,
         at_s: float,

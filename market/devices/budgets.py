@@ -70,6 +70,11 @@ class Budgets:
             if stores and self._record is not None and new is not None and budget.spent > spent:
                 self._record.note_budget(device, budget)
 
+    def running_low(self, at_s: int, traits: Mapping[str, DeviceTraits]) -> tuple[str, ...]:
+        """Return the devices whose budget is less than half full."""
+        real_s = at_s / self._pace
+        return tuple(device for device, budget in self._each(real_s, traits) if budget.is_low(real_s))
+
     def _each(self, at_s: float, traits: Mapping[str, DeviceTraits]) -> Iterator[tuple[str, WriteBudget]]:
         for device, each in traits.items():
             if (per_day := each.writes_per_day) is not None:

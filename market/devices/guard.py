@@ -306,7 +306,14 @@ class Guard:
             if self.traits[device].writes_per_day is not None:
                 budgeted += (device,)
         notes = self._notes(now, left_out)
-        return replace(now, sun_w=max(now.sun_w, 0.0), notes=notes, left_out=left_out, budgeted=budgeted)
+        return replace(
+            now,
+            sun_w=max(now.sun_w, 0.0),
+            notes=notes,
+            left_out=left_out,
+            budgeted=budgeted,
+            short_of_writes=self._budgets.running_low(now.at_s, self.traits),
+        )
 
     def _ask_traits(self) -> None:
         ask = getattr(self.link, "traits", None)

@@ -133,6 +133,8 @@ class Home:
     demand_response : the event that the home takes part in, if any
     own_sun : limits what its battery gives to neighbours; None: it may resell energy that it bought
     envelope : bounds on the flow at its meter; None: the grid sets none
+    settled_kwh : (T,), energy from neighbours that is already taken off the devices' load, but counts towards
+        the peak; None: there is none
     tariff : what the utility charges and pays
     devices : its devices, with unique names
     """
@@ -146,6 +148,7 @@ class Home:
     demand_response: DemandResponse | None = None
     own_sun: OwnSun | None = None
     envelope: Envelope | None = None
+    settled_kwh: checks.FloatArray | None = None
 
     def __post_init__(self) -> None:
         with checks.naming(home=self.home_id):
@@ -162,6 +165,8 @@ class Home:
                 self.demand_response.check(self.slots)
             if self.own_sun is not None:
                 checks.length("own_sun.net_kwh", self.own_sun.net_kwh, self.slots)
+            if self.settled_kwh is not None:
+                checks.length("settled_kwh", self.settled_kwh, self.slots)
             setting = self.setting
             for device in self.devices:
                 with checks.naming(device=device.name):

@@ -74,6 +74,9 @@ class HomeModel:
         if "reward_per_kwh" in own:
             self.service_incomes["demand_response"] = cp.multiply(own["reward_per_kwh"], self.reduced_kwh)
         peak_kw = cp.Variable(name="peak_kw")
+        draw_kwh = tariff.peak_draw(self.grid_kwh, self.trade_kwh)
+        if "settled_kwh" in own:
+            draw_kwh += own["settled_kwh"] - self.fed_in_kwh
         charges, buying = _charges_on_trades(own, self.trade_kwh)
         self.flow_kwh = cp.Variable(setting.slots, name="flow_kwh")
         penalty, enveloped = _within_envelope(own, self.parts, self.flow_kwh)
@@ -96,7 +99,7 @@ class HomeModel:
             *_no_resale(own, self.parts),
             *enveloped,
             self.grid_kwh >= 0,
-            tariff.peak_draw(self.grid_kwh, self.trade_kwh) <= peak_kw * setting.slot_h,
+            draw_kwh <= peak_kw * setting.slot_h,
             peak_kw >= own["peak_so_far_kw"],
             peak_kw <= own["grid_limit_kw"],
             *(constraint for part in parts for constraint in part.constraints),
@@ -145,7 +148,10 @@ class HomeModel:
         fed_in_kwh = read(self.fed_in_kwh)
         trade_kwh = read(self.trade_kwh)
         device_costs = read(self.device_costs)
-        peak_kw = max(0.0, float(tariff.peak_draw(grid_kwh, trade_kwh).max())) / (home.slot_s / 3600)
+        draw_kwh = tariff.peak_draw(grid_kwh, trade_kwh)
+        if home.settled_kwh is not None:
+            draw_kwh = draw_kwh + home.settled_kwh - fed_in_kwh
+        peak_kw = max(0.0, float(draw_kwh.max())) / (home.slot_s / 3600)
         peak_cost = tariff.peak_price_per_kw * max(0.0, peak_kw - tariff.peak_so_far_kw)
         energy_costs = tariff.energy_prices(slots) * grid_kwh + tariff.neighbour_charges(slots) * np.maximum(
             trade_kwh, 0.0
@@ -200,6 +206,8 @@ def data_of(home: Home) -> list[Data]:
             "event_slots": tuple(response.event.tolist()),
             "baseline_kwh": response.baseline_kwh[response.event],
         }
+    if home.settled_kwh is not None:
+        own |= {"settled_kwh": home.settled_kwh}
     if home.own_sun is not None:
         own |= home.own_sun.data()
     if home.envelope is not None:

@@ -15,13 +15,16 @@ from market.agents.ports import Telemetry
 from market.households.kinds import CAR
 
 MARGIN_W: Final = 100.0
-"""Distance that a car keeps from the peak, so that small loads neither raise it nor cost a new set point."""
+"""Distance that devices keep from the peak, so that small loads neither raise it nor cost a new set point."""
 
 RAISE_BY_W: Final = 300.0
-"""The smallest step by which a car's power is raised, because many chargers have a budget of writes."""
+"""The smallest step by which early charging is raised, because many chargers have a budget of writes."""
 
 SHORTEST_PAUSE_S: Final = 300
 """A charger at its minimum power pauses for at least about this time, to spare its relay and the car."""
+
+PAUSED_WH: Final = 50.0
+"""A charger that rests has paused within this slot if it has taken more than this in it."""
 
 
 class _Slot(NamedTuple):
@@ -76,18 +79,31 @@ def below_peak(
     if telemetry.at_s >= planned.end_s:  # the next plan is late, and the finished slot says nothing of now
         energy = None
     slot = _Slot(energy, _others_w(targets, telemetry), 3600 * left_h, step_s)
-    rest_peak_w = min(slot.rest_w(planned.peak_w), planned.connection_w)
-    if (car := targets.car) is None:
-        return replace(targets, peak_w=rest_peak_w)
+    car = targets.car
+    if car is not None and CAR.name in telemetry.short_of_writes:
+        # A car that gave way now might not get the write to speed up again.
+        car = replace(car, early_w=0.0)
+    elif car is not None:
+        car = _giving_way(car, planned, slot, before_w or 0.0)
+    # The battery keeps the margin by charging less, and discharges only for the peak itself.
+    used_w = slot.others_w + (max(car.planned_w, car.early_w) if car else 0.0)
+    rest_w = slot.rest_w(planned.peak_w)
+    peak_w = min(max(rest_w - MARGIN_W, used_w), rest_w, planned.connection_w)
+    return replace(targets, peak_w=peak_w, car=car)
+
+
+def _giving_way(car: CarTargets, planned: SlotTargets, slot: _Slot, before_w: float) -> CarTargets:
+    """Return the car's targets with `early_w` as its power now, and `planned_w` at most that."""
     due_w = car.planned_w - car.can_wait_w
-    if energy is not None and not car.least_w:
+    if slot.energy is not None and not car.least_w:
         # Shortly before the car leaves, the guard may have charged it faster than planned.
-        due_wh = due_w * (planned.end_s - planned.start_s) / 3600 - energy.drawn_wh[CAR]
-        due_w = max(min(due_w, due_wh / left_h), 0.0)
-    car_w = max(_car_w(car, planned.peak_w, slot, before_w or 0.0), due_w)
+        due_ws = due_w * (planned.end_s - planned.start_s) - 3600 * slot.energy.drawn_wh[CAR]
+        due_w = max(min(due_w, due_ws / slot.left_s), 0.0)
+    # A plan that raises the peak has no slack, so the margin lies above its peak.
+    peak_w = planned.peak_w + (MARGIN_W if planned.peak_w > car.paid_peak_w else 0.0)
+    car_w = max(_car_w(car, peak_w, slot, before_w), due_w)
     planned_w = min(car.planned_w, car_w)
-    car = replace(car, planned_w=planned_w, can_wait_w=max(planned_w - due_w, 0.0), early_w=car_w)
-    return replace(targets, peak_w=rest_peak_w, car=car)
+    return replace(car, planned_w=planned_w, can_wait_w=max(planned_w - due_w, 0.0), early_w=car_w)
 
 
 def _others_w(targets: SlotTargets, telemetry: Telemetry) -> float:
@@ -100,10 +116,12 @@ def _others_w(targets: SlotTargets, telemetry: Telemetry) -> float:
 
 def _car_w(car: CarTargets, peak_w: float, slot: _Slot, before_w: float) -> float:
     """Return the car's power: as planned below `peak_w`, and more below the peak that is paid for."""
-    wishes = (car.planned_w, peak_w), (car.early_w, car.paid_peak_w)
-    aim_w = max(0.0, *(min(wanted_w, slot.aim_w(below_w)) for wanted_w, below_w in wishes))
-    limit_w = max(min(wanted_w, slot.limit_w(below_w)) for wanted_w, below_w in wishes)
-    if before_w and max(aim_w - RAISE_BY_W, car.least_w) <= before_w <= limit_w:
+    if car.least_w and not before_w and slot.energy is not None and slot.energy.drawn_wh[CAR] > PAUSED_WH:
+        return 0.0  # a charger that has paused waits for the next slot
+    as_planned_w = min(car.planned_w, slot.aim_w(peak_w))
+    aim_w = max(as_planned_w, min(car.early_w, slot.aim_w(car.paid_peak_w)), 0.0)
+    limit_w = max(min(car.planned_w, slot.limit_w(peak_w)), min(car.early_w, slot.limit_w(car.paid_peak_w)))
+    if before_w and max(as_planned_w - MARGIN_W / 2, aim_w - RAISE_BY_W, car.least_w) <= before_w <= limit_w:
         return before_w
     if aim_w >= car.least_w:
         return aim_w

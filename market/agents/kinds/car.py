@@ -1,7 +1,9 @@
 """Planning for an electric car."""
 
+import dataclasses
 from typing import Final
 
+import numpy as np
 from msgspec.structs import replace
 
 from market.agents.kinds.planner import KindPlanner, ModelSetting, SolvedDay
@@ -16,6 +18,9 @@ from market.units import WH_PER_KWH, to_wh
 SAME_WH: Final = 10
 """Differences between two plans up to this energy are rounding."""
 
+SPARE_S, SPARE_UNTIL_S = 1_800, 7_200
+"""Under a peak charge: the time that a plan leaves free before the car is due, and until how long before."""
+
 
 class CarPlanner(KindPlanner):
     """Plans a car's charging, so that it has its energy when it leaves."""
@@ -26,13 +31,16 @@ class CarPlanner(KindPlanner):
         """Return the charger's model, with the family's charging request."""
         if (car := household.car) is None:
             return None
-        return car.over(
+        charger = car.over(
             setting.outlook,
             setting.state,
             household.car_wish,
             free_kwh=setting.free_kwh,
             dearest_per_kwh=setting.dearest_per_kwh,
         )
+        if setting.goes_on and setting.tariff.peak_price_per_kw:
+            return _finishing_early(charger, setting.outlook.starts.step)
+        return charger
 
     def fill_plan(self, planned: SolvedPlan, schedule: Schedule, household: Household) -> None:  # noqa: ARG002
         """Copy what the car has taken, and what it will lack."""
@@ -57,3 +65,20 @@ class CarPlanner(KindPlanner):
     def fares_as_well(self, household: Household, planned: SolvedPlan, other: SolvedPlan) -> bool:  # noqa: ARG002
         """Tell whether the car lacks no more energy when it leaves."""
         return planned.car_lacks_wh <= other.car_lacks_wh + SAME_WH
+
+
+def _finishing_early(charger: Charger, slot_s: int) -> Charger:
+    """Leave the last slots before the car is first due free, if it is still far off and has time enough.
+
+    They take up what the car misses by giving way. A car that still lacks energy in its last minutes is
+    charged at full power by the guard, and that would set a new peak.
+    """
+    due = np.flatnonzero(charger.due_kwh)
+    if not due.size or (due[0] + 1) * slot_s <= SPARE_UNTIL_S:
+        return charger
+    end = due[0] + 1
+    most_kwh = charger.most_kwh.copy()
+    most_kwh[end - SPARE_S // slot_s : end] = 0.0
+    if most_kwh[:end].sum() < charger.due_kwh[due[0]]:
+        return charger
+    return dataclasses.replace(charger, most_kwh=most_kwh)

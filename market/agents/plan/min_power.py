@@ -43,10 +43,11 @@ def _peak_cost(home: Home, plan: Schedule, car_kwh: FloatArray) -> FloatArray:
 
     The slots of an hour share that cost. A battery is left out, because it can charge in other slots.
     """
-    slot_h = home.slot_s / 3600
     others = (each for each in home.devices if not isinstance(each, Charger | Battery))
     draw_kwh = car_kwh + sum(plan.net_demand_kwh[each.name] for each in others)
-    paid_kwh = max(home.tariff.peak_so_far_kw * slot_h, float(plan.grid_kwh.max()))
+    if home.settled_kwh is not None:
+        draw_kwh += home.settled_kwh
+    paid_kwh = max(home.tariff.peak_so_far_kw, plan.peak_kw) * home.slot_s / 3600
     return np.asarray(home.tariff.peak_price_per_kw * np.maximum(draw_kwh - paid_kwh, 0.0))
 
 

@@ -189,3 +189,14 @@ def test_the_form_takes_dates_holidays_hourly_means_and_an_export_limit_and_show
     assert all(f'name="{name}" value="{value}"' in shown for name, value in contract.items())
     assert 'name="hourly" checked' in shown
     assert "15 Nov" in shown
+
+
+def test_the_form_takes_a_peak_charge_and_shows_it_again(client, home):
+    form = ENTSOE | {"spot_source": "awattar", "peak_least_kw": "2,5"}
+    assert "Price per kW and month" in client.post("/set-up/tariff", data=form).text.split("<form")[0]
+    assert client.post("/set-up/tariff", data=form | {"peak_per_kw_month": "4,45"}).status_code == 303
+    home.folder.put_settings(home.draft)
+    [peak] = home.stored_tariff().as_tariff().peak
+    assert (float(peak.per_kw_month), float(peak.least_kw)) == (4.45, 2.5)
+    home.draft, home.is_alone, home._is_admitted = None, True, True
+    assert 'name="peak_per_kw_month" value="4.45"' in client.get("/set-up/tariff").text

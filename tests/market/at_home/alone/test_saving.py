@@ -2,6 +2,8 @@
 
 import dataclasses
 from datetime import date, timedelta
+from itertools import accumulate
+from operator import add
 from unittest.mock import Mock
 
 import pytest
@@ -174,3 +176,41 @@ def test_the_simulated_day_counts_no_export_that_would_have_been_curtailed(
     days.store.put_readings(CALENDAR.slots_of(FIRST).start, {"home": day}, source=Source.LIVE)
     days.book().note_steering(FIRST)
     assert days.saved_cents(SECOND, replace(FIXED, feed_in_periods=(noon,)).as_tariff()) == [saved_cents]
+
+
+PEAK = replace(FIXED, peak_per_kw_month=4, peak_least_kw=0.5).as_tariff()
+
+
+def test_the_days_of_a_month_add_up_to_the_difference_in_the_peak_charge(tmp_path):
+    """Without the agent, the home would draw 1 kW at most. Only wear and the peak differ at a fixed price."""
+    days = Days(tmp_path)
+    days.live(FIRST, {3: 2_000, 18: -1_000, 19: -1_000})
+    days.live(SECOND, {3: 1_000, 18: -1_000})
+    days.live(THIRD, {3: 2_500, 18: -1_000, 19: -1_000, 20: -500})
+    assert days.saved_cents(THIRD + timedelta(days=1), PEAK) == [-2 * 400 - 4, -2, -0.5 * 400 - 5]
+
+
+def test_a_shaved_peak_is_a_saving_until_a_day_without_steering_reaches_it(tmp_path):
+    days = Days(tmp_path)
+    load_wh = [3_000 if hour == 18 else 1_000 for hour in range(24)]
+    flows_wh = [500 * (hour in (2, 3, 4, 5)) - 2_000 * (hour == 18) for hour in range(24)]
+    shaved = Reading(
+        net_wh=list(map(add, load_wh, flows_wh)),
+        load_wh=load_wh,
+        sun_wh=[0] * 24,
+        stored_wh=list(accumulate(flows_wh)),
+    )
+    unsteered = replace(shaved, net_wh=load_wh, stored_wh=[0] * 24)
+    for day, reading in ((FIRST, shaved), (SECOND, unsteered)):
+        days.store.put_readings(CALENDAR.slots_of(day).start, {"home": reading}, source=Source.LIVE)
+    days.book().note_steering(FIRST)
+    assert days.saved_cents(THIRD, PEAK) == [1.5 * 400 - 4, -1.5 * 400]
+
+
+def test_a_new_month_does_not_take_back_the_last_ones_peak_charge(tmp_path):
+    days = Days(tmp_path)
+    last, first = date(2026, 1, 31), date(2026, 2, 1)
+    days.live(last - timedelta(days=1), {}, is_steered=False)
+    days.live(last, {3: 2_000, 18: -1_000, 19: -1_000})
+    days.live(first, {})
+    assert days.saved_cents(first + timedelta(days=1), PEAK) == [0, -2 * 400 - 4, 0]

@@ -1,0 +1,32 @@
+"""The page shows the month's peak, and what a wish for the car would add to it."""
+
+from msgspec.structs import replace
+
+from market.at_home.alone.tariff import OwnTariff
+from market.households.devices import HomeCar
+from tests.market.at_home.page.family import HOUSEHOLD, Family, at
+
+OWN = OwnTariff(time_zone="Europe/Berlin", cents_per_kwh=40, feed_in_cents_per_kwh=8)
+
+
+def text_of(family):
+    return " ".join(family.browser().get("/today").text.split())
+
+
+def test_the_page_has_the_peak_with_its_time_and_warns_before_a_wish():
+    family = Family(replace(HOUSEHOLD, car=HomeCar(power_kw=11))).lived()
+    family.tariff = replace(OWN, peak_per_kw_month=4, peak_least_kw=2.5).as_tariff()
+    peak = family.browser().get("/today.json").json["peak"]
+    text = text_of(family)
+    assert (peak["power_w"], peak["start_s"], peak["charge_nano"]) == (800, at(0) - 86_400, 10 * 10**9)
+    assert "0.800 kW" in text
+    assert "Your tariff bills at least</dt><dd>2.500 kW" in text
+    assert "A part of the month has no readings" in text
+    assert "11.0 kW, that adds about €34.00" in text
+
+
+def test_without_a_peak_charge_the_page_says_nothing_of_a_peak():
+    family = Family().lived()
+    family.tariff = OWN.as_tariff()
+    assert family.browser().get("/today.json").json["peak"] is None
+    assert 'id="peak' not in text_of(family)
