@@ -15,7 +15,7 @@ from typing import Annotated, Final
 import numpy as np
 import typer
 
-from benchmarks.savings import TownInMemory
+from benchmarks.savings import TownInMemory, street_peaks_kw
 from chaincode.transactive.grid_records import Window
 from market.agents.home_problem import build_home_problem
 from market.agents.ledger import tariffs_of
@@ -61,6 +61,7 @@ class Lived:
         return {
             "cost_with_wear": {way: round(self.result.ways[way].total, 2) for way in ("market", "alone")},
             "peak_draw_and_feed_in_kw": self.town.peaks_kw(),
+            "street_peaks_kw": street_peaks_kw(self.town),
             "mean_daily_peak_kw": {"market": round(market_kw.mean(), 2), "alone": round(alone_kw.mean(), 2)},
             "days_with_a_peak_5_percent_above_alone": int((market_kw > 1.05 * alone_kw).sum()),
             "losers": len(self.result.losers),

@@ -16,7 +16,7 @@ from typing import Annotated
 import numpy as np
 import typer
 
-from benchmarks.savings import replace_devices
+from benchmarks.savings import replace_devices, street_peaks_kw
 from chaincode.metering.billing import Billing
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 from market.billing.bills.billed import BilledPeriod
@@ -100,6 +100,7 @@ def figures(town: TradingTown, months: Sequence[Totals]) -> dict[str, object]:
         "sharable_kwh": round(sum(month.sharable_kwh for month in months), 1),
         "missed_kwh": round(sum(month.missed_kwh for month in months), 1),
         "peak_ratio": round(peak_wh / max(peak_alone_wh, 1.0), 2),
+        "street_peaks_kw": street_peaks_kw(town),
         "orders": town.orders,
         "saved": round(float((alone - market).sum()), 2),
         "saved_by_home": (alone - market).sum(axis=0).round(2).tolist(),

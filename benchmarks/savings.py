@@ -4,10 +4,11 @@ The market is that of `market.replay.in_memory`, and the baselines are those of 
 """
 
 import json
+import math
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from datetime import date
+from datetime import date, timedelta
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -22,6 +23,7 @@ from benchmarks.simulated_forecast import simulated_forecast
 from chaincode.transactive.grid_records import Window
 from market.agents.ledger import StandaloneLedger
 from market.agents.ports import SetPoints, Telemetry
+from market.agents.saving import day_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.devices.budgets import Budgets
 from market.devices.links import BATTERY, DeviceTraits
@@ -100,6 +102,29 @@ def replace_devices(town: SharingInMemory, *, restless: bool, writes_per_day: in
             agent.devices = BudgetedDevices(home, around, at_s=start_s, per_day=writes_per_day)
         elif restless and agent.devices is not None:
             agent.devices = SimulatedDevices(home, around, at_s=start_s)
+
+
+def street_peaks_kw(town: SharingInMemory) -> dict[str, dict[str, float]]:
+    """Return the street's draw in its highest slot, and the mean of its highest 1 % of slots.
+
+    Both are given for the market, for the same batteries acting alone, and for homes without batteries.
+    """
+    draws_wh: dict[str, list[Ints]] = {"market": [], "alone": [], "no_batteries": []}
+    for number in range(town.replayed.days):
+        slots = town.settings.slots_of(town.replayed.first + timedelta(days=number))
+        needs_wh = [np.subtract(*town.replayed.houses.measured_in(home, slots)) for home in town.homes]
+        lived = [day_of(home, town.store, slots, Source.LIVE) for home in town.homes]
+        meters_wh = [day.net_wh if day else need_wh for day, need_wh in zip(lived, needs_wh, strict=True)]
+        draws_wh["market"].append(np.sum(meters_wh, axis=0))
+        alone_wh = [town.day_alone(home, slots).metered_wh for home in town.homes]
+        draws_wh["alone"].append(np.sum(alone_wh, axis=0))
+        draws_wh["no_batteries"].append(np.sum(needs_wh, axis=0))
+    found = {}
+    for way, days_wh in draws_wh.items():
+        rising_kw = np.sort(np.concatenate(days_wh)) / WH_PER_KWH * 3600 / town.settings.slot_s
+        top_kw = rising_kw[-math.ceil(rising_kw.size / 100) :]
+        found[way] = {"highest": round(float(top_kw[-1]), 2), "top_percent": round(float(top_kw.mean()), 2)}
+    return found
 
 
 class TownInMemory(SharingInMemory):
@@ -200,6 +225,7 @@ def summary(name: str, town: TownInMemory, months: Sequence[TownResult]) -> dict
         "spans_above_1_02": [int((ratios > 1.02).sum()), len(ratios)],
         "worst_home_month": round(min(float(month.saved.min()) for month in months), 2),
         "peak_draw_and_feed_in_kw": town.peaks_kw(),
+        "street_peaks_kw": street_peaks_kw(town),
     }
 
 
