@@ -133,7 +133,7 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     export_limit_kw : the export above which the inverter curtails solar power. The battery keeps room for
         those hours, unless it has modes only
     peak_per_kw_month : the price of each kW of a calendar month's highest quarter hour, in whole units of
-        the currency. Divide a price per year by 12
+        the currency. Divide a price per year by 12. With 0, there is no peak charge
     peak_least_kw : the lowest power that the peak charge bills, such as 2.5 in Flanders
     """
 
