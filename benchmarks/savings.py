@@ -114,7 +114,8 @@ def street_peaks_kw(town: SharingInMemory) -> dict[str, dict[str, float]]:
         slots = town.settings.slots_of(town.replayed.first + timedelta(days=number))
         needs_wh = [np.subtract(*town.replayed.houses.measured_in(home, slots)) for home in town.homes]
         lived = [day_of(home, town.store, slots, Source.LIVE) for home in town.homes]
-        meters_wh = [day.net_wh if day else need_wh for day, need_wh in zip(lived, needs_wh, strict=True)]
+        pairs = zip(lived, needs_wh, strict=True)
+        meters_wh = [np.array(day.net_wh) if day else need_wh for day, need_wh in pairs]
         draws_wh["market"].append(np.sum(meters_wh, axis=0))
         alone_wh = [town.day_alone(home, slots).metered_wh for home in town.homes]
         draws_wh["alone"].append(np.sum(alone_wh, axis=0))

@@ -54,7 +54,6 @@ class BatteryBatch:
     net_kwh, need_kwh : (N, H), load less sun, without and with the planned car and heat pump
     sun_kwh : (N, H), the forecast of sun
     peaks_w : the highest draw that each home's devices may cause
-    paid_peaks_w : under a peak charge, the draw that each home pays for anyway
     allowed : by row, what the peak rule allows a battery
     following : by row, the batteries that follow the live balance
 
@@ -70,7 +69,6 @@ class BatteryBatch:
     aims_wh: Ints
     trades_wh: Ints
     peaks_w: Sequence[float]
-    paid_peaks_w: Sequence[float]
     envelopes: Envelopes
     obligations: Sequence[Obligation | None]
     allowed: Mapping[int, Habit]

@@ -227,7 +227,6 @@ def targets_of(
         aims_wh=aims_wh,
         trades_wh=trades_wh,
         peaks_w=peaks_w,
-        paid_peaks_w=[1_000 * tariff.peak_so_far_kw for tariff in tariffs],
         envelopes=envelopes,
         obligations=obligations,
         allowed=allowed,
@@ -240,7 +239,10 @@ def targets_of(
     levels, alone = batch.find_levels(pooled)
 
     # 4. Add each home's devices and promises to its targets.
-    return [_with_devices(targets, batch, row, levels, alone) for row, targets in enumerate(plain)]
+    return [
+        _with_devices(targets, batch, row, levels, alone, paid_peak_w=1_000 * tariffs[row].peak_so_far_kw)
+        for row, targets in enumerate(plain)
+    ]
 
 
 def _with_devices(
@@ -249,6 +251,8 @@ def _with_devices(
     row: int,
     levels: Mapping[int, tuple[list[Levels], list[Step]]],
     alone: Mapping[int, tuple[Levels, Levels]],
+    *,
+    paid_peak_w: float,
 ) -> SlotTargets:
     """Add the devices and promises of one home in the batch to its plain targets."""
     home = batch.homes[row]
@@ -270,7 +274,7 @@ def _with_devices(
     if home.car is not None and planned.car_wh:
         car = _car(home.car, planned, batch.prices[row], slot_h=slot_h)
         if batch.peaks_w[row] < plain.connection_w:
-            car = _under_peak_charge(car, batch, row)
+            car = _under_peak_charge(car, batch, row, paid_peak_w)
     return replace(
         plain,
         peak_w=batch.peaks_w[row],
@@ -472,7 +476,7 @@ def _car(car: HomeCar, planned: SolvedPlan, prices: HorizonPrices, *, slot_h: fl
     )
 
 
-def _under_peak_charge(car: CarTargets, batch: BatteryBatch, row: int) -> CarTargets:
+def _under_peak_charge(car: CarTargets, batch: BatteryBatch, row: int, paid_peak_w: float) -> CarTargets:
     """Add the targets for a peak charge.
 
     Room below the peak that the car leaves unused is lost, and later slots may have less than forecast.
@@ -481,7 +485,7 @@ def _under_peak_charge(car: CarTargets, batch: BatteryBatch, row: int) -> CarTar
     early_w = min(_car_wh(batch.plans[row], buy >= buy[0]) / batch.slot_h, car.most_w)
     others_w = WH_PER_KWH * float(batch.need_kwh[row, 0]) / batch.slot_h - car.planned_w
     lowest_peak_w = min(car.planned_w, car.least_w) + others_w + USUAL_ERROR_W
-    return replace(car, early_w=early_w, paid_peak_w=batch.paid_peaks_w[row], lowest_peak_w=lowest_peak_w)
+    return replace(car, early_w=early_w, paid_peak_w=paid_peak_w, lowest_peak_w=lowest_peak_w)
 
 
 def _car_wh(planned: SolvedPlan, is_moved: Bools) -> float:

@@ -2,8 +2,13 @@
 
 from msgspec.structs import replace
 
-from market.at_home.alone.tariff import OwnTariff
+from market.at_home import joining
+from market.at_home.alone.tariff import OwnFacts, OwnTariff
+from market.at_home.folder import HomeFolder
+from market.at_home.settings import HomeSettings
+from market.at_home.status import in_words, status_of
 from market.households.devices import HomeCar
+from market.households.readings import Reading, Source
 from tests.market.at_home.page.family import HOUSEHOLD, Family, at
 
 OWN = OwnTariff(time_zone="Europe/Berlin", cents_per_kwh=40, feed_in_cents_per_kwh=8)
@@ -30,3 +35,16 @@ def test_without_a_peak_charge_the_page_says_nothing_of_a_peak():
     family.tariff = OWN.as_tariff()
     assert family.browser().get("/today.json").json["peak"] is None
     assert 'id="peak' not in text_of(family)
+
+
+def test_the_status_of_a_home_alone_names_the_peak_and_its_time(tmp_path, monkeypatch):
+    folder = HomeFolder.create(tmp_path)
+    settings = HomeSettings(tariff=replace(OWN, peak_per_kw_month=4))
+    joining.go_alone(folder, settings)
+    reading = Reading(net_wh=[100, 900, 100])
+    folder.store(settings, OwnFacts(settings.tariff)).put_readings(
+        at(0), {"home": reading}, source=Source.LIVE
+    )
+    monkeypatch.setattr("market.at_home.status.time.time", lambda: at(12))
+    expected = "3.600 kW from 2026-06-10 00:15; 14.40 EUR for 3.600 kW; some readings are missing"
+    assert in_words(status_of(folder))["month's peak"] == expected
