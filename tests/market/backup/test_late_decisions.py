@@ -10,6 +10,7 @@ from datetime import timedelta
 from decimal import Decimal
 
 import pytest
+from msgspec.structs import replace
 
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
@@ -21,7 +22,7 @@ from market.office.approval_requests.previews import Preview
 from market.office.approval_requests.store import store_request, waiting_requests
 from market.office.changes.change_log import SERVICE
 from market.office.homes.moves import Move, move
-from market.office.invoice_runs.late_decisions import DECISIONS, LOST_CHANGES
+from market.office.invoice_runs.late_decisions import DECISIONS, LOST_CHANGES, store_decisions
 from market.office.invoice_runs.single_documents import DocumentService
 from market.town.clock import ReplayClock
 from market.town.folder import Town
@@ -218,6 +219,15 @@ async def test_an_erased_home_gets_no_correction_back(machines):
         records.erase("ann")
     machines.back_up()
     assert machines.recover().decided_homes == ()
+
+
+async def test_no_decision_is_stored_if_an_import_has_just_changed_the_correction(machines):
+    async with working(machines.old) as clerk:
+        clerk.hand_in(FIRST, AT1=12_000)
+        [seen] = clerk.records.open_corrections()
+        clerk.hand_in(FIRST, AT1=13_000)
+        assert not store_decisions(clerk.town, clerk.records, [(seen, replace(seen, decisions=1))])
+        assert not (clerk.town.invoices / DECISIONS).exists()
 
 
 async def test_a_damaged_file_of_decisions_stops_the_copy_and_the_next_decision(machines):

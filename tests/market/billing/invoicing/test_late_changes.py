@@ -40,6 +40,7 @@ class Books:
         self.by_tariff = {}
         self.customer = CUSTOMERS.homes["sun"]
         self.issued = []
+        self.carry_below_cents = 100
         if is_invoiced:
             self.run()
 
@@ -51,7 +52,7 @@ class Books:
             issued=self.issued,
             accounts={},
             today=date(2026, 6, 5),
-            carry_below_cents=100,
+            carry_below_cents=self.carry_below_cents,
             through=through,
         )
         late = (
@@ -106,6 +107,13 @@ def test_a_reversal_gives_the_gain_back():
     assert books.issued[-1].invoice == books.issued[0].invoice
 
 
+def test_a_further_change_that_waits_does_not_take_the_last_correction_back():
+    books = Books()
+    books.carry_below_cents = 0
+    books.run(confirmed(WHOLE))
+    assert books.run(replace(WAITING, needs_clerk=True), -1_000) == []
+
+
 def test_readings_that_change_no_amount_need_no_clerk():
     books = Books()
     assert books.run(replace(WAITING, needs_clerk=True), -4_000) == []
@@ -151,6 +159,24 @@ def test_readings_that_the_ledger_has_billed_after_all_need_no_clerk(correction,
     books = Books()
     books.bills = noon_bills((-1_000, -1_000), (1_000, 1_000), **PEER_TO_PEER)
     books.run(correction, -1_000, is_routine=is_routine)
+    assert books.reviewed.state is state
+
+
+def test_a_correction_of_readings_on_the_ledger_does_not_say_that_it_lacks_a_proof():
+    books = Books()
+    books.carry_below_cents = 0
+    books.bills = noon_bills((-1_000, -1_000), (1_000, 1_000), **PEER_TO_PEER)
+    assert books.run(WAITING, -1_000) == [39]
+    assert not books.issued[2].late_days
+
+
+@pytest.mark.parametrize(("day", "state"), [(DAY, LateState.WAITING), (MARCH, LateState.DONE)])
+def test_a_clerk_decides_if_the_changed_day_was_invoiced_by_the_tariff(day, state):
+    books = Books(is_invoiced=False)
+    books.by_tariff = {"h0": {DAY: reading(-4_000)}}
+    books.run()
+    books.by_tariff = {}
+    books.run(replace(WAITING, days=(day,)), -4_000)
     assert books.reviewed.state is state
 
 
@@ -201,6 +227,14 @@ def test_a_new_tenants_settled_month_gets_no_invoice():
     assert Books(is_invoiced=False).run(settled, -4_000) == []
 
 
+def test_a_new_tenant_gets_an_invoice_unless_a_settlement_leaves_nothing_of_it():
+    done = replace(WAITING, state=LateState.DONE, is_move_in=True)
+    partly_settled = replace(done, settled=LateAmounts(income_cents=-50))
+    assert Books(is_invoiced=False).run(partly_settled, -4_000) == [-2]
+    assert Books(is_invoiced=False).run(done, 0) == [0]
+    assert Books(is_invoiced=False).run(done, 0, held={"h0": ["no readings"]}) == []
+
+
 def test_only_a_known_waiting_amount_can_be_decided():
     assert replace(WAITING, amounts=WHOLE).can_be_settled
     assert not WAITING.can_be_confirmed
@@ -209,6 +243,7 @@ def test_only_a_known_waiting_amount_can_be_decided():
     assert not confirmed(WHOLE).can_be_settled
     assert not replace(WAITING, problem="no readings").can_be_settled
     assert confirmed(WHOLE, problem="no readings").can_be_settled
+    assert replace(WAITING, problem=NOT_INVOICED).can_be_settled
 
 
 def test_a_restored_correction_lacks_its_changes_until_one_is_entered():

@@ -114,8 +114,8 @@ def test_energy_with_which_a_home_stood_in_is_taken_back_too():
 
 
 def test_rounding_does_not_turn_a_sale_into_a_purchase():
-    others = [(-1_000, -3_000), (-3_000, -3_000), (9_000, 9_000)]
-    before = month_of((-3_500, -3_000), *others, **PEER_TO_PEER)
+    others = [(-2_000, -3_000), (-3_000, -3_000), (7_000, 7_000)]
+    before = month_of((-2_000, -1_000), *others, **PEER_TO_PEER)
     for new_wh in range(-10, 0):
         assert trades_of(corrected(before, new_wh).days).bought == TradedEnergy()
 
@@ -136,6 +136,16 @@ def test_a_private_trade_is_reversed_at_its_price(side, tariff_cents, gain_cents
     assert cents(after) + purses_cents == tariff_cents - gain_cents
     assert cents(after, "Private trades reversed") == -side * 3 * 13
     assert after.invoice.private.unused_wh + after.invoice.private.undelivered_wh == 3_000
+
+
+def test_the_missed_part_of_a_private_trade_is_not_reversed_twice():
+    before = month_of((-1_000, 0, -4_000), (4_000, 0, 4_000), private_price=130_000)
+    assert cents(corrected(before, 0), "Private trades reversed") == 4 * 13
+
+
+def test_a_private_sale_at_an_unknown_price_is_taken_back_at_the_feed_in_price():
+    before = month_of((-4_000, 0, -4_000), (4_000, 0, 4_000))
+    assert cents(corrected(before, 0)) == cents(before) + 4 * 7
 
 
 def test_the_billed_readings_bring_the_billed_month_back():
@@ -167,7 +177,11 @@ def test_trades_outside_the_contract_stay_on_the_invoice():
 def test_a_change_of_both_registers_keeps_the_gain():
     before = month_of((-4_000,), (2_000,))
     both = replace(reading(-4_000), two_way_wh=reading(1_000).metered_wh)
-    assert cents(with_readings(TARIFF, before, {DAY: both})) == pytest.approx(cents(before) + 24 - 7)
+    after = with_readings(TARIFF, before, {DAY: both})
+    assert cents(after) == pytest.approx(cents(before) + 24 - 7)
+    assert after.days[0].two_way_wh == 1_000
+    assert corrected(before, 0).days[0].two_way_wh is UNSET
+    assert after.days[0].trades is UNSET
 
 
 @pytest.mark.parametrize(("side", "name"), [(1, "from_other_utilities_wh"), (-1, "to_other_utilities_wh")])
@@ -186,6 +200,12 @@ def test_the_rule_of_the_earlier_release_prices_the_difference_by_the_tariff(bil
     assert after.rebate_nano == before.rebate_nano
     assert after.days[0].from_neighbours_wh == 0
     assert after.days[0].to_neighbours_wh == 0
+
+
+def test_the_rule_of_the_earlier_release_keeps_lines_without_an_amount_or_without_energy():
+    before = month_of((-1_000, 0, -4_000), (4_000, 0, 4_000), private_price=130_000)
+    names = {line.name for line in lines_of(corrected(before, 0, keeps_gain=True))}
+    assert names == {line.name for line in lines_of(before)} | {"Energy fed in"}
 
 
 ENERGY_WH = st.integers(-5_000, 5_000)
