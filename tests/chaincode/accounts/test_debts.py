@@ -67,6 +67,15 @@ def test_only_the_creditor_may_book_a_payment_for_a_past_day_and_at_most_the_amo
     assert members.read(0).now_nano == 100
 
 
+def test_the_debtor_is_told_that_it_is_owed_nothing(members):
+    with pytest.raises(LessOwed) as booking:
+        members.book(0, 1, debtor="north", by=BANKS["east"])
+    assert booking.value.details["owed_nano"] == 0
+    with pytest.raises(LessOwed) as confirmation:
+        members.submit(BANKS["east"], "accounts:confirm_debt_paid", DebtPaid(debtor="north", amount_nano=1))
+    assert confirmation.value.details["owed_nano"] == 0
+
+
 def test_a_statement_is_booked_once_and_its_unpaid_remainder_is_carried_to_the_next(members):
     members.book(0, 60)
     with pytest.raises(AlreadyExists):

@@ -59,3 +59,8 @@ def test_an_impossible_obligation_raises_a_value_error(ctx, due):
 def test_a_party_without_an_account_is_not_found(ctx):
     with pytest.raises(NotFound):
         transfers.settle_obligations(ctx, [Obligation("north.nobody", 0, 0)], clearing_house=CLEARING_HOUSE)
+
+
+def test_a_party_whose_unpaid_bills_exceed_its_money_can_spare_nothing(ctx):
+    transfers.set_due(ctx, "north.alice", 0, 150, may_add=True)
+    assert transfers.spare_nano(ctx, transfers.load_account(ctx, "north.alice")) == 0

@@ -3,6 +3,7 @@
 import pytest
 
 from chaincode.api import Forbidden, NotFound
+from chaincode.escrow import hold_nodes
 from chaincode.escrow.errors import TermTooEarly, TooFewHoldNodes
 from chaincode.escrow.hold_nodes import TERM_S
 from chaincode.escrow.records import HoldNode, HoldRoot, HoldRootAt, OrganisationRef, Term, TermRef
@@ -56,3 +57,9 @@ def test_an_organisation_can_register_and_report_only_for_its_own_hold_node(worl
     assert shown.hold_root == root
     with pytest.raises(NotFound):
         world.evaluate(ANN, "escrow:read_hold_root", OrganisationRef(organisation="north"), HoldRootAt)
+
+
+def test_a_term_opens_with_the_most_nodes_it_can_have_even_if_there_are_many_more_members(world, monkeypatch):
+    monkeypatch.setattr(hold_nodes, "MAX_NODES", 2)
+    world.advance_to(world.time_s + TERM_S)
+    assert len(world.call(ANN, "escrow:open_term", None, Term).nodes) == 2

@@ -4,6 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.api import AlreadyExists, InvalidArgument, NotFound, Page
+from chaincode.api.records import encode
+from chaincode.escrow import keys
 from chaincode.escrow.errors import NotAPurse, OtherPurpose, SoldOut, TooManyOffers
 from chaincode.escrow.offers import (
     MAX_OFFERS,
@@ -14,7 +16,7 @@ from chaincode.escrow.offers import (
     PageOfOffers,
     PublicOffer,
 )
-from chaincode.escrow.records import Paid
+from chaincode.escrow.records import Paid, Purse
 from chaincode.escrow.statements import publication_statement, purpose_of
 from chaincode.existence.errors import ProofRefused
 from chaincode.testing import caller
@@ -194,3 +196,10 @@ def test_a_published_offer_is_listed_with_its_negotiation_key_until_it_is_forgot
     assert keys_listed() == [key("talks").spki, None]
     world.advance_to(offer.ends_at_s + SETTLE_S + 1)
     assert keys_listed() == []
+
+
+def test_a_key_that_has_only_received_payments_cannot_make_an_offer(world, offer):
+    unfilled = Purse(purse=offer.purse, term=1, filled=False)
+    world.committed.apply({"escrow": {keys.purse(1, offer.purse): encode(unfilled)}})
+    with pytest.raises(NotAPurse):
+        world.submit(RELAY, "escrow:place_offer", placing("sun", offer))

@@ -361,3 +361,9 @@ def test_a_reclaim_into_new_purses_cannot_be_replayed_after_its_order_is_cancell
     with pytest.raises(InvalidArgument):
         world.submit(RELAY, "escrow:reclaim", request)
     assert world.view("payer").balance_nano == UNIT
+
+
+def test_a_relayer_cannot_redirect_a_withdrawal(world):
+    request = leaving(world, "payer", opening=world.buy("payer"))
+    with pytest.raises(OtherPurpose):
+        world.submit(RELAY, "escrow:withdraw", replace(request, exit=Exit(party_id="north.mallory")))

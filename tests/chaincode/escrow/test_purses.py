@@ -197,3 +197,19 @@ def test_a_purse_cannot_be_reclaimed_again_while_its_term_is_being_pruned(world,
     assert world.balance("north.ann") == 10 * UNIT  # the order that nobody signed is paid back too
     left = [key for key in world.committed.values["escrow"] if key.startswith(("purse", "order", "series"))]
     assert left == []
+
+
+def test_an_order_that_is_sent_twice_is_paid_once(world, ordered):
+    with pytest.raises(AlreadyExists):
+        world.submit(ANN, "escrow:order_purses", ordered.order)
+    assert world.balance("north.ann") == 9 * UNIT
+
+
+def test_a_restored_order_cannot_take_more_than_is_left_in_the_purse_that_paid_for_it(world):
+    alone = replace(world.term, nodes=[node for node in world.term.nodes if node.organisation == "north"])
+    world.committed.apply({"escrow": {keys.term(1): encode(alone)}})
+    order = ordering("lost")[0]
+    lost = restoring(replace(order, blinded=order.blinded * 2), payer=purse("payer"))
+    with pytest.raises(NothingLeft) as refusal:
+        world.submit(AGENT, "escrow:restore_order", replace(lost, payer_term=1, opening=world.buy("payer")))
+    assert refusal.value.details["left_nano"] == UNIT

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, SetPoints, Telemetry
 from market.devices.guard import PAUSE_S, Guard
-from market.devices.links import MANUAL_OVERRIDE_S, DeviceTraits
+from market.devices.links import MANUAL_OVERRIDE_S, DeviceFaults, DeviceTraits
 from market.devices.record import DeviceRecord
 from market.households.cooling import Cooling
 from market.households.devices import CarWish, HeatPump
@@ -327,3 +327,83 @@ def test_a_passed_check_of_the_heating_does_not_count_for_cooling(tmp_path, chec
     record = DeviceRecord(tmp_path)
     record.note_check(checked, DeviceTraits(), has_passed=True)
     assert targets_c(with_pump(Link(is_cooling=True), record, cooling=Cooling()), [23] * 6)[-1] == target_c
+
+
+def refuse_battery(*_):
+    raise DeviceFaults({"battery": "the inverter is offline"})
+
+
+def test_a_release_that_one_device_refuses_raises_an_error_that_names_the_device():
+    guard = guarded(link := Link())
+    tick(guard, battery_w=1_000)
+    link.release = refuse_battery
+    with pytest.raises(DeviceFaults) as refusal:
+        guard.release()
+    assert refusal.value.reasons == {"battery": "the inverter is offline"}
+
+
+def test_no_check_starts_in_a_dry_run():
+    with pytest.raises(DeviceError, match="no check can start"), guarded(Link(), dry_run=True).checking():
+        pass
+
+
+def test_a_device_is_tried_out_only_during_a_check():
+    guard = guarded(link := Link())
+    with pytest.raises(DeviceError, match="the agent has stopped"):
+        guard.try_out("battery", 1_000, EVENING_S)
+    assert link.sent == []
+
+
+@pytest.mark.parametrize(("after_s", "read_after_s"), [(30, 30), (-30, 0)])
+def test_a_check_never_reads_at_an_earlier_time_than_the_agent(after_s, read_after_s):
+    guard = guarded(Link())
+    guard.read(EVENING_S)
+    with guard.checking():
+        now, _ = guard.try_out(None, None, EVENING_S + after_s)
+    assert now.at_s == EVENING_S + read_after_s
+
+
+def test_a_check_fails_if_the_device_refuses_its_set_point():
+    guard = guarded(link := Link())
+    link.apply = refuse_battery
+    with guard.checking(), pytest.raises(DeviceError, match="the inverter is offline"):
+        guard.try_out("battery", 1_000, EVENING_S)
+
+
+def test_an_inverters_standby_power_is_not_negative_sunshine():
+    assert guarded(Link(sun_w=-20)).read(EVENING_S).sun_w == 0
+
+
+@pytest.mark.parametrize(("age_s", "battery_w"), [(0, -4_000), (60, -3_000), (500, -2_000)])
+def test_a_discharge_allows_for_the_age_of_the_level_up_to_the_time_between_readings(age_s, battery_w):
+    """200 Wh can be taken above the reserve, within the set point's 180 s and up to 120 s before it."""
+    guard = guarded(Link(stored_wh=2_200, ages_s={"stored_wh": age_s}))
+    assert tick(guard, battery_w=-5_000).battery_w == battery_w
+
+
+@pytest.mark.parametrize(("has_timeout", "battery_w"), [(True, -5_000), (False, -1_500)])
+def test_on_a_fast_clock_a_discharge_allows_for_an_outage_of_at_most_five_timeouts(has_timeout, battery_w):
+    """3,000 Wh can be taken above the reserve, within 180 s and five timeouts of 1,200 s."""
+    link = Link()
+    link.traits = lambda: {"battery": DeviceTraits(has_timeout=has_timeout)}
+    guard = guarded(link, pace=20, timeout_s=60)
+    assert tick(guard, battery_w=-5_000).battery_w == battery_w
+
+
+@pytest.mark.parametrize(
+    ("first_w", "second_w", "charged_wh"), [(1_200, 6_000, 20), (6_000, 1_200, 20), (-60, 0, 0)]
+)
+def test_a_car_is_credited_with_the_lower_of_two_readings(first_w, second_w, charged_wh):
+    guard = guarded(link := Link())
+    for after_s, car_w in ((0, first_w), (60, second_w)):
+        link.now = replace(link.now, car_w=car_w, grid_w=400 + car_w)
+        guard.read(EVENING_S + after_s)
+    assert guard._car_wh == charged_wh
+
+
+@pytest.mark.parametrize(
+    ("dry_run", "reason"), [(True, "nothing is started in a dry run"), (False, "cannot start appliances")]
+)
+def test_an_appliance_is_not_started_in_a_dry_run_or_by_a_link_that_cannot(dry_run, reason):
+    with pytest.raises(DeviceError, match=reason):
+        guarded(Link(), dry_run=dry_run).start(appliance=None)

@@ -138,6 +138,19 @@ async def test_a_returned_debit_reopens_a_settled_invoice_with_or_without_a_part
     assert open_cents(paid.folder)[home] == cents
 
 
+async def test_an_invoice_that_is_paid_by_transfer_stays_open_while_its_debit_is_unanswered(office, sample):
+    await add_month(office, sample)
+    transfers = [
+        transfer(2_600, "Invoice 1", iban=ACCOUNTS["ann"]),
+        transfer(5_200, "Invoice 4", iban=ACCOUNTS["tom"]),
+    ]
+    await office.book(*transfers)
+    books = open_books(office.folder)
+    assert 4 not in books.claims
+    assert books.claims[1].open_cents == 0
+    assert books.claims[1].awaited.end_to_end_id == "invoice-1"
+
+
 async def test_a_stored_credit_note_reopens_the_settled_invoice_that_it_corrects(paid, sample):
     issue(paid.folder, sample, 16, "ann", -100, 0, corrects=1)
     assert [claim.head.number for claim in open_books(paid.folder).case_of(16)] == [1, 16]

@@ -11,7 +11,14 @@ from chaincode.api.records import encode
 from chaincode.auction.records import MAX_ORDER_WH, MAX_PRICE
 from chaincode.metering.billing import Billing, sums_of
 from chaincode.metering.prices import prices_of
-from market.billing.bills.array_bills import amounts_of, period_terms, stack_homes, sum_up_arrays
+from market.billing.bills.array_bills import (
+    VALUES_AT_ONCE,
+    amounts_of,
+    in_blocks,
+    period_terms,
+    stack_homes,
+    sum_up_arrays,
+)
 from market.billing.bills.itemised import itemise_homes, itemised_bills
 from market.billing.bills.slot_bills import slot_bills
 from tests.market.billing.bills.random_days import KINDS, random_day
@@ -90,3 +97,7 @@ def test_the_energy_and_the_money_of_a_slot_add_up(kind, size):
         delivered_wh = bills.agreed_wh - bills.missed_wh - bills.missed_by_partners_wh + bills.stood_in_wh
         assert bills.delivered_wh.tolist() == delivered_wh.tolist()
         assert bills.cost_nano.tolist() == Billing(period, sums).costs_nano(home)
+
+
+def test_a_block_has_at_least_one_home_however_many_slots_there_are():
+    assert list(in_blocks(2, VALUES_AT_ONCE + 1)) == [slice(0, 1), slice(1, 2)]

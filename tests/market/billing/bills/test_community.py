@@ -8,7 +8,7 @@ import pytest
 
 from chaincode.metering.records import Rule
 from market.billing.bills.community import share
-from market.billing.bills.key import BillingError, SharingKey, make_period, read_key
+from market.billing.bills.key import BillingError, EarlierPrice, SharingKey, make_period, read_key
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import make_invoice
 from tests.market.billing.samples import write_tariff
@@ -76,6 +76,8 @@ def test_a_key_is_a_file(tmp_path):
         ("rounds: [fixed]", "give both or neither"),
         ("rounds: [even]", r"rounds\[0\]"),
         ("round: [use]", "round: is unknown"),
+        ("inside_cents_per_kwh: 180000", "write cents per kWh"),
+        ("inside_cents_per_kwh: 18\ninside_percent: 60", "cannot be combined"),
         ("parts: {ann: 0}\nrounds: [fixed]", "parts"),
         pytest.param(
             f"rounds: [fixed]\nparts: { {f'h{n}': 1 for n in range(1_001)} }", "takes 1,000", id="many"
@@ -87,3 +89,20 @@ def test_a_wrong_key_is_refused_by_field(tmp_path, text, problem):
     file.write_text(text)
     with pytest.raises(BillingError, match=problem):
         read_key(file)
+
+
+def test_a_period_cannot_span_a_change_of_the_price_of_shared_energy(tmp_path):
+    earlier = EarlierPrice(until=date(2026, 6, 1), inside_cents_per_kwh=Decimal(15))
+    with pytest.raises(BillingError, match="changes within the period"):
+        period(tmp_path, date(2026, 6, 1), days=2, earlier_prices=(earlier,))
+
+
+@pytest.mark.parametrize("cents", [None, Decimal(18)])
+def test_a_neighbour_is_paid_the_feed_in_price_where_that_is_above_what_sharing_saves(tmp_path, cents):
+    file = write_tariff(tmp_path)
+    file.write_text(file.read_text().replace("{cents_per_kwh: 8}", "{cents_per_kwh: 29}"))
+    key = SharingKey(inside_cents_per_kwh=cents)
+    terms = make_period(
+        read_tariff(file), key, first=date(2026, 6, 1), days=1, slot_s=3_600, organisation="north"
+    )
+    assert list(terms.sharing.inside_nano_per_wh) == [290_000]

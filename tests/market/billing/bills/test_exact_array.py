@@ -67,3 +67,12 @@ def test_a_division_by_zero_is_an_error():
 def test_a_rule_cannot_branch_on_an_array():
     with pytest.raises(TypeError, match="cannot branch"):
         bool(exact([1]) > 0)
+
+
+@pytest.mark.parametrize(("bound", "large"), [(lesser, -(2**61)), (greater, 2**61)])
+def test_a_bound_by_a_large_number_does_not_let_a_later_product_wrap_around(bound, large):
+    assert elements(bound(exact([1]), large) * 16, 1) == [16 * large]
+
+
+def test_the_total_of_no_homes_is_zero():
+    assert total([exact([])]) == 0
