@@ -4,8 +4,10 @@ from collections.abc import Mapping
 
 from chaincode.accounts.contract import accounts
 from chaincode.accounts.records import Account, Amount, Party
-from chaincode.api import Caller, Int64Array, Page
+from chaincode.api import Caller, Context, Int64Array, Page
 from chaincode.api.execution import Status
+from chaincode.api.records import encode
+from chaincode.api.state import Overlay
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.auction.contract import auction
 from chaincode.auction.messages import (
@@ -42,6 +44,8 @@ from chaincode.auction.records import (
     Side,
     Slot,
 )
+from chaincode.governance import keys as governance_keys
+from chaincode.governance.records import MarketRules
 from chaincode.metering import firm_trades
 from chaincode.metering.contract import metering
 from chaincode.registry.contract import registry
@@ -109,6 +113,10 @@ class Neighbourhood(MemoryLedger):
             fee_nano_per_wh=Int64Array(fee),
         )
         self.submit(who, "auction:set_tariff", request)
+
+    def vote_for(self, **rules):
+        """Change the market's rules, as the members' vote would."""
+        self.committed.apply({"governance": {governance_keys.MARKET: encode(MarketRules(**rules))}})
 
     def connect(self, home: Caller, zone=None, *, green=False, who=UTILITY):
         request = Connect(market_id=MARKET, party_id=home.party_id, zone=zone, green=green)
@@ -232,6 +240,10 @@ class Neighbourhood(MemoryLedger):
         ctx = self._context(AUDITOR, self._next_block(), read_only=True).within("metering")
         [trade] = firm_trades.in_slots(ctx, home.party_id, range(start_s, start_s + duration_s, duration_s))
         return trade.energy_wh
+
+    def context(self, who=UTILITY) -> Context:
+        """Return the context of a call of the auction, whose changes are not stored."""
+        return self._context(who, Overlay(self.committed)).within("auction")
 
     def state(self) -> Mapping[str, Mapping[str, bytes]]:
         return {name: dict(values) for name, values in self.committed.values.items()}

@@ -7,9 +7,10 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Party
-from chaincode.api import ChaincodeError, Forbidden, Int64Array, NotFound, Page
+from chaincode.api import ChaincodeError, Forbidden, Int64Array, InvalidArgument, NotFound, Page
 from chaincode.api.errors import UnknownFunction
-from chaincode.auction import batch_orders, clearing, late_settlement, places
+from chaincode.api.records import encode
+from chaincode.auction import batch_orders, clearing, keys, late_settlement, places
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS, MAX_ROWS
 from chaincode.auction.errors import BookClosed, BookFull, OtherSide, TooManyOrders, WrongForm
 from chaincode.auction.matching import Pricing
@@ -317,3 +318,22 @@ def test_a_book_with_the_most_batched_and_single_orders_settles():
     assert [street.spent_nano(home) for home in street.homes] == [-310 * 200, 310 * 200] * 5_000
     assert street.locked_nano() == 0
     assert len(listed(street, "orders", Order, 1_000)) == 40_000
+
+
+def test_a_price_that_a_single_order_cannot_have_is_refused_even_within_the_tariff(street, monkeypatch):
+    monkeypatch.setattr(batch_orders, "MAX_PRICE", 199)
+    assert street.codes({"h00": BID}) == ["INVALID_ARGUMENT"]
+
+
+def test_a_block_gives_out_no_more_order_ids_than_it_has(street):
+    nearly_all = batch_orders.NextOrderIndex(height=street.height + 1, index=batch_orders.INDEX_LIMIT - 1)
+    street.committed.apply({"auction": {keys.NEXT_ORDER_INDEX: encode(nearly_all)}})
+    with pytest.raises(InvalidArgument, match="too many batched orders"):
+        street.batch({"h00": BID, "h01": BID})
+
+
+@pytest.mark.parametrize("limit", [-2, 2**63 - 1])
+def test_an_impossible_page_size_is_refused_as_an_invalid_argument(street, limit):
+    street.batch({"h00": BID})
+    with pytest.raises(InvalidArgument):
+        listed(street, "orders", Order, limit=limit)

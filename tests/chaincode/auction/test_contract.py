@@ -1,7 +1,10 @@
 import pytest
 
 from chaincode.api import Forbidden, NotFound, Page
+from chaincode.api.records import LAST_TIME_S
 from chaincode.auction.messages import (
+    ComingRef,
+    ComingSlot,
     MarketRef,
     OfferRef,
     PageOfMarkets,
@@ -104,3 +107,13 @@ def test_reading_an_unknown_market_or_tariff_raises_not_found(street):
     day = SlotRef(market_id=MARKET, slot_start_s=SLOT_S + 86_400)
     with pytest.raises(NotFound):
         street.evaluate(AUDITOR, "auction:read_tariff", day, Tariff)
+
+
+@pytest.mark.parametrize(("start_s", "slots"), [(SLOT_S, 3), (LAST_TIME_S // 3_600 * 3_600, 1)])
+def test_a_home_is_shown_the_coming_slots_that_it_asks_for_until_the_last_possible_time(
+    street, start_s, slots
+):
+    home = street.homes[0]
+    request = ComingRef(market_id=MARKET, slot_start_s=start_s, slots=3, party_id=home.party_id)
+    page = street.evaluate(home, "auction:list_coming", request, Page[ComingSlot])
+    assert len(page.items) == slots

@@ -4,10 +4,14 @@ from hypothesis import strategies as st
 
 from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound
 from chaincode.api.records import encode
+from chaincode.auction import keys, prices
 from chaincode.auction.errors import NoTariff, NotConnected, TariffTooHigh
+from chaincode.auction.messages import SlotRef
 from chaincode.auction.prices import REMEMBERED_DAYS, START_WH, mean_price
-from chaincode.auction.records import Sealing, Zone
+from chaincode.auction.records import Paid, Sealing, Zone
 from chaincode.governance.errors import TooFarAhead
+from chaincode.governance.records import MarketRules
+from chaincode.metering import firm_trades
 from chaincode.registry import keys as registry_keys
 from chaincode.registry.records import Home, Organisation
 from chaincode.testing import caller
@@ -16,6 +20,7 @@ from tests.chaincode.auction.neighbourhood import (
     DAY_S,
     FEED_IN,
     GRID,
+    MARKET,
     REGISTRAR,
     SLOT_S,
     UTILITY,
@@ -198,3 +203,64 @@ def test_the_suggested_price_stays_between_the_grid_prices(street):
 def test_the_mean_price_lies_between_the_lowest_and_the_highest_price(trades):
     prices = [price for price, _ in trades]
     assert min(prices) <= mean_price(trades) <= max(prices)
+
+
+def test_a_gate_cannot_close_later_than_the_members_allow(street, refused):
+    street.vote_for(gate_closure_s=300)
+    refusal = refused(InvalidArgument, street.open_market, market_id="other", gate_closure_s=299)
+    assert "gate_closure_s must be at least 300" in str(refusal)
+
+
+def test_a_fee_cannot_exceed_the_members_highest_price(street, refused):
+    refused(TariffTooHigh, street.set_tariff, fee=(MarketRules().highest_price_cap_nano_per_wh + 1,))
+
+
+def test_a_price_is_suggested_for_no_longer_interval_than_a_slot():
+    with pytest.raises(InvalidArgument, match="at most 900 fit in a slot"):
+        Neighbourhood(slot_s=900).suggestion(duration_s=1_800)
+
+
+def test_an_interval_within_a_slot_has_that_slots_prices(street):
+    street.set_tariff([300] * 13 + [400] * 11)
+    assert street.suggestion(start_s=SLOT_S + 600, duration_s=600).grid_nano_per_wh == 300
+    assert street.suggestion(start_s=SLOT_S + 3_000, duration_s=1_200).grid_nano_per_wh == 350
+
+
+def test_the_last_interval_of_a_day_within_a_slot_needs_no_tariff_for_the_next_day(street):
+    assert street.suggestion(start_s=TOMORROW_S - 600, duration_s=300).grid_nano_per_wh == GRID
+
+
+def test_a_tariff_can_be_set_and_read_on_the_first_day_of_1970(street):
+    street.time_s = 0
+    street.set_tariff((280,), day_start_s=3_600)
+    street.time_s = DAY_S
+    assert street.suggestion(start_s=7_200).grid_nano_per_wh == 280
+
+
+def test_the_suggested_price_is_never_below_the_feed_in_price(street):
+    sell(street, *street.homes[:2], 9_000, 120)
+    street.advance_to(SLOT_S + 3_601)
+    street.set_tariff(feed_in=(250,), day_start_s=TOMORROW_S)
+    assert street.suggestion(start_s=TOMORROW_S).price_nano_per_wh == 250
+
+
+@pytest.mark.parametrize(
+    ("other_wh", "other_nano", "counted"),
+    [
+        (600, 600 * 200, Paid(energy_wh=400, amount_nano=400 * 200)),
+        (-600, -600 * 200, Paid(energy_wh=1_000, amount_nano=1_000 * 200)),
+        (900, 900 * GRID, Paid(energy_wh=100, amount_nano=100 * FEED_IN)),
+        (900, 900 * FEED_IN, Paid(energy_wh=100, amount_nano=100 * GRID)),
+    ],
+)
+def test_only_a_net_sale_in_this_market_counts_for_the_suggestion_and_at_a_price_within_the_tariff(
+    street, other_wh, other_nano, counted
+):
+    """The home has sold 1,000 Wh at 200 here, and has another trade elsewhere."""
+    seller, buyer, _ = street.homes
+    sell(street, seller, buyer, 1_000, 200)
+    ctx = street.context()
+    slot = range(SLOT_S, SLOT_S + 3_600, 3_600)
+    firm_trades.record(ctx, seller.party_id, slot, trades_wh=[other_wh], paid_nano=[other_nano])
+    prices.count_paid(ctx, SlotRef(market_id=MARKET, slot_start_s=SLOT_S))
+    assert ctx.state.get(keys.paid(MARKET, SLOT_S), Paid) == counted

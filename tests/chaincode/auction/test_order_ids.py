@@ -3,8 +3,11 @@
 import pytest
 
 from chaincode.api import InvalidArgument
+from chaincode.auction.batch_records import PlaceBatch
 from chaincode.auction.records import OrderTerms, Sealing, Side
+from chaincode.testing import Call
 from tests.chaincode.auction.hosted import HostedStreet
+from tests.chaincode.auction.neighbourhood import MARKET, SLOT_S, UTILITY
 
 BID = OrderTerms(side=Side.BUY, energy_wh=100, price_nano_per_wh=200)
 
@@ -47,3 +50,16 @@ def test_a_batch_is_not_replaced():
     street = HostedStreet()
     results = refuses_at_the_same_height(street, lambda home: street.batch({f"h{home:02d}": [(100, 200)]}))
     assert [each.placed for each in results] == [1, 1]
+
+
+def test_a_batch_at_another_position_does_not_get_the_order_ids_of_an_earlier_one():
+    street = HostedStreet()
+    height = street.height
+    for home in ("h00", "h01"):
+        street.batch({home: [(100, 200)]})
+    street.height = height
+    batch = PlaceBatch(market_id=MARKET, slot_start_s=SLOT_S, rows=[("h02", [(100, 200)])])
+    calls = [Call(UTILITY, "auction:unknown"), Call(UTILITY, "auction:place_batch", batch)]
+    _, outcome = street.run_block(calls, time_s=street.time_s)
+    assert outcome.code == InvalidArgument.code
+    assert street.account(street.homes[2]).locked_nano == 0

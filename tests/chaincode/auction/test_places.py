@@ -115,3 +115,14 @@ def offers(order):
     """Say independently of the product what an order offers the other side."""
     price = order.terms.price_nano_per_wh
     return order.terms.energy_wh * (GRID - price if order.terms.side is Side.SELL else price - FEED_IN)
+
+
+def test_of_bids_that_offer_a_seller_nothing_after_the_fee_the_latest_loses_its_place(street):
+    anna, bert, cleo = street.homes
+    street.set_tariff(fee=(20,))
+    street.bid(anna, 1_000, FEED_IN)
+    for _ in range(ROOM - 1):
+        street.bid(bert, 1, FEED_IN)
+    street.bid(cleo, 1, GRID)
+    assert street.exposure(anna).buying_wh == 1_000
+    assert street.exposure(bert).buying_wh == ROOM - 2

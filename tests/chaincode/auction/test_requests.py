@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.api import Forbidden, InvalidArgument, NotFound, execution
+from chaincode.auction import offers, turns
 from chaincode.auction.errors import (
     BiddingClosed,
     BookFull,
@@ -13,6 +14,7 @@ from chaincode.auction.errors import (
     TooLateToBid,
     TooManyOrders,
 )
+from chaincode.auction.messages import RequestRef
 from chaincode.auction.records import MAX_OFFERS, MAX_ORDERS_OF_HOME, RequestStatus, Zone
 from chaincode.metering.errors import BeyondCapacity
 from chaincode.testing import caller
@@ -21,6 +23,7 @@ from tests.chaincode.auction.neighbourhood import (
     FEED_IN,
     GATE_S,
     GRID,
+    MARKET,
     SLOT_S,
     START_S,
     UTILITY,
@@ -289,3 +292,26 @@ def test_earlier_short_requests_do_not_let_a_home_close_more_requests_in_one_blo
         street.time_out(street.ask_for(anna, 1, offers_s=1))
     street.time_out(many[0])
     assert sum(street.request(each).status is RequestStatus.SETTLED for each in many) == 20
+
+
+def test_a_request_without_bidding_must_still_come_before_the_members_gate(street, refused):
+    street.vote_for(gate_closure_s=300)
+    refused(TooLateToBid, street.ask_for, street.homes[0], 100, start_s=street.time_s + 300, bidding=False)
+
+
+def test_energy_beyond_the_need_does_not_help_a_dearer_offer_to_displace_a_cheaper_one(monkeypatch):
+    monkeypatch.setattr(offers, "MAX_OFFERS", 1)
+    monkeypatch.setattr(offers, "MAX_ORDERS_OF_HOME", 1)
+    street = Neighbourhood()
+    buyer, cheap, dear = street.homes
+    asked = street.ask_for(buyer, 100)
+    street.offer(cheap, asked, 100, 150)
+    with pytest.raises(BookFull):
+        street.offer(dear, asked, 5_000, 200)
+
+
+def test_a_request_whose_turn_comes_late_does_not_overtake_the_timers_that_are_due(street, asked):
+    ctx = street.context()
+    due = RequestRef(market_id=MARKET, slot_start_s=SLOT_S, request_id=asked.request_id)
+    turns.schedule_closing(ctx, replace(asked, until_s=street.time_s - 600), due)
+    assert ctx.scheduled[0].at_s == street.time_s - 1

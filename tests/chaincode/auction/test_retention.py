@@ -3,12 +3,21 @@
 import pytest
 
 from chaincode.api import AlreadyExists, Page
-from chaincode.api.records import decode
+from chaincode.api.records import decode, encode
 from chaincode.api.versions import NEWEST_RULES
-from chaincode.auction import clearing, results, retention
+from chaincode.auction import clearing, keys, results, retention
 from chaincode.auction.errors import SlotDropped
 from chaincode.auction.messages import BookResults, PageOfSlot, RequestResults, SlotRef
-from chaincode.auction.records import Exposure, Order, OrderTerms, Sealing, Side, SlotStatus, Tariff
+from chaincode.auction.records import (
+    Exposure,
+    LastDropped,
+    Order,
+    OrderTerms,
+    Sealing,
+    Side,
+    SlotStatus,
+    Tariff,
+)
 from chaincode.installed import RULES
 from tests.chaincode.auction.neighbourhood import AUDITOR, DAY_S, MARKET, SLOT_S, Neighbourhood
 from tests.chaincode.auction.retention import DAY, LAST_KEPT_S, LASTING, drain, kinds, timers, trade
@@ -136,3 +145,14 @@ def test_the_tariff_of_a_dropped_day_cannot_be_set_again(street, refused):
     trade(street)
     drain(street, LAST_KEPT_S + 1)
     refused(AlreadyExists, street.set_tariff, grid=(301,))
+
+
+@pytest.mark.parametrize(("days_after", "last_days_after"), [(-1, 0), (1, 1)])
+def test_the_latest_dropped_day_is_remembered_in_whichever_order_days_are_dropped(
+    street, days_after, last_days_after
+):
+    day, key = DAY_S // DAY, keys.last_dropped(MARKET)
+    trade(street)
+    street.committed.apply({"auction": {key: encode(LastDropped(day=day + days_after))}})
+    drain(street, LAST_KEPT_S + 1)
+    assert street.context().state.get(key, LastDropped).day == day + last_days_after

@@ -211,3 +211,8 @@ def test_after_the_retention_period_the_state_grows_by_only_one_root_a_day():
     assert sizes[55] > 1.5 * sizes[30]
     assert max(sizes[65:]) - min(sizes[65:]) < 50  # balances get more digits
     assert max(len(value) for key, value in state.items() if key.startswith("archive/")) < 200
+
+
+def test_a_period_is_not_archived_while_its_bills_can_be_corrected(world):
+    period = world.open_period(correct_s=2 * FINAL_S)
+    assert archive.final_s(period) == period.end_s + 2 * FINAL_S

@@ -3,7 +3,9 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
+from chaincode.api import Mandate
 from chaincode.api.records import decode
 from chaincode.metering import connection, keys
 from chaincode.metering.connection import ROUNDING_WH, Promise
@@ -90,3 +92,19 @@ def test_no_quarter_hour_is_ever_promised_beyond_the_connection(orders):
             continue
     assert max(wire.promised_wh()) <= 2_500 + ROUNDING_WH
     assert sum(wire.promised_wh()) <= LIMIT_WH
+
+
+@pytest.mark.parametrize(("mandate_wh", "limit_wh"), [(3_000, 3_000), (50_000, LIMIT_WH)])
+def test_an_agent_may_promise_no_more_than_its_mandate_and_the_connection_allow(world, mandate_wh, limit_wh):
+    mandate = Mandate(limit_wh=mandate_wh, highest_nano_per_wh=9, lowest_nano_per_wh=1)
+    agent = replace(world.homes[0], mandate=mandate)
+    assert connection.hourly_limit_wh(world.context(agent), agent.party_id) == limit_wh
+
+
+def test_a_home_that_has_promised_all_its_connection_carries_has_no_room_left():
+    home = Connection()
+    home.promise(selling=LIMIT_WH)
+    with pytest.raises(BeyondCapacity):
+        connection.room_wh(
+            home.world.context(), home.party_id, range(DELIVERY_S, DELIVERY_S + HOUR_S, HOUR_S)
+        )

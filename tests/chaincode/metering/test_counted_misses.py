@@ -253,3 +253,27 @@ def test_the_records_of_a_day_are_dropped_with_its_last_period():
         )
         run_until(valley, valley.time_s + KEPT_S + 1)
     assert records() == []
+
+
+def test_a_waiver_covers_only_the_energy_that_was_missed_at_both_ends():
+    valley = Valley(PAIR)
+    valley.bill(dict.fromkeys(PAIR, 0))
+    valley.lie("north", -10_000, -10_000, -4_000, waived_nano=10**15)
+    assert valley.claims_wh()["south"] == 10_000 - 4_000 * (SHORTFALL - SURPLUS) / OWED_NANO_PER_WH
+
+
+def test_a_buyers_utility_is_paid_only_for_the_misses_that_it_has_reported():
+    valley = Valley(PAIR)
+    valley.bill(FAILED, ["north"])
+    assert valley.claims_wh() == {}
+    valley.lie("south", 10_000, 0, 3_000)
+    assert valley.claims_wh() == {"north": -3_000, "south": 3_000}
+
+
+def test_under_rules_7_one_utilitys_missed_sales_do_not_cancel_anothers_missed_purchases():
+    valley = Valley(PAIR, rules_version=7)
+    valley.lie("north", -10_000, -10_000, 0)
+    valley.lie("east", 4_000, 4_000, 0)
+    missed = valley.missed_by_others("south")
+    assert list(missed.purchases_wh) == [4_000]
+    assert list(missed.sales_wh) == [10_000]

@@ -1,9 +1,14 @@
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chaincode.metering import firm_trades
+from chaincode.accounts.records import Debt
+from chaincode.governance.records import MarketRules
+from chaincode.metering import firm_trades, keys
+from chaincode.metering.records import GainCap, Traded
 from chaincode.testing import MemoryLedger, caller
 from tests.chaincode.metering.world import DELIVERY_S, World
+from wattloom import DAY_S
 
 HOUR_S = 3_600
 
@@ -85,3 +90,42 @@ def test_what_a_home_paid_is_read_back_with_its_energy():
     ctx = book.ledger._context(caller("north.h00", "home"), book.ledger._next_block()).within("metering")
     slots = range(DELIVERY_S, DELIVERY_S + 2 * HOUR_S, HOUR_S)
     assert firm_trades.in_slots(ctx, "north.h00", slots) == [(500, 1_500), (-300, -900)]
+
+
+def test_each_sellers_organisation_owes_each_buyers_for_no_more_than_both_have_traded(world):
+    ctx = world.context()
+    firm_trades.exchange(ctx, {"a": 30, "b": 70, "c": -50, "d": -50})
+    price = MarketRules().exchange_nano_per_wh
+    debts = ctx.within("accounts").state.range(Debt, "debt")
+    owed_wh = {(debt.creditor, debt.debtor): -debt.amount_nano // price for _, debt in debts}
+    assert owed_wh == {("c", "a"): 30, ("c", "b"): 20, ("d", "b"): 50}
+
+
+def held_nano(ctx, party_id, at_s):
+    return (ctx.state.find(keys.traded(party_id, at_s // DAY_S), Traded) or Traded()).held_nano
+
+
+@pytest.mark.parametrize(("earned_nano", "held"), [(100, [60, 40]), (50, [50, 0])])
+def test_earnings_are_held_on_the_days_of_their_delivery_and_no_more_than_was_earned(
+    world, earned_nano, held
+):
+    ctx, seller = world.context(), world.homes[0].party_id
+    around_midnight = range(DELIVERY_S - HOUR_S, DELIVERY_S + HOUR_S, HOUR_S)
+    firm_trades.hold_earnings(ctx, seller, around_midnight, paid_nano=[-60, -40], earned_nano=earned_nano)
+    assert [held_nano(ctx, seller, at_s) for at_s in around_midnight] == held
+
+
+def test_earnings_that_are_paid_late_are_still_held_for_the_whole_waiting_time(world):
+    world.advance_to(DELIVERY_S + 9 * DAY_S)
+    ctx, slot = world.context(), range(DELIVERY_S, DELIVERY_S + HOUR_S, HOUR_S)
+    firm_trades.hold_earnings(ctx, world.homes[0].party_id, slot, paid_nano=[-60], earned_nano=60)
+    assert ctx.scheduled[0].at_s == world.time_s + MarketRules().hold_s
+
+
+@pytest.mark.parametrize(("refund_nano", "held"), [(40, 40), (500, 100)])
+def test_a_refund_is_held_as_far_as_the_days_sales_have_earned(world, refund_nano, held):
+    slots = world.open_period(slots=2, gain_cap=GainCap()).starts()
+    ctx, home = world.context(), world.homes[0].party_id
+    firm_trades.record(ctx, home, slots, trades_wh=[-10, 7], paid_nano=[-100, 70])
+    firm_trades.hold_refund(ctx, home, slots, refund_nano)
+    assert held_nano(ctx, home, DELIVERY_S) == held

@@ -14,6 +14,7 @@ from chaincode.metering import joint_sharing
 from chaincode.metering.billing import Billing, HomeEnergy, sums_of
 from chaincode.metering.errors import WindowClosed
 from chaincode.metering.firm_trades import Trade
+from chaincode.metering.joint_debts import JointEntries, JointMonth
 from chaincode.metering.matching import OFFER_WITHIN_S
 from chaincode.metering.records import GainCap, Part, Rule, StateSums
 from chaincode.testing import caller
@@ -257,3 +258,26 @@ def test_late_missing_and_corrected_sums_give_the_calculated_bills_and_all_money
     owes_nano = {each.organisation: each.liable_nano - 6 * MONEY_NANO for each in issuers.items}
     assert owes_nano == {name: sum(by_hand.net_debt(debts, name, other) for other in names) for name in names}
     assert sum(homes_nano.values()) + sum(gained_nano(utility(name)) - owes_nano[name] for name in names) == 0
+
+
+def entries(valley, *, days, slot_days):
+    """Return the entries that were recorded on `days`, or are for `slot_days`. The delivery is on day 0."""
+    first_day = DELIVERY_S // DAY_S
+    request = JointMonth(
+        organisation="north",
+        partner="east",
+        from_day=first_day + days.start,
+        until_day=first_day + days.stop,
+        from_s=DELIVERY_S + slot_days.start * DAY_S,
+        until_s=DELIVERY_S + slot_days.stop * DAY_S,
+    )
+    return valley.evaluate(utility("north"), "metering:read_joint_entries", request, JointEntries).entries
+
+
+def test_a_match_is_listed_by_the_day_of_its_record_or_of_its_slots_for_at_most_32_days():
+    valley = delivered()
+    matched(valley, north=SUNNY, east=SHADED)
+    assert len(entries(valley, days=range(1), slot_days=range(5, 6))) == 1
+    assert len(entries(valley, days=range(5, 6), slot_days=range(1))) == 1
+    with pytest.raises(InvalidArgument, match="0 to 32 days"):
+        entries(valley, days=range(33), slot_days=range(1))

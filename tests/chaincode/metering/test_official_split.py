@@ -179,3 +179,8 @@ def test_the_billing_window_of_a_late_period_counts_from_its_opening(world, wind
     world.advance_to(opened_s + (days + 1) * DAY_S)
     with pytest.raises(WindowClosed):
         world.bill_for(home, [2_000], slot_start_s=PAST_S)
+
+
+def test_a_period_that_opens_late_cannot_have_provisional_prices(world):
+    with pytest.raises(InvalidArgument, match="has final prices"):
+        open_late(world, provisional=True)

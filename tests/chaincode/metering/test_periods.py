@@ -5,7 +5,10 @@ from chaincode.api.records import encode
 from chaincode.governance.errors import TooFarAhead
 from chaincode.governance.keys import MARKET
 from chaincode.governance.records import MarketRules
-from chaincode.metering.errors import PeriodHasBegun, PeriodOverlaps, PriceTooHigh
+from chaincode.metering import archive, gain_caps
+from chaincode.metering.errors import PeriodHasBegun, PeriodOverlaps, PriceTooHigh, SessionBound
+from chaincode.metering.late_periods import require_past_and_free
+from chaincode.metering.periods import bind_session
 from chaincode.metering.records import PageOfPeriods, Part, Period, PeriodRef, Rule
 from chaincode.testing import caller
 from tests.chaincode.metering.world import AGENT, DELIVERY_S, HOUR_S, UTILITY, World, key
@@ -121,3 +124,31 @@ def test_a_price_beyond_the_voted_cap_is_refused(world):
         shortfall_nano_per_wh=Int64Array([0]),
         surplus_nano_per_wh=Int64Array([-300_000]),
     )
+
+
+def test_a_period_has_one_session_which_must_plan_its_slots(world):
+    slots = world.open_period(slots=2).starts()
+    ctx = world.context()
+    with pytest.raises(InvalidArgument, match="has 2 slots of 3600 s"):
+        bind_session(ctx, "short", slots[:1])
+    bind_session(ctx, "first", slots)
+    with pytest.raises(SessionBound):
+        bind_session(ctx, "second", slots)
+
+
+def test_a_period_of_rules_1_has_no_session():
+    world = World(rules_version=1)
+    slots = world.open_period().starts()
+    with pytest.raises(InvalidArgument, match="opened under rules 1"):
+        bind_session(world.context(), "first", slots)
+
+
+def test_a_period_on_the_first_day_of_1970_is_found_by_the_searches_that_look_back(world):
+    world.time_s = 0
+    period = world.open_period(slot_start_s=HOUR_S)
+    world.time_s = period.end_s
+    ctx = world.context()
+    assert archive._has_period(ctx, "north", 0)
+    assert not gain_caps.caps_differ(ctx, {"north", "south"}, period.starts())
+    with pytest.raises(PeriodOverlaps):
+        require_past_and_free(ctx, 0, period.end_s)

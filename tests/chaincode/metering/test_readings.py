@@ -122,3 +122,8 @@ def test_only_the_home_its_utility_its_metering_agent_and_auditors_can_read_its_
     for who in (delivered.homes[1], COORDINATOR, caller("south.utility", "utility")):
         with pytest.raises(Forbidden):
             commitments(delivered, home, by=who)
+
+
+def test_a_neighbour_cannot_hand_in_a_homes_signed_reading(delivered):
+    home, neighbour = delivered.homes
+    refused(delivered, Forbidden, delivered.vouch, home, [1, 2], by=neighbour, meter=delivered.meter)

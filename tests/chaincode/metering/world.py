@@ -5,8 +5,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Amount, Party
-from chaincode.api import Caller, Int64Array
+from chaincode.api import Caller, Context, Int64Array
 from chaincode.api.records import encode
+from chaincode.api.state import Overlay
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import (
@@ -135,6 +136,10 @@ class World(Community):
     ) -> None:
         """State amounts as they come, each with the reading that is said to be behind it."""
         settling.bill(self, by, DELIVERY_S, sums, amounts)
+
+    def context(self, who: Caller = UTILITY) -> Context:
+        """Return the context of a call of metering, whose changes are not stored."""
+        return self._context(who, Overlay(self.committed)).within("metering")
 
     def trades(self, party_id: str) -> list[Trade]:
         return settling.trades_of(self, UTILITY, party_id, DELIVERY_S)

@@ -1,0 +1,53 @@
+"""The limits of a pool's charge, bonus and waiver. The utility sells a Wh for 30 nano, and buys it for 10."""
+
+import numpy as np
+import pytest
+from msgspec.structs import replace
+
+from chaincode.api import Int64Array
+from chaincode.metering import pool_sums
+from chaincode.metering.billing import sums_of
+from chaincode.metering.firm_trades import Trade
+from chaincode.metering.prices import prices_of
+from chaincode.metering.records import Missed
+from chaincode.metering.stand_ins import SELLERS, PoolTerms, position_of
+from market.billing.bills.exact_array import ExactArray
+from tests.chaincode.metering.support import home, period_of
+
+PRICES = {"shortfall_nano_per_wh": Int64Array([30]), "surplus_nano_per_wh": Int64Array([10])}
+PERIOD = replace(period_of(), sharing=None, stand_ins=True, **PRICES)
+BUYERS_ELSEWHERE_MISSED = Missed(purchases_wh=Int64Array([100]), sales_wh=Int64Array([0]))
+
+
+@pytest.mark.parametrize(("firm_wh", "private_wh", "waived_nano"), [(-100, 0, 100 * 10), (0, -100, 0)])
+def test_a_sale_that_is_missed_at_both_ends_is_waived_only_in_a_pool(firm_wh, private_wh, waived_nano):
+    seller = home("ann", 0, firm_wh, 20, private_wh=[private_wh])
+    sums = sums_of(PERIOD, [seller], BUYERS_ELSEWHERE_MISSED)
+    assert list(sums.stand_ins.waived_nano) == [waived_nano]
+
+
+def test_a_charge_is_never_negative_if_the_side_that_misses_most_is_also_let_down_elsewhere():
+    homes = [home("ann", -100, -100, 30, private_wh=[-100]), home("bob", 50, 100, 20)]
+    sums = sums_of(PERIOD, homes, BUYERS_ELSEWHERE_MISSED)
+    assert list(sums.stand_ins.sellers.charge_nano_per_kwh) == [0]
+
+
+def test_a_charge_and_the_forfeited_usual_margin_are_together_at_most_the_spread():
+    pool = pool_sums._Total(kept_wh=0, missed_wh=3, spare_wh=0, kept_pico=0, missed_pico=0)
+    sellers = pool_sums._Side(SELLERS, pool, unpooled=pool, covered_wh=0).at_margin(40)
+    assert pool_sums._terms(sellers, charges_pico=3 * 60 + 1, spread=100).charge_nano_per_kwh == 60
+
+
+@pytest.mark.parametrize(("delivered_wh", "bonus"), [([10, 0], 3), ([10, 10], 5)])
+def test_a_bonus_stays_within_the_limit_of_the_pools_that_have_delivered(delivered_wh, bonus):
+    assert pool_sums._bonus(1_000, delivered_wh, limits=[3, 5]) == bonus
+
+
+def test_a_bonus_does_not_lift_a_home_that_stands_in_above_the_spread():
+    assert PoolTerms(gain_nano_per_kwh=70, usual_margin=40).most_bonus(100) == 30
+
+
+def test_in_an_array_of_homes_one_without_a_trade_has_no_margin():
+    trades = Trade(ExactArray(np.array([100, 0])), ExactArray(np.array([100 * 25, 0])))
+    position = position_of(ExactArray(np.array([100, 100])), trades, prices_of(PERIOD)[0])
+    assert position.margin.to_numpy().tolist() == [5_000, 0]
