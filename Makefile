@@ -15,7 +15,7 @@ ALL_PACKAGES := $(VENV)/.locked
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help install engine services demo serve assess reproduce test test-long soak check docs bench loadtest generate lock sbom release clean
+.PHONY: help install engine services demo serve assess reproduce test test-long soak guards check docs bench loadtest generate lock sbom release clean
 
 help:  ## show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 12
@@ -67,6 +67,9 @@ test-long: $(ALL_PACKAGES)  ## all other tests, which take hours; asks before it
 soak: $(ALL_PACKAGES) engine services  ## the tests that need root, which CI never runs: separate hosts, systemd and the container images
 	@bash tools/install_containers.sh
 	$(BIN)/python -m pytest -m soak --timeout 7200 $(PYTEST_ARGS)
+
+guards: $(TEST_PACKAGES)  ## list the guards on money whose removal fails no test (SINCE=main only changed files, FILES=PATH other code, RESUME=1 keeps earlier results)
+	@$(BIN)/python -m tools.guards $(FILES) $(if $(SINCE),--since $(SINCE)) $(if $(RESUME),--resume)
 
 check: $(ALL_PACKAGES)  ## format, lint, types, import directions, chaincode rules, freshness of what is generated, links of the manual
 	$(BIN)/ruff format --check
