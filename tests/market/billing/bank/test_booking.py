@@ -6,12 +6,14 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.bank import duplicates
+from market.billing.bank.booking import plan_assignment, plan_setting_aside, plan_settlement
 from market.billing.bank.duplicates import Repeats
 from market.billing.bank.files import write_bank_files
-from market.billing.bank.journal import Journal, Movement, MovementSource, read_journal
+from market.billing.bank.items import Receivables
+from market.billing.bank.journal import Journal, JournalStep, Movement, MovementSource, Summary, read_journal
 from market.billing.bank.open_books import open_cents
 from market.billing.bills.key import BillingError
-from tests.market.billing.bank.office import ACCOUNTS, collected, issue, returned
+from tests.market.billing.bank.office import ACCOUNTS, TODAY, collected, issue, returned
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 
 TOM = {"name": "MUELLER, TOM DR."}
@@ -218,3 +220,32 @@ async def test_a_journal_that_lacks_a_file_is_refused(office):
     (office.folder / "bank" / "booked-1.json").unlink()
     with pytest.raises(BillingError, match=r"booked-1\.json: is damaged or missing"):
         read_journal(office.folder)
+
+
+async def test_a_clerks_request_that_lacks_its_movement_its_invoice_or_its_note_is_refused(office):
+    books = Receivables(office.folder)
+    with pytest.raises(BillingError, match="choose at least one movement"):
+        plan_setting_aside(books, [], TODAY)
+    with pytest.raises(BillingError, match="there is no movement 'other'"):
+        plan_setting_aside(books, ["other"], TODAY)
+    with pytest.raises(BillingError, match="choose at least one invoice"):
+        plan_settlement(books, [], "cash", TODAY)
+    with pytest.raises(BillingError, match="how it was settled"):
+        plan_settlement(books, [4], " ", TODAY)
+
+
+async def test_a_lump_sum_whose_single_payments_are_booked_cannot_be_assigned_again(office):
+    batch_id = office.order("invoice-1").batch_id
+    [lump] = (await office.book(entry(4_140, bank_ref="B-1"))).lines
+    await office.book(collected(batch=batch_id, bank_ref="B-1"), kind=54)
+    with pytest.raises(BillingError, match="the single payments of movement"):
+        plan_assignment(Receivables(office.folder), lump.movement_id, [4], TODAY)
+
+
+@pytest.mark.parametrize(("stated_day", "last_day"), [(18, 18), (31, 25)])
+def test_a_statement_covers_its_days_but_none_after_it_was_booked(stated_day, last_day):
+    summary = Summary(
+        source=MovementSource.STATEMENT, statement_id="S-1", iban="", last_day=date(2026, 3, stated_day)
+    )
+    journal = Journal().after(JournalStep(booked_on=TODAY, statements=(summary,)))
+    assert journal.last_day == date(2026, 3, last_day)

@@ -148,3 +148,21 @@ def test_an_archive_is_unpacked_only_up_to_the_limit(monkeypatch):
 )
 def test_invoice_numbers_are_found_in_a_transfers_text(text, numbers):
     assert numbers_in(text) == numbers
+
+
+def test_an_entry_that_is_neither_a_credit_nor_a_debit_is_refused():
+    text = document(PAID, kind=54).replace(b"<CdtDbtInd>CRDT</CdtDbtInd>", b"")
+    with pytest.raises(StatementError, match="whether that is a credit or a debit"):
+        read(text)
+
+
+def test_a_file_above_the_size_limit_is_refused(monkeypatch):
+    monkeypatch.setattr("market.billing.bank.delivery.MAX_BYTES", 1 << 20)
+    with pytest.raises(StatementError, match="has more than 1 MiB"):
+        read(document(PAID) + b" " * (1 << 20))
+
+
+def test_an_archive_with_too_many_files_is_refused(monkeypatch):
+    monkeypatch.setattr("market.billing.bank.delivery.MAX_FILES", 1)
+    with pytest.raises(StatementError, match="has more than 1 files"):
+        read(zipped({"a.xml": document(PAID), "a.pdf": "%PDF"}))

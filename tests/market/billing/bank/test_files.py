@@ -9,10 +9,12 @@ from msgspec.structs import replace
 from identity import files
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.orders import read_orders
+from market.billing.bank.payout_limit import PayoutLimit
 from market.billing.bank.planning import preview
-from market.billing.bank.renewing import list_files
+from market.billing.bank.renewing import list_files, plan_renewal
 from market.billing.bank.waiting import doubt_waiting, waiting_numbers
 from market.billing.bills.key import BillingError
+from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.office.bank import bank_files
 from market.office.bank.service import BankService
 from market.office.customers.lookup import customers_of
@@ -340,3 +342,64 @@ async def test_a_released_payment_goes_once_and_its_success_ends_the_hold(clerk,
     assert clerk.waiting() == {7: ["mandate.returned"]}
     await clerk.book(entry(500, detail(ref="invoice-6"), day=str(clerk.order("invoice-6").day)))
     assert clerk.waiting() == {}
+
+
+async def assign(clerk, cents, number):
+    """Book a transfer that names no invoice, and assign it to one."""
+    [line] = (await clerk.book(transfer(cents, "No number"))).lines
+    await clerk.desk().assign(line.movement_id, [number], book=True)
+
+
+async def test_a_market_with_a_payout_limit_writes_no_bank_file_without_it(clerk):
+    customers = replace(customers_of(clerk.town, clerk.records), has_payout_limit=True)
+    with pytest.raises(TypeError, match="needs a guard"):
+        await write_bank_files(clerk.folder, clerk.client, customers=customers)
+
+
+async def test_a_payout_is_no_larger_than_its_document_even_if_the_home_has_paid_money_in(clerk):
+    await assign(clerk, 500, 3)
+    await clerk.write()
+    assert clerk.ordered()[3] == -1_700
+
+
+@pytest.mark.parametrize(("paid_cents", "ordered_cents"), [(100, 2_000), (2_000, 600)])
+async def test_after_an_interrupted_run_a_debit_is_at_most_what_is_announced_and_what_is_unpaid(
+    clerk, sample, paid_cents, ordered_cents
+):
+    nothing = {name: 0 for name in InvoiceBalance.__struct_fields__ if name.endswith("_cents")}
+    balance = InvoiceBalance(**nothing | {"pay_cents": 2_000}, last_number=6)
+    issue(clerk.folder, sample, 1, "ann", *AMOUNTS["ann"], balance=balance)
+    await assign(clerk, paid_cents, 1)
+    await clerk.write()
+    assert clerk.ordered()[1] == ordered_cents
+
+
+async def test_a_file_with_distant_debits_can_be_handed_in_on_the_last_day_for_its_first_debit(clerk, sample):
+    issue(clerk.folder, sample, 2, "bob", *AMOUNTS["bob"], due_on=date(2026, 4, 30))
+    await clerk.write()
+    [debits] = [file for file in list_files(clerk.folder, today=TODAY) if file.cents > 0]
+    assert debits.hand_in_from == debits.hand_in_by == date(2026, 3, 16)
+
+
+@pytest.mark.parametrize(("moved_cents", "ordered_cents"), [(1_000, 1_600), (-1_000, 2_600)])
+async def test_a_renewed_debit_is_at_most_the_first_one_and_what_is_unpaid(clerk, moved_cents, ordered_cents):
+    await clerk.write()
+    await assign(clerk, moved_cents, 1)
+    await clerk.renew()
+    assert clerk.ordered()[1] == ordered_cents
+
+
+async def test_a_refund_is_not_renewed_to_a_faulty_account_or_to_one_that_needs_approval(clerk):
+    await clerk.write()
+    await assign(clerk, 6_000, 4)
+    await clerk.desk().order([4], is_debit=False, anyway=True, write=True)
+
+    def renew(iban, guard):
+        clerk.change(tom={"iban": iban})
+        customers = customers_of(clerk.town, clerk.records)
+        plan_renewal(clerk.folder, "refund-1.xml", today=LATE, customers=customers, guard=guard)
+
+    with pytest.raises(BillingError, match="TR is outside SEPA"):
+        renew(TURKISH, None)
+    with pytest.raises(BillingError, match="no second person has approved this refund"):
+        renew(NEW_IBAN, PayoutLimit(clerk.folder, limit_cents=100))

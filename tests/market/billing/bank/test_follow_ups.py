@@ -5,12 +5,15 @@ from datetime import date, timedelta
 import pytest
 from msgspec.structs import replace
 
+from market.billing.bank.arrears import find_arrears
+from market.billing.bank.files import write_bank_files
+from market.billing.bank.items import Receivables
 from market.billing.bills.key import BillingError
 from market.billing.customers import Mandate
 from market.office.bank.service import catch_up
 from market.service.health.bank import check_bank
 from market.service.health.moment import CheckMoment
-from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, collected, returned
+from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, Office, collected, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
 from tests.market.billing.bank.support import NEW_IBAN
 from tests.market.service.town import start_s
@@ -135,3 +138,42 @@ async def test_a_returned_payout_is_owed_until_it_reaches_another_account(office
     await order(office, 3, is_debit=False)
     await office.book(entry(-1_700, detail(ref="invoice-3-2"), day="2026-03-25"))
     assert office.standing(3) == ("paid", 0, 0)
+
+
+async def test_a_refund_that_is_not_due_yet_is_not_a_negative_number_of_days_late(office, sample):
+    issue(office.folder, sample, 6, "sun", -500, 0)
+    [refund] = find_arrears(Receivables(office.folder), date(2026, 3, 10)).refunds
+    assert refund.days == 0
+
+
+async def test_a_debit_that_the_bank_rejects_early_is_not_repeated_before_the_invoice_is_due(office, sample):
+    issue(office.folder, sample, 6, "ann", 500, 0, due_on=date(2026, 4, 30))
+    await write_bank_files(office.folder, office.client)
+    await office.book(returned(500, ref="invoice-6"))
+    await order(office, 6)
+    assert office.order("invoice-6-2").day == date(2026, 4, 30)
+
+
+@pytest.fixture
+async def credited(office, sample):
+    """Sun's credit of 5 euros is in no bank file, and a restored ledger has its 20 euros again."""
+    office.bill("sun", -500)
+    without_account = replace(CUSTOMERS["sun"], iban="", mandate=None)
+    issue(office.folder, sample, 6, "sun", -500, -500, customer=without_account)
+    await write_bank_files(office.folder, office.client)
+    return Office(office.town, office.records)
+
+
+async def test_earnings_that_the_home_has_spent_are_not_refunded(credited):
+    credited.bill("sun", 2_000)
+    with pytest.raises(BillingError, match="has spent these earnings"):
+        await order(credited, 6, is_debit=False)
+    assert not list(credited.folder.glob("bank/refund-*"))
+
+
+async def test_a_debit_for_a_credit_that_was_overpaid_takes_no_earnings_off_the_ledger(credited):
+    [outgoing] = (await credited.book(transfer(-800, "Too much"))).lines
+    await credited.desk().assign(outgoing.movement_id, [6], book=True)
+    await order(credited, 6)
+    assert credited.order("invoice-6-2").cents == 300
+    assert credited.balance("sun") == 2_000

@@ -10,6 +10,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api.records import decode, encode
+from market.billing.bank import invoice_balances
 from market.billing.bank.account import statement_of
 from market.billing.bank.account_terms import follow_setting
 from market.billing.bank.files import write_bank_files
@@ -19,6 +20,7 @@ from market.billing.bank.orders import read_orders
 from market.billing.bank.planning import read_invoices
 from market.billing.bank.renewing import list_files
 from market.billing.invoicing.documents import pdf_of
+from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import last_number
 from market.billing.invoicing.other_documents import Heading, make_reissue
@@ -26,6 +28,7 @@ from market.billing.letters.texts import payment_text
 from market.billing.wording import Wording
 from market.office.bank.accounts import join
 from market.office.customers.lookup import customers_of
+from tests.market.billing.bank.claims import claim_of
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, collected, returned
 from tests.market.billing.bank.statements import transfer
 
@@ -214,3 +217,12 @@ async def test_a_correction_leaves_an_earlier_set_off_in_place_and_is_paid_as_on
     assert correction.balance.set_off_cents == 0
     assert runs.ordered() == {7: -1_717}
     assert office.item(6).open_cents == 0
+
+
+def test_a_reissue_of_an_invoice_that_is_being_collected_leaves_the_other_open_amounts_as_they_are():
+    nothing = {name: 0 for name in InvoiceBalance.__struct_fields__ if name.endswith("_cents")}
+    shared = InvoiceBalance(**nothing | {"earlier_open_cents": 500}, last_number=2)
+    original = claim_of(100, ordered_cents=100, set_off_cents=30)
+    balance = invoice_balances._for_document(shared, claim_of(0, number=2), original)
+    assert balance.earlier_open_cents == 500
+    assert balance.credit_cents == 0

@@ -5,15 +5,20 @@ import shutil
 
 import pytest
 
+from chaincode.api.errors import UnknownFunction
+from market.billing.bank import posting
 from market.billing.bank.collection import Collection, record_received, take_out
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.planning import read_invoices
-from market.billing.bank.posting import COUNTED, unpaid_on_ledger
+from market.billing.bank.posting import COUNTED, Debt, LedgerTally, unpaid_on_ledger
 from market.billing.invoicing.numbering import Gap, InvoicesHeld, write_gap
 from market.office.bank.service import catch_up
+from market.tariffs.invoice_lines import NANO_PER_CENT
 from network.client import ClientError
-from tests.market.billing.bank.office import ACCOUNTS, TODAY, collected, empty, issue, returned
+from tests.market.billing.bank.claims import claim_of
+from tests.market.billing.bank.office import ACCOUNTS, TODAY, Office, collected, empty, issue, returned
 from tests.market.billing.bank.statements import transfer
+from tests.market.billing.refusing import Refusing
 
 
 class Killed(BaseException):
@@ -170,3 +175,61 @@ async def test_a_settlement_is_unpaid_on_the_ledger_as_far_as_its_instalments_ar
         json.dumps(json.loads(file.read_text()) | {"special": {"instalments": [{"corrects": 6}]}})
     )
     assert unpaid_on_ledger(office.folder)(7, False) == 80 * 10**9
+
+
+def debt_of(*claims, counted_cents=0, home="ann"):
+    tally = LedgerTally(payments=1, counted_nano=counted_cents * NANO_PER_CENT)
+    return Debt(f"community.{home}", "invoices-1-2", list(claims), tally)
+
+
+@pytest.mark.parametrize(("moved_cents", "posted_cents"), [(50, 40), (150, 80), (-20, 0)])
+def test_the_ledger_gets_its_share_of_a_payment_from_nothing_to_its_whole_part(moved_cents, posted_cents):
+    paid = claim_of(10, ledger_cents=10, moved_cents=10)
+    debt = debt_of(paid, claim_of(100, number=2, ledger_cents=80, moved_cents=moved_cents))
+    assert debt.wanted_nano == (10 + posted_cents) * NANO_PER_CENT
+
+
+def test_an_invoice_that_kept_credit_has_paid_takes_nothing_off_the_ledger():
+    assert debt_of(claim_of(100, ledger_cents=10, set_off_cents=100, from_kept_cents=100)).wanted_nano == 0
+
+
+@pytest.mark.parametrize(
+    ("counted_cents", "booked", "received_cents"),
+    [
+        pytest.param(40, {}, [50], id="half"),
+        pytest.param(80, {"set_off_cents": 30}, [70], id="a set-off is no payment"),
+        pytest.param(
+            80, {"set_off_cents": 30, "ordered_cents": 100}, [100], id="the debit collects it anyway"
+        ),
+        pytest.param(200, {"moved_cents": 100}, [], id="more than the debt"),
+    ],
+)
+def test_a_payment_that_only_the_ledger_has_counts_for_no_more_than_was_asked(
+    counted_cents, booked, received_cents
+):
+    debt = debt_of(claim_of(100, ledger_cents=80, **booked), counted_cents=counted_cents)
+    assert [received.cents for received in posting._received(debt)] == received_cents
+
+
+@pytest.mark.parametrize(
+    ("code", "returned_cents", "balance_cents"),
+    [(UnknownFunction.code, 500, 1_500), (UnknownFunction.code, 3_000, 0), ("FORBIDDEN", 500, 2_000)],
+)
+async def test_a_return_is_burned_only_under_rules_1_and_only_from_the_homes_own_money(
+    town_and_records, code, returned_cents, balance_cents
+):
+    office = Office(*town_and_records)
+    debt = debt_of(
+        claim_of(returned_cents, ledger_cents=returned_cents), counted_cents=returned_cents, home="sun"
+    )
+    await posting._count(Refusing(office.client, "accounts:take_back", code), debt)
+    assert office.balance("sun") == balance_cents
+
+
+async def test_the_ledgers_unpaid_part_of_an_invoice_is_neither_negative_nor_above_that_part(office, sample):
+    issue(office.folder, sample, 6, "una", 130, -100)
+    [outgoing] = (await office.book(transfer(-500, "A mistake"))).lines
+    await office.desk().assign(outgoing.movement_id, [4], book=True)
+    unpaid_nano = unpaid_on_ledger(office.folder)
+    assert unpaid_nano(4, False) == 4_000 * NANO_PER_CENT
+    assert unpaid_nano(6, False) == 0

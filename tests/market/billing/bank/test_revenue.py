@@ -200,3 +200,15 @@ def test_locked_and_held_money_is_never_burned():
         party_id="town.utility", free_nano=110, locked_nano=30, held_nano=5, credit_limit_nano=100
     )
     assert revenue_nano(account, [0], 45) == 10
+
+
+@pytest.mark.parametrize(
+    ("balances_nano", "paid_nano", "revenue"),
+    [([-30, 50], 10, 70), ([-30, 50], 80, 80), ([-30, 50], 500, 100), ([-30, 10], 500, 80), ([-300], 500, 0)],
+)
+def test_of_100_nano_the_revenue_is_what_no_home_still_owes_or_what_new_payments_explain(
+    balances_nano, paid_nano, revenue
+):
+    assert (
+        revenue_nano(Account(party_id="community.grid", free_nano=100), balances_nano, paid_nano) == revenue
+    )

@@ -17,7 +17,6 @@ from market.billing.bills.settlement import make_statements
 from market.studies.auction.in_memory import MemoryMarket
 from market.tariffs.files import read_tariff
 from market.tariffs.sealed import digest_of, seal
-from network.client import Refused
 from tests.market.billing.samples import write_tariff
 from wattloom import DAY_S
 
@@ -70,19 +69,3 @@ class Pair:
 
     def archived(self, slot_start_s, homes=None):
         return self.copies.get(slot_start_s)
-
-
-class Refusing:
-    """A client whose ledger refuses one query as forbidden, and answers all others."""
-
-    def __init__(self, client, function):
-        self._client = client
-        self._function = function
-
-    def evaluate(self, function, arguments, result_type):
-        if function == self._function:
-            raise Refused("FORBIDDEN", {}, "needs another role")
-        return self._client.evaluate(function, arguments, result_type)
-
-    def __getattr__(self, name):
-        return getattr(self._client, name)

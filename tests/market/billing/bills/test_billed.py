@@ -7,7 +7,8 @@ from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed, read_trades_of
 from market.billing.bills.statement import check_bill, read_match
 from network.client import Refused
-from tests.market.billing.bills.billed_pair import HOMES, Refusing
+from tests.market.billing.bills.billed_pair import HOMES
+from tests.market.billing.refusing import Refusing
 
 
 @pytest.mark.parametrize("function", ["metering:read_period", "metering:list_traded"])

@@ -24,7 +24,8 @@ from market.billing.bills.split_statement import PointStatement, SplitStatement
 from market.data.splits.points import PointDirection
 from network.client import Refused
 from network.proofs import StateProof, ValueProof
-from tests.market.billing.bills.billed_pair import GRID, HOMES, START_S, Refusing
+from tests.market.billing.bills.billed_pair import GRID, HOMES, START_S
+from tests.market.billing.refusing import Refusing
 
 DAY_NANO = 24 * 100 * 300_000
 

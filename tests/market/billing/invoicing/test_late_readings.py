@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 from msgspec import UNSET
 
 from market.billing.bills.itemised import itemised_bills
+from market.billing.invoicing import late_readings
 from market.billing.invoicing.home_month import bill_month, trades_of
 from market.billing.invoicing.late_readings import with_readings
 from market.billing.invoicing.off_ledger_days import OUTSIDE, with_other_days
@@ -246,3 +247,21 @@ def test_any_late_reading_costs_what_the_contracts_items_say(homes, new_wh, pric
     rows = list(csv.DictReader(_month_table(after, TARIFF).splitlines()))
     in_table = sum(float(row["paid_on_ledger"]) + float(row.get("billed_by_tariff", 0)) for row in rows)
     assert 100 * in_table == pytest.approx(cents(after), abs=0.1)
+
+
+@pytest.mark.parametrize(("side", "name"), [(1, "from_neighbours_wh"), (-1, "to_neighbours_wh")])
+@pytest.mark.parametrize(("new_wh", "shared_wh"), [(500, 500), (3_000, 2_000)])
+def test_under_the_earlier_rule_a_day_shows_no_more_shared_energy_than_was_billed_and_metered(
+    side, name, new_wh, shared_wh
+):
+    before = month_of((side * 4_000,), (side * -2_000,))
+    [day] = corrected(before, side * new_wh, keeps_gain=True).days
+    assert getattr(day, name) == shared_wh
+
+
+def test_rounding_never_makes_the_energy_that_partners_missed_negative():
+    """Of 1 Wh that was kept and 1 Wh of standing in, 40 % round to nothing. Of their sum, 1 Wh remains."""
+    traded_wh = np.array([[1], [0], [0], [0], [1], [2]])
+    *_, by_partners_wh, stood_in_wh, _ = late_readings._traded_part_wh(traded_wh, np.array([0.4]))
+    assert by_partners_wh.tolist() == [0]
+    assert stood_in_wh.tolist() == [1]

@@ -1,5 +1,6 @@
 """The bank never collects more than an invoice asks for; bank, ledger and invoices agree to the cent."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -50,3 +51,46 @@ def test_over_all_invoices_the_bank_moves_their_sum_and_the_account_has_its_depo
     assert balance_nano == deposit_nano
     assert moved_cents == invoiced_cents
     assert last.set_off_cents == 0
+
+
+@pytest.mark.parametrize(
+    ("total_cents", "billed_cents", "left_cents", "unpaid_cents", "ledger_cents"),
+    [
+        pytest.param(120, 100, 0, 0, 100, id="an ordinary invoice"),
+        pytest.param(120, 100, 150, 0, -20, id="kept earnings pay the invoice and its VAT"),
+        pytest.param(80, 100, 150, 0, 0, id="a discount takes nothing from the ledger"),
+        pytest.param(-100, -100, 0, 30, -30, id="a credit note undoes what is unpaid"),
+        pytest.param(-100, -100, 50, 500, -100, id="and no more than it credits"),
+    ],
+)
+def test_the_ledgers_part_of_a_payment_without_a_bank_account(
+    total_cents, billed_cents, left_cents, unpaid_cents, ledger_cents
+):
+    payment = split_payment(
+        total_cents,
+        billed_cents * NANO_PER_CENT,
+        None,
+        left_nano=left_cents * NANO_PER_CENT,
+        unpaid_nano=unpaid_cents * NANO_PER_CENT,
+        has_bank=False,
+    )
+    assert payment.ledger_nano == ledger_cents * NANO_PER_CENT
+
+
+@pytest.mark.parametrize(
+    ("billed_cents", "left_cents", "balance_cents", "locked_cents", "due_cents"),
+    [
+        pytest.param(-100, 0, 100, 60, -40, id="locked earnings are not paid out"),
+        pytest.param(100, 0, -500, 0, 100, id="other debts are not collected"),
+        pytest.param(100, 80, -50, 0, 50, id="kept earnings count as far as they are there"),
+    ],
+)
+def test_the_bank_and_the_ledger_move_what_the_account_allows(
+    billed_cents, left_cents, balance_cents, locked_cents, due_cents
+):
+    now = account(balance_cents * NANO_PER_CENT, locked_nano=locked_cents * NANO_PER_CENT)
+    payment = split_payment(
+        billed_cents, billed_cents * NANO_PER_CENT, now, left_nano=left_cents * NANO_PER_CENT
+    )
+    assert payment.due_cents == due_cents
+    assert payment.ledger_nano == due_cents * NANO_PER_CENT

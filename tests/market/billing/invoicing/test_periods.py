@@ -3,6 +3,7 @@
 import csv
 from datetime import date
 from decimal import Decimal
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -10,6 +11,7 @@ from msgspec.structs import replace
 
 from chaincode.api.records import decode, encode
 from market.billing.customers import Customer, Customers, Language, Utility
+from market.billing.invoicing import months
 from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer
@@ -17,7 +19,9 @@ from market.billing.invoicing.months import Month, days_of
 from market.billing.invoicing.off_ledger_days import TariffDay
 from market.billing.invoicing.slot_table import slots_table
 from market.billing.invoicing.terms import HomeTerms, InvoiceTerms
+from market.local_time import day_start_s
 from market.tariffs.files import read_tariff
+from tests.market.billing.metered_day import example_tariff
 from tests.market.billing.papers import printed
 from tests.market.replay.days import TARIFF
 from tests.market.service.town import start_s
@@ -178,3 +182,17 @@ def test_back_on_monthly_invoices_each_month_deducts_its_own_instalment(tariff):
     books.choose("month")
     due = [each.payment.due_cents for each in books.run(3)]
     assert due == [sum(by_hand(31)) - 5_000, sum(by_hand(29)) - 5_000, sum(by_hand(31))]
+
+
+@pytest.mark.parametrize(
+    ("until", "last"), [(date(2026, 2, 10), date(2026, 2, 1)), (date(2026, 9, 10), date(2026, 3, 1))]
+)
+def test_a_quarters_invoice_ends_with_the_quarter_or_with_the_homes_last_month(until, last):
+    assert InvoiceTerms("quarter").span("ann", date(2026, 1, 1), until) == (date(2026, 1, 1), last)
+
+
+def test_a_day_whose_bills_begin_at_noon_does_not_count_as_billed():
+    month = Month(date(2026, 2, 1), example_tariff(), [])
+    noon_s = day_start_s(month.first, month.tariff.zone) + 12 * 3_600
+    billed = SimpleNamespace(period=SimpleNamespace(slot_start_s=noon_s, end_s=noon_s + 36 * 3_600))
+    assert months._whole_days(month, [billed]) == {date(2026, 2, 2)}
