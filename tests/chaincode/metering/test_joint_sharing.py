@@ -4,6 +4,7 @@ import random
 from collections import Counter
 from itertools import combinations
 
+import numpy as np
 import pytest
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -15,11 +16,21 @@ from chaincode.metering.billing import Billing, HomeEnergy, sums_of
 from chaincode.metering.errors import WindowClosed
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.joint_debts import JointEntries, JointMonth
-from chaincode.metering.matching import OFFER_WITHIN_S
-from chaincode.metering.records import GainCap, Part, Rule, StateSums
+from chaincode.metering.joint_sharing import JointTerms
+from chaincode.metering.matching import KEPT_S, OFFER_WITHIN_S
+from chaincode.metering.records import GainCap, Part, RoundSums, Rule, StateSums, Sums
 from chaincode.testing import caller
+from market.billing.bills.exact_array import ExactArray
 from tests import joint_by_hand as by_hand
-from tests.chaincode.metering.valley import EXCHANGE, MONEY_NANO, Valley, charter_of, energy_of, utility
+from tests.chaincode.metering.valley import (
+    EXCHANGE,
+    MONEY_NANO,
+    Valley,
+    charter_of,
+    day_of,
+    energy_of,
+    utility,
+)
 from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S
 from tests.joint_by_hand import Tariff
 
@@ -281,3 +292,49 @@ def test_a_match_is_listed_by_the_day_of_its_record_or_of_its_slots_for_at_most_
     assert len(entries(valley, days=range(5, 6), slot_days=range(1))) == 1
     with pytest.raises(InvalidArgument, match="0 to 32 days"):
         entries(valley, days=range(33), slot_days=range(1))
+
+
+@pytest.mark.parametrize(("needed_wh", "spare_wh", "rest_wh"), [(30, 0, 10), (10, 50, -30)])
+def test_sums_that_share_more_than_was_spare_or_needed_do_not_enlarge_the_rest(needed_wh, spare_wh, rest_wh):
+    shared = RoundSums(weights=Int64Array([needed_wh * 10**6]), given_nano_kwh=Int64Array([20 * 10**6]))
+    assert joint_sharing.rest_wh(Sums(surplus_wh=Int64Array([spare_wh]), rounds=[shared])) == [rest_wh]
+
+
+def test_a_home_that_the_sums_lack_gets_no_more_than_the_whole_joint_rebate():
+    terms = JointTerms(energy_wh=-10, rebate_nano=700, spare_wh=20)
+    assert joint_sharing.joint_share_of(-50, 0, terms).rebate_nano == 700
+
+
+def test_in_an_array_of_slots_one_without_joint_energy_has_no_rebate():
+    terms = JointTerms(*(ExactArray(np.array([value, 0])) for value in (-10, 700, 0, 20)))
+    share = joint_sharing.joint_share_of(ExactArray(np.array([-10, 0])), 0, terms)
+    assert share.rebate_nano.to_numpy().tolist() == [350, 0]
+
+
+def test_a_utility_cannot_offer_the_rest_of_another():
+    valley = delivered()
+    valley.bill("north", SUNNY)
+    with pytest.raises(InvalidArgument, match="organisation must be the caller's"):
+        valley.submit(utility("north"), "metering:offer_rest", day_of("east"))
+
+
+def test_an_offer_whose_value_could_overflow_a_debt_is_refused(monkeypatch):
+    monkeypatch.setattr("chaincode.metering.matching.MAX_NANO", 1_000 * NORTH.buy - 1)
+    valley = delivered(most_wh=1_000)
+    valley.bill("north", SUNNY)
+    with pytest.raises(InvalidArgument, match="prices are too large"):
+        valley.offer("north")
+
+
+@pytest.mark.parametrize(("correct_s", "closes_s"), [(HOUR_S, OFFER_WITHIN_S), (9 * DAY_S, 9 * DAY_S)])
+def test_an_offer_is_kept_for_60_days_after_both_its_match_and_its_period_have_closed(correct_s, closes_s):
+    valley = Valley("north", "east")
+    valley.sign(charter_of("north", "east"))
+    valley.open_day("north", [NORTH], correct_s=correct_s)
+    valley.advance_to(valley.periods["north"].end_s)
+    valley.bill("north", SUNNY)
+    valley.offer("north")
+    valley.pass_s(closes_s + KEPT_S)
+    assert valley.match("north") is not None
+    valley.pass_s(1)
+    assert valley.match("north") is None

@@ -4,6 +4,9 @@ from msgspec.structs import replace
 from chaincode.accounts.records import Supply
 from chaincode.api import Forbidden, Int64Array, InvalidArgument, NotFound
 from chaincode.api.errors import UnknownFunction
+from chaincode.api.records import MAX_INT, encode
+from chaincode.governance.keys import MARKET
+from chaincode.governance.records import MarketRules
 from chaincode.metering.archive_records import ArchivePeriod
 from chaincode.metering.errors import (
     AmountTooLarge,
@@ -184,3 +187,17 @@ def test_the_billing_window_of_a_late_period_counts_from_its_opening(world, wind
 def test_a_period_that_opens_late_cannot_have_provisional_prices(world):
     with pytest.raises(InvalidArgument, match="has final prices"):
         open_late(world, provisional=True)
+
+
+def test_a_correction_of_the_sums_must_have_the_periods_slots(world):
+    state(world)
+    with pytest.raises(InvalidArgument, match="the period has slots of 900 s until"):
+        state(world, received=(KWH,), given=(KWH,))
+
+
+def test_no_bill_is_large_enough_to_overflow_an_account_whatever_the_highest_price(world):
+    world.committed.apply({"governance": {MARKET: encode(MarketRules(highest_price_cap_nano_per_wh=10**9))}})
+    state(world, received=(10**15,), given=(10**15,))
+    with pytest.raises(AmountTooLarge) as refusal:
+        bill(world, amount(world.homes[0].party_id, 10**9, 0, MAX_INT // 10**7))
+    assert refusal.value.details["most_nano"] == MAX_INT // 4

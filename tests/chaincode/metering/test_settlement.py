@@ -1,13 +1,18 @@
 import pytest
+from msgspec.structs import replace
 
 from chaincode.accounts.errors import InsufficientFunds
-from chaincode.accounts.records import Amount
+from chaincode.accounts.records import Amount, Party
 from chaincode.api import Forbidden, Int64Array, InvalidArgument, NotFound, Page
 from chaincode.api.errors import WrongKind
 from chaincode.api.records import decode
+from chaincode.metering import firm_trades, settlement
+from chaincode.metering.billing import sums_of
 from chaincode.metering.errors import AmountTooLarge, NothingDue, NotYetDelivered, WindowClosed
 from chaincode.metering.records import (
+    AgreedSums,
     BillHomes,
+    GainCap,
     HomeAmount,
     HomeBill,
     PageOfPeriod,
@@ -18,6 +23,7 @@ from chaincode.metering.records import (
 )
 from chaincode.registry.records import Home, HomeId
 from chaincode.testing import caller
+from tests.chaincode.metering.support import home as home_energy
 from tests.chaincode.metering.world import AGENT, DELIVERY_S, SHORTFALL, SURPLUS, UTILITY, World, key, of
 from tests.chaincode.transactive.community import AUDITOR, BANK, COORDINATOR, REGISTRAR
 
@@ -348,3 +354,62 @@ def refuse(world, error, home, **named):
         world.pay(home, **named)
     assert world.state() == before
     return refusal.value
+
+
+def state_sums(world, sums):
+    world.submit(UTILITY, "metering:state_sums", StateSums(slot_start_s=DELIVERY_S, sums=sums))
+
+
+def test_a_period_of_rules_1_takes_no_sums_of_trades():
+    world = World(rules_version=1)
+    period = world.open_period()
+    world.deliver(period)
+    zero = Int64Array([0])
+    sums = Sums(
+        surplus_wh=zero, rounds=[], agreed=AgreedSums(unmatched_wh=zero, kept_wh=zero, missed_wh=zero)
+    )
+    world.upgrade(rules_version=2)
+    with pytest.raises(InvalidArgument, match="opened under rules 1"):
+        state_sums(world, sums)
+
+
+@pytest.mark.parametrize(("missed_wh", "spare_wh"), [(5, 9), (9, 5)])
+def test_a_pool_cannot_cover_more_than_its_homes_have_missed_or_had_to_spare(world, missed_wh, spare_wh):
+    period = world.open_period(stand_ins=True)
+    world.deliver(period)
+    sums = sums_of(period, [home_energy("ann", 0)])
+    rows = {"missed_wh": [missed_wh], "spare_wh": [spare_wh], "covered_wh": [6]}
+    buyers = replace(sums.stand_ins.buyers, **{name: Int64Array(row) for name, row in rows.items()})
+    with pytest.raises(InvalidArgument, match="more is covered than"):
+        state_sums(world, replace(sums, stand_ins=replace(sums.stand_ins, buyers=buyers)))
+
+
+def test_a_utility_cannot_bill_a_registered_home_of_another_organisation(world):
+    registrar = caller("south.office", "registrar")
+    world.submit(registrar, "accounts:open", Party(party_id="south.sam"))
+    world.submit(registrar, "registry:register_home", Home(party_id="south.sam", limit_wh=10_000))
+    world.deliver(world.open_period())
+    world.bill_for(world.homes[0], [100])
+    with pytest.raises(Forbidden, match="the utility of south"):
+        world.bill_by(1, {"south.sam": ([100], 1_000)})
+
+
+@pytest.mark.parametrize(
+    ("paid_nano", "due_nano", "payable_nano"),
+    [
+        pytest.param(0, -500, 70, id="what it has paid for purchases"),
+        pytest.param(0, -40, 40, id="no more than is due"),
+        pytest.param(-100, -500, 0, id="nothing if it has got more already"),
+    ],
+)
+def test_while_a_reading_is_awaited_an_estimate_refunds_only_what_the_home_has_paid(
+    world, paid_nano, due_nano, payable_nano
+):
+    period = world.open_period(slots=2, gain_cap=GainCap())
+    world.deliver(period)
+    owed = replace(
+        world.bill_for(world.homes[0], [0, 0]), paid_nano=paid_nano, amount_nano=paid_nano + due_nano
+    )
+    ctx = world.context()
+    firm_trades.record(ctx, owed.party_id, period.starts(), trades_wh=[7, -3], paid_nano=[70, -30])
+    assert settlement._payable_nano(ctx, owed) == payable_nano

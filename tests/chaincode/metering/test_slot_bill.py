@@ -1,15 +1,17 @@
 """Single slots whose bills are worked by hand. The utility sells a Wh for 30 nano, and buys it for 10."""
 
+import numpy as np
 import pytest
 
 from chaincode.metering.billing import costs
-from chaincode.metering.by_meter import HomeSlot, Shortage
+from chaincode.metering.by_meter import HomeSlot, Shortage, flowed_nano_kwh
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.prices import Prices
 from chaincode.metering.records import GainCap, Rule
 from chaincode.metering.sharing import NANO_KWH_PER_WH, share_terms, sum_up
 from chaincode.metering.slot_bill import SlotTerms, itemise
 from chaincode.metering.stand_ins import Pools, PoolTerms, floor_nano
+from market.billing.bills.exact_array import ExactArray
 
 PRICE = Prices(shortfall=30, surplus=10, inside=20, fee=0)
 PLAIN = SlotTerms(PRICE)
@@ -84,3 +86,9 @@ def test_a_floor_promises_no_more_than_the_spread_however_good_the_price():
 )
 def test_under_rules_1_only_the_part_of_a_trade_that_was_not_kept_is_reversed(deviation_wh, trade, cost_nano):
     assert costs([deviation_wh], [trade], [0], [PRICE]) == [cost_nano]
+
+
+def test_in_an_array_of_slots_one_without_a_shortage_delivers_all_that_was_kept():
+    unmatched_wh, kept_wh = ExactArray(np.array([40, 0])), ExactArray(np.array([100, 0]))
+    flowed = flowed_nano_kwh(ExactArray(np.array([100, 100])), Shortage(unmatched_wh, kept_wh, unmatched_wh))
+    assert flowed.to_numpy().tolist() == [60, 100]

@@ -155,3 +155,8 @@ def test_before_rules_8_missed_sales_their_price_and_unserved_purchases_are_neve
 
 def test_a_utility_whose_price_is_below_the_members_price_owes_nothing_for_a_missed_sale(ctx):
     assert let_down.rates_nano_per_wh(ctx, period_with(shortfall_nano_per_wh=Int64Array([50_000]))) == [0]
+
+
+def test_a_private_sale_without_a_partner_does_not_make_a_kept_purchase_missed():
+    quarter = counted_misses._count({"north": (100, Statement(private_wh=-40))})
+    assert quarter.firm["north"] == _Position(energy_wh=100, missed_wh=0)
