@@ -70,7 +70,14 @@ def open_utilities(
     def join(name: str, opens: datetime) -> Membership:
         if not (path / NETWORK).exists():
             heartbeat_s = max(1, IDLE_S // speed)
-            make_network(path / NETWORK, start=opens, speed=1, members=VALIDATORS, heartbeat_s=heartbeat_s)
+            make_network(
+                path / NETWORK,
+                start=opens,
+                speed=1,
+                members=VALIDATORS,
+                heartbeat_s=heartbeat_s,
+                closed_to_homes=bool(settings and settings.get("closed_to_homes")),
+            )
         # Books close earlier for a higher pace. A stopped validator misses its turns, so blocks take longer.
         return replace(membership(path / NETWORK, name), pace=2 * speed)
 

@@ -116,7 +116,8 @@ async def _start(stack: ExitStack, town: Town, clock: Clock, address: str) -> tu
     engine.start()
     if isinstance(clock, ReplayClock):
         await clock.drive(engine)
-    gateway = stack.enter_context(GatewayThread(engine, tls=TlsFolder(folder.tls_path), address=address))
+    tls, is_closed = TlsFolder(folder.tls_path), town.settings.ledger.closed_to_homes
+    gateway = stack.enter_context(GatewayThread(engine, tls=tls, address=address, closed_to_homes=is_closed))
     return engine, gateway.address
 
 

@@ -15,6 +15,7 @@ from chaincode.api.records import encode
 from chaincode.api.state import HistoryRequest, Overlay
 from chaincode.plugins.trial.errors import WorkerUnavailable
 from chaincode.plugins.trial.runner import TrialRunner
+from chaincode.registry.records import Client
 from network.application.committed import CommittedState
 from network.application.execution import (
     context_of,
@@ -41,6 +42,7 @@ class Question:
 
     After the run, `recall.missed` tells whether a node that keeps more may answer otherwise.
     A plug-in's query runs in a worker, and `run_in` lets the caller choose which.
+    `history_reader` is the caller of `ledger:history`, which returns records that no contract has filtered.
     """
 
     creator: bytes
@@ -49,6 +51,7 @@ class Question:
     function: str = ""
     run_in: Callable[[TrialRunner], tuple[bytes, int]] | None = None
     missed_payloads: set[str] = field(default_factory=set)
+    history_reader: Client | None = None
 
 
 def admit_contract_query(
@@ -69,8 +72,8 @@ def admit_contract_query(
 def admit_history_query(committed: CommittedState, tx: SignedTransaction) -> Question:
     """Admit a query for a page of a key's history."""
     with committed.overlay() as overlay:
-        caller = committed.judge_question(overlay, tx).caller()
-    request = admit_request(committed.next_contracts(), caller, tx.arguments)
+        client = committed.judge_question(overlay, tx)
+    request = admit_request(committed.next_contracts(), client.caller(), tx.arguments)
     recall = Recall()
 
     def answer() -> tuple[bytes, int]:
@@ -78,7 +81,7 @@ def admit_history_query(committed: CommittedState, tx: SignedTransaction) -> Que
             recall.history = partial(_read_history, committed, snapshot)
             return recall.read_history(request), committed.world.height_of(snapshot)
 
-    return Question(tx.creator, answer, recall, tx.function)
+    return Question(tx.creator, answer, recall, tx.function, history_reader=client)
 
 
 def admit_timers_query(committed: CommittedState, tx: SignedTransaction, monitor: TimerMonitor) -> Question:

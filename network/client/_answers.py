@@ -77,7 +77,7 @@ class Event:
 
     Attributes
     ----------
-    tx_id : empty where the ledger itself acted (a timer)
+    tx_id : empty where the ledger itself acted (a timer), and for a home at a gateway that is closed to homes
     payload : canonical JSON
     sequence : place among the block's events, from 0
     is_last : whether no other event that was asked for follows in its block
@@ -158,6 +158,7 @@ class Description:
     python, hash_secret : the node's version of Python, and the fingerprint of its hash secret, or empty
     risks : for those of `plugins` that have not begun, the risks that an operator must accept
     behind_blocks : how many blocks the node lacks if it is far behind its peers, and otherwise 0
+    closed_to_homes : whether the gateway shows homes only their own records and the public ones
     """
 
     chain_id: str
@@ -178,6 +179,7 @@ class Description:
     hash_secret: str = ""
     risks: Mapping[tuple[str, int], Sequence[str]] = field(default_factory=dict)
     behind_blocks: int = 0
+    closed_to_homes: bool = False
 
 
 Description.contracts = _DecodedOnUse()  # type: ignore[assignment]
@@ -341,6 +343,7 @@ def read_description(response: wire.DescribeResponse, contracts_json: bytes) -> 
         python=response.python,
         hash_secret=response.hash_secret,
         behind_blocks=response.behind_blocks,
+        closed_to_homes=response.closed_to_homes,
         risks={
             (plugin.name, plugin.version): tuple(plugin.risks) for plugin in response.plugins if plugin.risks
         },

@@ -86,7 +86,7 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     archive : whether it keeps every block, with results and an index of transactions
     heartbeat_s : an idle chain makes an empty block after so many seconds
     sharing : how many validators compute on the same machine, this one included
-    keep_blocks, snapshot_every_blocks : see `spec.Parameters`
+    keep_blocks, snapshot_every_blocks, closed_to_homes : see `spec.Parameters`
     """
 
     node: str
@@ -104,6 +104,9 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     keep_blocks: int
     snapshot_every_blocks: int
     state_sync: StateSync | None = None
+    closed_to_homes: bool | msgspec.UnsetType = (
+        msgspec.UNSET
+    )  # left out, so that release 0.9.0 reads the file
 
     @property
     def name(self) -> str:

@@ -68,12 +68,17 @@ class Parameters(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     snapshot_every_blocks : blocks between snapshots, or 0 for no snapshots. This number times `heartbeat_s`
         must be at most six days
     keep_blocks : blocks that a pruned node keeps
+    closed_to_homes : with `true`, gateways show homes, agents and meters only their own records and the
+        public ones
     """
 
     heartbeat_s: Annotated[int, Meta(ge=1, le=3_600)] = 300
     block_max_bytes: Annotated[int, Meta(ge=1 << 20, le=16 << 20)] = 4 << 20
     snapshot_every_blocks: Annotated[int, Meta(ge=0, le=1_000_000)] = 1_000
     keep_blocks: Annotated[int, Meta(ge=EVIDENCE_BLOCKS)] = 100_000
+    closed_to_homes: bool | msgspec.UnsetType = (
+        msgspec.UNSET
+    )  # left out, so that release 0.9.0 reads the file
 
 
 class ClockSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -197,6 +202,10 @@ def spec_of(tree: Any) -> NetworkSpec:  # noqa: ANN401 - YAML
     _check_names(spec)
     _check_hosts(spec)
     _check_ports(spec)
+    if spec.parameters.closed_to_homes and spec.observers is Admission.OPEN:
+        raise FieldError(
+            "parameters.closed_to_homes", "has no effect if everybody may read; write `observers: listed`"
+        )
     return spec
 
 

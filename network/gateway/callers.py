@@ -9,6 +9,7 @@ from weakref import WeakValueDictionary
 from chaincode.registry.records import Client
 from network.engine import Engine
 from network.gateway.errors import ReaderUnknown, TooManyQuestions, TooManyStreams
+from network.gateway.home_access import is_home
 from network.gateway.load import Limits
 from network.transactions import SignedTransaction
 from wattloom.rpc.calls import CALL, Turns
@@ -135,21 +136,30 @@ class Provers:
 class Reader:
     """The reader of blocks, events or proofs: a member, or anybody if the ledger is open to all.
 
+    If the gateway is `closed_to_homes`, `home` is the client of a reader that is a home, an agent or a meter.
+    Such a gateway serves no stranger, or a home could read everything by not signing.
+
     Raises
     ------
     ReaderUnknown : nobody has signed, and the ledger is not open
     ChaincodeError : the signature is no member's
     """
 
-    def __init__(self, signed: bytes, engine: Engine, callers: Callers, *, is_open: bool) -> None:
+    def __init__(
+        self, signed: bytes, engine: Engine, callers: Callers, *, is_open: bool, closed_to_homes: bool = False
+    ) -> None:
         self._engine = engine
         self._is_open = is_open
+        self._closed_to_homes = closed_to_homes
         self._request: SignedTransaction | None = engine.identify_reader(signed) if signed else None
         if self._request is None:
             self._require_open()
             self.caller = callers.stranger()
         else:
             self.caller = callers.member(self._request.creator)
+        self.home: Client | None = None
+        if closed_to_homes and is_home(client := self.member()):
+            self.home = client
         self._check_at_s = monotonic() + CHECK_AGAIN_S
 
     @property
@@ -174,5 +184,5 @@ class Reader:
             self._engine.require_member(self._request)
 
     def _require_open(self) -> None:
-        if not (self._is_open or self._engine.anybody_may_read()):
+        if self._closed_to_homes or not (self._is_open or self._engine.anybody_may_read()):
             raise ReaderUnknown

@@ -13,6 +13,7 @@ import msgspec
 
 from chaincode.api.errors import ChaincodeError
 from chaincode.governance.records import Rules
+from chaincode.registry.records import Client
 from network.application.queries import Question
 from network.application.rules import RuleBook, WrongRules
 from network.block_records import committed_transaction
@@ -27,7 +28,9 @@ from network.gateway.errors import (
     OtherHistory,
     Recovering,
     Stopping,
+    Withheld,
 )
+from network.gateway.home_access import header_only, is_home, may_prove, may_see
 from network.gateway.load import MAX_WAIT_MS, MESSAGE_BYTES, Limits, Metrics, TimerMetrics
 from network.gateway.payloads import answer_with_payloads, payload_status, store_payload
 from network.gateway.programs import Programs
@@ -205,10 +208,13 @@ class BlockFeed:
 class GatewayService:
     """Implements the gateway's gRPC methods for one engine, all on a single event loop."""
 
-    def __init__(self, engine: Engine, limits: Limits, *, open_reading: bool) -> None:
+    def __init__(
+        self, engine: Engine, limits: Limits, *, open_reading: bool, closed_to_homes: bool = False
+    ) -> None:
         self._engine = engine
         self._limits = limits
         self._open_reading = open_reading
+        self._closed_to_homes = closed_to_homes
         self._names = MemberNames(engine)
         self._callers = Callers(limits, self._names)
         self._refusals = Turns()
@@ -237,6 +243,8 @@ class GatewayService:
             _require_current(self._engine)
         state_alone = () if request.wants_dropped else self._provers
         question = self._engine.admit_query(request.transaction, state_alone=state_alone)
+        if self._closed_to_homes and question.history_reader and is_home(question.history_reader):
+            raise Withheld
         caller = self._callers.member(question.creator)
         self._count_question(caller)
         is_recovering = self._engine.backfill.hurries  # first: it may end while the query runs
@@ -322,7 +330,7 @@ class GatewayService:
             reader.check()
             if height == request.from_height and request.block_hash not in (b"", record.hash):
                 raise OtherHistory(height=height)
-            for event in _events(height, record, request):
+            for event in _events(height, record, request, reader.home):
                 await self._send(send, event, height)
 
     async def Blocks(self, request: wire.BlocksRequest, send: Send) -> None:  # noqa: N802
@@ -339,6 +347,9 @@ class GatewayService:
         )
         async for height, record in blocks:
             reader.check()
+            if reader.home is not None:
+                await self._send(send, header_only(record), height)
+                continue
             for message in _block_messages(height, record, in_parts=request.accepts_parts):
                 await self._send(send, message, height)
 
@@ -349,6 +360,8 @@ class GatewayService:
         reader = self._reader(request.reader)
         caller = reader.caller
         self._count_question(caller)
+        if reader.home is not None and not may_prove(reader.home, request.contract, request.key):
+            raise Withheld
         if reader.creator and self._engine.has_dropped(request.contract, request.key):
             self._provers.add(reader.creator)
         if request.height >= self._engine.latest()[0]:  # the next header holds this height's root
@@ -414,6 +427,7 @@ class GatewayService:
             node=self._engine.node() if request.reader else None,
             programs=self._programs.recent() if request.reader else (),
             activity=self.metrics.recent.summary() if request.reader else None,
+            closed_to_homes=self._closed_to_homes and not self._engine.anybody_may_read(),
         )
 
     async def PayloadStatus(self, request: wire.PayloadStatusRequest) -> wire.PayloadStatusResponse:  # noqa: N802
@@ -457,7 +471,13 @@ class GatewayService:
         self._described_rules = rules
 
     def _reader(self, signed: bytes) -> Reader:
-        return Reader(signed, self._engine, self._callers, is_open=self._open_reading)
+        return Reader(
+            signed,
+            self._engine,
+            self._callers,
+            is_open=self._open_reading,
+            closed_to_homes=self._closed_to_homes,
+        )
 
     def _count_stream(self, signed: bytes) -> Reader:
         """Authenticate a stream's reader, and count the stream against its limit until the call ends."""
@@ -488,18 +508,22 @@ def _require_current(engine: Engine) -> None:
         raise LedgerBehind(behind_s=int(time()) - engine.latest()[1])
 
 
-def _events(height: int, record: BlockRecord, wanted: wire.EventsRequest) -> Iterator[wire.EventsResponse]:
+def _events(
+    height: int, record: BlockRecord, wanted: wire.EventsRequest, home: Client | None = None
+) -> Iterator[wire.EventsResponse]:
     found = [
         sequence
         for sequence, event in enumerate(record.events)
         if wanted.contract in ("", event.contract) and wanted.name in ("", event.name)
     ]
+    if home is not None:
+        found = [sequence for sequence in found if may_see(home, record.events[sequence])]
     for sequence in found:
         event = record.events[sequence]
         yield wire.EventsResponse(
             height=height,
             block_time_s=record.time_s,
-            tx_id=event.tx_id,
+            tx_id=event.tx_id if home is None else b"",  # CommitStatus tells anybody the result of an ID
             contract=event.contract,
             name=event.name,
             payload=event.payload,

@@ -726,6 +726,7 @@ class DescribeResponse(_message.Message):
     PYTHON_FIELD_NUMBER: _builtins.int
     HASH_SECRET_FIELD_NUMBER: _builtins.int
     BEHIND_BLOCKS_FIELD_NUMBER: _builtins.int
+    CLOSED_TO_HOMES_FIELD_NUMBER: _builtins.int
     chain_id: _builtins.str
     height: _builtins.int
     block_time_s: _builtins.int
@@ -748,6 +749,8 @@ class DescribeResponse(_message.Message):
     """the fingerprint of the secret that gave the node its hash seed; empty without one"""
     behind_blocks: _builtins.int
     """how many blocks the node lacks if it is far behind its peers; otherwise 0"""
+    closed_to_homes: _builtins.bool
+    """see the service; false up to release 0.9.0"""
     @_builtins.property
     def known_rules(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """every version that this node's software can execute, oldest first"""
@@ -793,10 +796,11 @@ class DescribeResponse(_message.Message):
         python: _builtins.str = ...,
         hash_secret: _builtins.str = ...,
         behind_blocks: _builtins.int = ...,
+        closed_to_homes: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["activity", b"activity", "market_clock", b"market_clock", "node", b"node"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["activity", b"activity", "behind_blocks", b"behind_blocks", "block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "hash_secret", b"hash_secret", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "newest_block_s", b"newest_block_s", "node", b"node", "plugins", b"plugins", "programs", b"programs", "python", b"python", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["activity", b"activity", "behind_blocks", b"behind_blocks", "block_time_s", b"block_time_s", "chain_id", b"chain_id", "closed_to_homes", b"closed_to_homes", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "hash_secret", b"hash_secret", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "newest_block_s", b"newest_block_s", "node", b"node", "plugins", b"plugins", "programs", b"programs", "python", b"python", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

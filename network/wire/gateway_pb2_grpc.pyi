@@ -30,6 +30,8 @@ class GatewayStub:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as does ledger:history.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -73,6 +75,8 @@ class GatewayAsyncStub(GatewayStub):
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as does ledger:history.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -112,6 +116,8 @@ class GatewayServicer(metaclass=_abc_1.ABCMeta):
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as does ledger:history.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.

@@ -3,6 +3,7 @@
 The ledger is today's, and has four members. If there are newer rules than the release knows, three members
 vote for them. The fourth, `west`, has not upgraded its market.
 The utility `town` has upgraded market and portal, but only one of its three agents at home is upgraded.
+The gateway is closed to homes.
 
 No step races a clock: the market's day would last 24 minutes, and the test moves it on when a step is done.
 """
@@ -210,7 +211,7 @@ def seen(request, exported, tmp_path_factory):
 
     with ExitStack() as stack:
         start = stack.enter_context
-        ledger = start(Server(new, f"ledger serve ledger --address {consortium.address}"))
+        ledger = start(Server(new, f"ledger serve ledger --address {consortium.address} --closed-to-homes"))
         ledger.until_said("serving")
         make_markets(old, consortium.address)
         town = Town(folder / "town")

@@ -109,6 +109,13 @@ def demo(
             "beside the visitor. Without --past-days, replay only the shortest past that the tour needs.",
         ),
     ] = False,
+    closed_to_homes: Annotated[
+        bool,
+        typer.Option(
+            "--closed-to-homes",
+            help="Let the gateways of a new demo show homes only their own records and the public ones.",
+        ),
+    ] = False,
 ) -> None:
     """Simulate a small market, and show it in the web portal. Start here.
 
@@ -164,6 +171,7 @@ def demo(
             kind=kind,
             batch_orders=batch_orders,
             quick=quick,
+            closed_to_homes=closed_to_homes,
         )
         if examples[0].town.settings.trading.coordination != "admm":  # a kept demo may have other settings
             compiling.close()
@@ -212,6 +220,7 @@ def _open(
     kind: "MarketKind | None" = None,
     batch_orders: bool = False,
     quick: bool = False,
+    closed_to_homes: bool = False,
 ) -> "tuple[list[Replayed], DemoState]":
     """Make or resume the demo's markets; return them, and the state with which the demo starts."""
     from market.commands.market import example
@@ -229,6 +238,7 @@ def _open(
     else:
         past = example.Past(1, is_short=True)
     days = past.days
+    settings = {**past.settings(), "closed_to_homes": closed_to_homes}
     if network is None:
         examples = [
             example.open_example(
@@ -237,7 +247,7 @@ def _open(
                 data=data,
                 past_days=days,
                 is_short=past.is_short,
-                settings=past.settings(),
+                settings=settings,
                 kind=kind or "sharing",
                 batch_orders=batch_orders,
             )
@@ -250,7 +260,7 @@ def _open(
             speed=round(speed),
             past_days=days,
             is_short=past.is_short,
-            settings=past.settings(),
+            settings=settings,
             kind=kind or "sharing",
             batch_orders=batch_orders,
         )

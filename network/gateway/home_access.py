@@ -1,0 +1,134 @@
+"""What a home, its agent or a meter may read at a gateway that is closed to homes.
+
+The tables list what is allowed. Everything else is withheld, including all records and events of plug-ins.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from chaincode.api.keys import SEPARATOR
+from chaincode.api.records import split_party
+from chaincode.registry.records import Client
+from network.wire import cometbft_pb2, ledger_pb2
+from network.wire import gateway_pb2 as wire
+
+HOME_ROLES: Final = frozenset({"home", "meter"})
+"""The roles of a customer's certificates. An agent's key has the role of its home."""
+
+PUBLIC_CONTRACTS: Final = frozenset({"governance"})
+
+PUBLIC_RECORDS: Final[Mapping[str, tuple[str, ...]]] = {
+    "auction": ("market", "tariff", "rates"),
+    "escrow": ("term", "series", "hold_node", "hold_root", "offer", "offer_key"),
+    "existence": ("epoch", "tally", "tree"),
+    "metering": ("period", "gain_cap", "sums", "archive", "split", "charter"),
+    "registry": ("organisation", "manufacturer"),
+    "services": ("programme", "event"),
+    "transactive": ("session", "progress", "prices", "roster", "masking", "circling", "circle"),
+}
+"""The first part of the keys that every home may prove, by contract."""
+
+OWN_RECORDS: Final[Mapping[str, tuple[str, ...]]] = {
+    "accounts": ("account/{party}", "payment/{party}/*", "due/{party}/*"),
+    "auction": ("connection/*/{party}", "exposure/*/*/{party}"),
+    "metering": (
+        "bill/{organisation}/*/{name}",
+        "commitment/{organisation}/*/{name}/*",
+        "split_bill/{organisation}/*/{name}",
+        "traded/{party}/*",
+    ),
+    "registry": ("home/{organisation}/{name}", "party/{party}", "agent/{party}/*", "client/{client}"),
+    "services": ("member/{organisation}/*/{name}", "promise/{organisation}/*/*/{name}", "earned/{party}/*"),
+    "transactive": ("seat/*/{party}", "circle_seat/*/{party}", "trade/*/{party}", "bill/*/{party}"),
+}
+"""The keys of a home's own records, by contract; a star stands for any one part."""
+
+PUBLIC_EVENTS: Final[Mapping[str, tuple[str, ...]]] = {
+    "auction": (
+        *("market_opened", "tariff_set", "batch_placed", "book_cleared", "book_settled", "order_displaced"),
+        *("energy_requested", "offers_counted", "offer_displaced", "request_closed"),
+    ),
+    "escrow": (
+        *("hold_node_registered", "holds_recorded", "term_opened", "term_forgotten", "series_opened"),
+        *("energy_offered", "offer_withdrawn"),
+    ),
+    "existence": (
+        *("epoch_opened", "witnesses_drawn", "signers_chosen", "epoch_forgotten", "meter_revoked"),
+        *("trees_requested", "tree_published", "received"),
+    ),
+    "metering": ("period_opened", "period_changed", "period_cancelled", "summed", "split_stated", "archived"),
+    "services": (
+        *("programme_opened", "programme_closed", "announced", "firm", "called", "cancelled", "voided"),
+    ),
+    "transactive": (
+        *("opened", "started", "circles_stepped", "duals_updated", "round_late", "round_discarded"),
+        *("proposal", "planned", "settled", "void"),
+    ),
+}
+"""The events that every home gets, by contract."""
+
+OWN_EVENTS: Final[Mapping[str, tuple[str, ...]]] = {
+    "accounts": ("minted", "burned", "credit_limit_set", "transferred"),
+    "auction": ("connected",),
+    "escrow": (
+        *("purses_ordered", "order_signed", "order_cancelled", "withdrawn", "reclaimed"),
+        *("agreement_deployed", "agreement_paid", "agreement_confirmed", "agreement_expired"),
+    ),
+    "metering": ("billed", "reconciled", "split_billed"),
+    "registry": (
+        *("home_registered", "home_changed", "home_closed", "home_returned", "client_replaced"),
+        *("agent_authorised", "meter_installed", "meter_removed"),
+    ),
+    "services": ("opted_in", "opted_out", "promised"),
+}
+"""The events that a home gets if it is one of their `_Parties`, by contract."""
+
+
+class _Parties(msgspec.Struct, frozen=True):
+    """The fields by which an event names those whom it concerns."""
+
+    party_id: str | None = None
+    payer: str | None = None
+    payee: str | None = None
+
+
+def is_home(client: Client) -> bool:
+    """Tell whether a client is a home, an agent or a meter, and not one of an organisation's own."""
+    return client.role in HOME_ROLES or client.mandate is not None
+
+
+def may_prove(home: Client, contract: str, key: str) -> bool:
+    """Tell whether a key is public or the home's own. The answer does not depend on whether it exists."""
+    parts = key.split(SEPARATOR)
+    if contract in PUBLIC_CONTRACTS or parts[0] in PUBLIC_RECORDS.get(contract, ()):
+        return True
+    organisation, name = split_party(home.party_id)
+    names = {"party": home.party_id, "organisation": organisation, "name": name, "client": home.client_id}
+    for pattern in OWN_RECORDS.get(contract, ()):
+        allowed = pattern.format_map(names).split(SEPARATOR)
+        if len(allowed) == len(parts) and all(
+            one in ("*", part) for one, part in zip(allowed, parts, strict=True)
+        ):
+            return True
+    return False
+
+
+def may_see(home: Client, event: ledger_pb2.Event) -> bool:
+    """Tell whether an event is public or the home's own."""
+    if event.contract in PUBLIC_CONTRACTS or event.name in PUBLIC_EVENTS.get(event.contract, ()):
+        return True
+    if event.name not in OWN_EVENTS.get(event.contract, ()):
+        return False
+    if home.party_id.encode() not in event.payload:  # saves decoding each neighbour's bill for each stream
+        return False
+    return home.party_id in msgspec.structs.astuple(msgspec.json.decode(event.payload, type=_Parties))
+
+
+def header_only(record: ledger_pb2.BlockRecord) -> wire.BlocksResponse:
+    """Return a block's header, which has its time, and its commit; no transactions and no results."""
+    header = cometbft_pb2.Block.FromString(record.block).header
+    return wire.BlocksResponse(
+        block=cometbft_pb2.Block(header=header).SerializeToString(), commit=record.commit
+    )
