@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import lru_cache
+from itertools import groupby
 from zoneinfo import ZoneInfo
 
 import numpy as np
@@ -94,3 +95,10 @@ def _place(zone: tzinfo, slot_s: int, at_s: int) -> tuple[int, int]:
 def local_hours(starts_s: Sequence[int], zone: tzinfo) -> Ints:
     """Return the hour of the day, 0 to 23, in which each slot begins, (T,)."""
     return np.array([local_time(start_s, zone).hour for start_s in starts_s], dtype=np.int64)
+
+
+def name_days(days: Sequence[date]) -> list[str]:
+    """Return each run of consecutive days as text, such as 2026-03-04 to 2026-03-06."""
+    groups = groupby(enumerate(days), lambda at: at[1].toordinal() - at[0])
+    runs = ([day for _, day in run] for _, run in groups)
+    return [str(run[0]) if len(run) == 1 else f"{run[0]} to {run[-1]}" for run in runs]

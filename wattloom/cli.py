@@ -52,7 +52,7 @@ COMMANDS: Final = {
 }
 """Command to the `Typer` that serves it."""
 
-LARGE_GROUPS: Final = {"market": "market.commands.market.group"}
+LARGE_GROUPS: Final = {"bill": "market.commands.bill.group", "market": "market.commands.market.group"}
 """Groups of which only the command that runs is imported, and the module with `MODULE_OF` and `group_of`."""
 
 SUMMARIES: Final = {

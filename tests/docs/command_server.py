@@ -67,9 +67,10 @@ def serve(listener):
 
 def _import_command(words):
     group, command, *_ = *words, "", ""
+    module = None
     if group in cli.LARGE_GROUPS:
         module = importlib.import_module(cli.LARGE_GROUPS[group]).MODULE_OF.get(command)
-    else:
+    if module is None and group != "market":
         module = cli.COMMANDS.get(group, "").partition(":")[0]
     for name in filter(None, [module, *IMPORTED_ON_USE]):
         importlib.import_module(name)

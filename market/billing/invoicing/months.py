@@ -16,6 +16,7 @@ from market.billing.invoicing.late_prices import with_late_prices
 from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days
 from market.local_time import local_time
+from market.local_time import name_days as name_days  # the other parts of invoicing import it from here
 from market.tariffs.tariff import Tariff
 
 DAY: Final = timedelta(days=1)
@@ -189,12 +190,6 @@ def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
         first = max(month.day(from_s - 1) + DAY, month.day(billed.period.slot_start_s))
         days.update(first + more * DAY for more in range((month.day(end_s) - first).days))
     return days
-
-
-def name_days(days: Sequence[date]) -> list[str]:
-    """Return each run of consecutive days as text, such as 2026-03-04 to 2026-03-06."""
-    runs = ([day for _, day in run] for _, run in groupby(enumerate(days), lambda at: at[1] - at[0] * DAY))
-    return [str(run[0]) if len(run) == 1 else f"{run[0]} to {run[-1]}" for run in runs]
 
 
 def _gaps(month: Month, lacking: Sequence[date]) -> Iterator[str]:

@@ -16,8 +16,9 @@ from market.billing.invoicing.issuer import make_month
 from market.billing.invoicing.numbering import LOST, require_resumed, writing
 from market.billing.pdf.logo import logo_warnings
 from market.billing.pdf.particulars import missing_particulars
+from market.commands.bill.check import read_record
 from market.commands.bill.guard import refuse_market_with_invoices
-from market.commands.bill.ledger import TariffName, read_record
+from market.commands.bill.ledger import TariffName
 from market.commands.tariff import warn_of_end
 from market.tariffs.files import read_tariff
 from market.units import WH_PER_KWH, money

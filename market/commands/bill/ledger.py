@@ -8,7 +8,7 @@ import numpy as np
 import typer
 from msgspec.structs import replace
 
-from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.api.records import encode
 from chaincode.api.versions import TARIFFS_SEALED
 from chaincode.governance.messages import Parameters
 from chaincode.metering.records import GainCap, Period, PeriodRef
@@ -27,13 +27,13 @@ from market.billing.bills.inputs import (
     with_billed_sellers,
 )
 from market.billing.bills.key import SharingKey, make_period, read_key
-from market.billing.bills.proof import MAX_BYTES, MAX_PERIODS, NEWEST_FORMAT, BillProof, make_proof
+from market.billing.bills.proof import MAX_PERIODS, make_proof
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import read_signed, salts_of, vouch
-from market.billing.bills.split_proof import SplitProof
-from market.billing.bills.statement import BillCheck, Statement, audit, check_bill
+from market.billing.bills.statement import Statement, audit
+from market.commands.bill.check import check, read_record, show_checks
 from market.commands.bill.guard import refuse_market_with_invoices
-from market.commands.bill.proof_report import check_offline, write_proof
+from market.commands.bill.proof_report import write_proof
 from market.commands.meter_file_options import Connections, Layouts
 from market.commands.tariff import days_of, warn_of_end
 from market.data.curves.plausibility import parse_connections
@@ -45,7 +45,6 @@ from market.tariffs.sealed import digest_of, seal
 from market.units import NANO, WH_PER_KWH
 from network.client import AsyncClient
 from network.ledger_options import SETTINGS_FILE, LedgerOptions
-from wattloom.formats import read_stated
 from wattloom.terminal import AsJson, fail, require_folder, show_table, warn
 
 T = TypeVar("T")
@@ -268,43 +267,6 @@ def vouch_readings(folder: Signed, ledger: LedgerOptions) -> None:
     typer.echo(f"{len(readings)} signed readings are on the ledger, as hashes")
 
 
-def check(
-    statement: Annotated[
-        Path,
-        typer.Argument(
-            help="A proof from the portal or from `wattloom bill prove`, such as proof-2026-05.json; or a "
-            "statement, such as statements/ann.json."
-        ),
-    ],
-    ledger: LedgerOptions,
-    genesis: Annotated[
-        str | None,
-        typer.Option(
-            metavar="HASH",
-            help="Trusted genesis hash of the ledger in 64 hexadecimal digits, or its genesis file, such as "
-            "genesis.json. A proof needs it. Default: none, for a statement.",
-        ),
-    ] = None,
-    as_json: AsJson = False,
-) -> None:
-    """Check a bill: a proof offline (anybody), or a statement against the ledger (home).
-
-    A proof needs --genesis and nothing else. A statement needs a member's key and access to a gateway. The
-    exit code is 1 if the bill is wrong, or the proof is not valid.
-    """
-    if kind := _kind_of_proof(statement):
-        check_offline(statement, read_record(statement, kind), genesis, as_json=as_json)
-        return
-    if genesis is not None or as_json:
-        fail(
-            f"{statement}: is not a proof, and --genesis and --json are for proofs; download one in the "
-            "portal, or make one of a statement with `wattloom bill prove`"
-        )
-    home_statement = read_record(statement, Statement)
-    found = ledger.run(lambda client: check_bill(client, home_statement))
-    _show([found])
-
-
 def prove(
     statements: Annotated[
         list[Path],
@@ -332,18 +294,6 @@ def prove(
     with ledger.client() as client:
         proof = make_proof(client, ordered, tariff_of)
     write_proof(proof, to)
-
-
-def _kind_of_proof(file: Path) -> type[BillProof | SplitProof] | None:
-    try:
-        if file.stat().st_size > MAX_BYTES:
-            fail(f"{file}: has more than {MAX_BYTES >> 20} MiB, so it is neither a proof nor a statement")
-        text = file.read_bytes()
-        if b'"bill-proof"' in text:
-            return BillProof
-        return SplitProof if b'"split-proof"' in text else None
-    except OSError as error:
-        fail(f"{file}: cannot be read: {error.strerror}")
 
 
 def audit_period(
@@ -376,7 +326,7 @@ def audit_period(
     if (folder / SETTINGS_FILE).is_file() and (folder / "tariffs").is_dir():
         fail(f"{folder}: is a market, so name a month or a day, such as --period 2026-03")
     statements = _read_statements(folder)
-    _show(ledger.run(lambda client: audit(client, statements)))
+    show_checks(ledger.run(lambda client: audit(client, statements)))
 
 
 def _read_statements(folder: Path) -> list[Statement]:
@@ -384,28 +334,6 @@ def _read_statements(folder: Path) -> list[Statement]:
     if not statements or len({each.period for each in statements}) > 1:
         fail(f"{folder}: must hold the statements of one period, each a .json file")
     return statements
-
-
-def read_record(file: Path, kind: type[T]) -> T:
-    """Read a record from a file; exit with an error if that fails."""
-    try:
-        data = file.read_bytes()
-        read_stated(data, file, known=NEWEST_FORMAT if kind is BillProof else 1)
-        return decode(data, kind)
-    except OSError as error:
-        fail(f"{file}: cannot be read: {error.strerror}")
-    except MalformedRecord as error:
-        fail(f"{file}: is not a valid {kind.__name__.lower()}: {error}")
-
-
-def _show(checks: Sequence[BillCheck]) -> None:
-    amounts = ["-" if each.bill is None else _amount(each.bill.amount_nano) for each in checks]
-    found = ["; ".join(each.wrong) or "right" for each in checks]
-    show_table(
-        ("home", "pays", "found"), zip((each.party_id for each in checks), amounts, found, strict=True)
-    )
-    if any(each.wrong for each in checks):
-        raise typer.Exit(1)
 
 
 def _amount(nano: int) -> str:

@@ -10,7 +10,7 @@ from chaincode.api.records import encode
 from identity import files
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
 from market.billing.bills.split_proof import SplitProof, SplitVerdict, check_split_proof
-from market.billing.invoicing.months import name_days
+from market.local_time import name_days
 from market.tariffs.invoice_lines import to_cents
 from market.units import money
 from network.chain.errors import ChainError
