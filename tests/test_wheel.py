@@ -1,6 +1,7 @@
 """The wheel, installed where no source tree is: what is in it, and what users do first with it."""
 
 import ast
+import asyncio
 import json
 import os
 import re
@@ -13,6 +14,7 @@ import tomllib
 import zipfile
 from importlib.metadata import packages_distributions
 from pathlib import Path
+from urllib.request import ProxyHandler, build_opener
 
 import grimp
 import pytest
@@ -20,9 +22,15 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
+from market.at_home.folder import HomeFolder
+from market.at_home.status import status_of
 from market.commands.market.example import PASSWORD
+from market.town.clock import ReplayClock
+from tests.market.at_home.checks.rig import running
+from tests.market.at_home.harness import Program, pairing_code
 from tests.market.portal.demos import running_demo
 from tests.market.portal.visitor import signed_in
+from tests.market.service.town import FIRST, OPENS, bill_of, make_town, start_s
 from tests.needs import missing
 from tests.network.state.support import LIMITED
 from tests.sources import ROOMS, SOURCES
@@ -194,6 +202,15 @@ def newest(wheel, tmp_path):
     return python
 
 
+@pytest.fixture
+def at_home(wheel, tmp_path):
+    """Return the command `wattloom` of an installation that has only the extra `home`."""
+    run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"], tmp_path)
+    options = ("--python", tmp_path / "venv/bin/python", "--constraints", ROOT / "requirements.lock")
+    uv("pip", "install", "--quiet", *options, f"{wheel}[home]", folder=tmp_path)
+    return tmp_path / "venv/bin/wattloom"
+
+
 def test_the_wheel_holds_every_file_of_the_rooms_and_nothing_else(wheel):
     held = {name for name in zipfile.ZipFile(wheel).namelist() if ".dist-info/" not in name}
     files = {
@@ -226,6 +243,7 @@ def test_an_agent_at_home_imports_only_its_own_extra_and_no_database_driver_or_p
     never_called |= {"market.homes.batch.background", "market.homes.batch.compiled"}  # the demo's warm-up
     never_called |= {"market.data.tables.columnar"}  # only an assessment reads large files
     found, todo = set(), {"market.commands.home.main", *graph.find_descendants("market.at_home")}
+    todo |= {"market.commands.bill.group", "market.commands.bill.check"}
     while todo:
         found.add(module := todo.pop())
         above = {module.rpartition(".")[0]} - {""}
@@ -236,6 +254,51 @@ def test_an_agent_at_home_imports_only_its_own_extra_and_no_database_driver_or_p
     assert {each for each in packages if not own & set(map(canonicalize_name, providers[each]))} == set()
     assert not own & {"alembic", "fonttools", "fpdf2", "matplotlib", "numba", "psycopg", "sqlalchemy"}
     assert own < set(required("portal"))  # with which releases were installed at home
+
+
+def follow_the_familys_path(wattloom, folder, url, code):
+    """Run each command of the family's guides; return the status, and the result of `bill check`."""
+
+    def command(line, codes=(0,)):
+        return run([wattloom, *line.split()], folder, codes)
+
+    command(f"home init home --portal {url} --code {code} --page 127.0.0.1:0")
+    agent = Program(folder / "agent.log", "home", "run", folder / "home")
+    agent.python = wattloom.with_name("python")
+    agent.program = ("-I", "-m", "wattloom")  # so that it does not find the checkout
+    agent.start()
+    try:
+        agent.until(lambda: (status := status_of(HomeFolder(folder / "home"))).last_step and status.bills)
+        agent.until(lambda: "1 of 1" in command("home status home", (0, 1)))
+        status = json.loads(command("home status home --json", (0, 1)))
+        with build_opener(ProxyHandler({})).open(status["last_step"]["page_url"]) as page:
+            assert b"Checked and right" in page.read()
+        agent.stop()
+    finally:
+        agent.kill()
+    assert "Traceback" not in agent.said
+    unlinked = subprocess.run([wattloom, "home", "check", "home"], cwd=folder, capture_output=True, text=True)
+    assert "devices" in unlinked.stderr
+    assert "ExecStart" in command("home unit home")
+    assert "Supervisor" in command("home add-on --help")
+    command("home leave home")
+    return status, json.loads(
+        command(f"bill check proof.json --genesis {status['checks']['genesis_hash']} --json")
+    )
+
+
+@pytest.mark.long
+async def test_a_family_needs_only_the_extra_home_from_pairing_to_checking_a_bill(at_home, tmp_path):
+    async with running(make_town(tmp_path / "town"), ReplayClock(start_s(OPENS) + 3_600)) as rig:
+        await rig.bill(FIRST)
+        await rig.pair("bob", tmp_path / "bob")
+        proofs = (await rig.answer(tmp_path / "bob"))["proofs"]
+        (tmp_path / "proof.json").write_text(json.dumps(proofs[str(FIRST)]))
+        code = await asyncio.to_thread(pairing_code, rig.url, rig.portal.accounts, "ann")
+        status, checked = await asyncio.to_thread(follow_the_familys_path, at_home, tmp_path, rig.url, code)
+        bobs_bill = await bill_of(rig.market, "bob")
+    assert status["checks"]["days"] == {str(FIRST): "checked"}
+    assert checked["total_nano"] == bobs_bill.amount_nano
 
 
 def test_the_extra_for_billing_has_the_same_bounds_as_the_portal():

@@ -177,6 +177,8 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     owes_balance_answer : the market asks about the live balance, and the family has not answered
     has_declined_balance : the family has refused the live balance, so its agent does not offer it again
     area_sun : the solar forecast for the market's area; None unless its operator has configured one
+    genesis_hash : hexadecimal, for checking proofs; empty while the portal does not know it, and from a
+        utility of release 0.9.0
     """
 
     organisation: str
@@ -196,6 +198,7 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     owes_balance_answer: bool = False
     has_declined_balance: bool = False
     area_sun: AreaSun | None = None
+    genesis_hash: Annotated[str, Meta(pattern=r"\A([0-9a-f]{64})?\Z")] = ""
 
     @property
     def calendar(self) -> SlotCalendar:
@@ -273,9 +276,19 @@ class KnownBills(msgspec.Struct, frozen=True, kw_only=True):
     """An agent's request for bills: the `SettledDay.mark` of each day that it already has."""
 
     marks: dict[date, str] = {}
+    wants_proofs: bool = False
 
 
-class NewBills(msgspec.Struct, frozen=True, kw_only=True):
-    """The portal's answer to `KnownBills`: the bills that are new or corrected."""
+class NewBills(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The portal's answer to `KnownBills`: the bills that are new or corrected.
+
+    Fields
+    ------
+    proofs : on request, the `BillProof` of those days that can be proven now. They stay JSON, so that a
+        proof in a later format does not make the bills unreadable
+    being_corrected : billed days that the portal cannot show until their correction is on the ledger
+    """
 
     days: list[SettledDay]
+    proofs: dict[date, msgspec.Raw] = {}
+    being_corrected: list[date] = []

@@ -7,7 +7,8 @@ from typing import Final
 from chaincode.api.context import MarketClock
 from identity.credentials import AgentIdentity
 from market.agents import pairing
-from market.agents.pairing import KnownBills, MarketFacts, NewBills, Nothing
+from market.agents.pairing import MarketFacts, NewBills, Nothing
+from market.at_home.checks.checker import BillChecker
 from market.at_home.clock import HomeClock
 from market.at_home.folder import HomeFolder
 from market.at_home.settings import HomeError, HomeSettings
@@ -48,6 +49,7 @@ class MarketLink:
         )
         self.client = self._connect()
         self.rules_version = 0  # the ledger's, once it has answered
+        self.checker: Final = BillChecker(self)
 
     async def close(self) -> None:
         """Close the connection to the ledger."""
@@ -63,12 +65,13 @@ class MarketLink:
         self.clock.witness("portal", time.time())
         if facts != self.facts:
             await self._update_facts(facts)
-        known = KnownBills(marks={each.day: each.mark for each in self.bills})
-        if new := (await asyncio.to_thread(self.utility.call, pairing.BILLS, known, NewBills)).days:
+        answer = await asyncio.to_thread(self.utility.call, pairing.BILLS, self.checker.request(), NewBills)
+        if new := [each for each in answer.days if each not in self.bills]:
             self.store.put_bills(new)
             self.bills = self.store.bills()
             for billed in new:
                 log.info("billed %s", cost_in_words(DayCost.of(billed), self.tariff.currency))
+        await self.checker.check(answer)
 
     async def ask_ledger(self) -> int:
         """Fetch the ledger's time and rules version, and return its height.
@@ -98,12 +101,15 @@ class MarketLink:
 
     async def _update_facts(self, facts: MarketFacts) -> None:
         before = self.facts
+        if facts.party_id != before.party_id:  # or the portal could pass off a neighbour's bills
+            raise HomeError(f"the portal answers for another home than {before.party_id}; tell your utility")
         # both raise on bad facts, before anything is replaced
         tariff = facts.priced_tariff()
         _ = facts.calendar
         self.folder.put_facts(facts)
         self.facts, self.tariff = facts, tariff
         self.store.known = self.folder.household(facts.member, self.settings.model)
+        self.checker.trust(facts.genesis_hash)
         if (before.gateways, before.gateway_ca) != (facts.gateways, facts.gateway_ca):
             old = self.client
             self.client = self._connect()

@@ -36,6 +36,7 @@ from market.at_home.sessions import OwnSessions
 from market.at_home.status import LastStep
 from market.at_home.store import HANDED_OVER
 from market.at_home.utility import WrongClock
+from market.devices.sensors import Figures
 from market.devices.statistics import SettledSlot
 from market.grid.baselines import Baseline
 from market.households.readings import Source
@@ -73,6 +74,7 @@ class HomeProcess(AgentProcess[MarketLink]):
         jobs: list[Awaitable[object]] = [
             self._jobs.repeat("portal", self._ask_portal, PORTAL_S),
             self._jobs.repeat("ledger", self._link.follow_ledger, LEDGER_S, waits=True),
+            self._jobs.repeat("bills", self._check_bills, BILLS_S),
         ]
         if not self._dry_run:
             jobs += [self._trade(), self._jobs.repeat("orders", self._place_orders, ORDERS_S)]
@@ -99,6 +101,11 @@ class HomeProcess(AgentProcess[MarketLink]):
             self._agent.area_sun = self._link.facts.area_sun
             self._first_answer.set()
         await self._trading.ask_portal()
+
+    async def _check_bills(self) -> None:
+        await self._first_answer.wait()
+        if "portal" not in self._jobs.faults and self._link.clock.is_known:
+            await self._link.checker.ask_gateway()
 
     async def _trade(self) -> None:
         await self._first_answer.wait()  # the home may have moved out while its agent was off
@@ -173,11 +180,17 @@ class HomeProcess(AgentProcess[MarketLink]):
         )
 
     def _status(self) -> AgentStatus:
+        status, checks = super()._status(), self._link.checker.report
         return replace(
-            super()._status(),
+            status,
+            faults=status.faults + checks.faults,
+            checks=checks,
             sessions=[each.session for each in self._sessions.days],
             balance=self._balance.status(self._agent, self._link.clock.now_s()),
         )
+
+    def _figures(self, now_s: int) -> Figures:
+        return replace(super()._figures(now_s), bill_faults=tuple(self._link.checker.report.faults))
 
     def _rebate_nano(self, now_s: int) -> int:
         month = self._link.facts.calendar.day(now_s).replace(day=1)
@@ -224,6 +237,7 @@ class HomeProcess(AgentProcess[MarketLink]):
         return dataclasses.replace(
             super()._source(),
             bills=lambda: link.bills,
+            confirm_genesis=link.checker.confirm,
             skip=lambda ref: asyncio.run_coroutine_threadsafe(self._skip(ref), self._loop).result(),
             traded_slots=lambda: asyncio.run_coroutine_threadsafe(self._traded_slots(), self._loop).result(),
             portal_url=link.settings.portal,

@@ -3,12 +3,14 @@
 import asyncio
 from collections.abc import Sequence
 from datetime import date, timedelta
+from functools import partial
 from typing import Final
 
 import msgspec
 
 from market.agents.agent import Agent
 from market.agents.forecast.outlook import day_problems
+from market.at_home.checks.keys import prove_keys
 from market.at_home.link import MarketLink
 from market.at_home.page.status import SessionDay
 from market.at_home.store import HomeStore
@@ -77,7 +79,9 @@ class OwnSessions:
             return  # it could not follow a plan; its status says why
         if not (problems := day_problems([agent], slots, at_s=clock.now_s())):
             return  # the home has no history to forecast from yet
-        participant = Participant(link.client, link.facts.party_id, self)
+        can_prove = bool(link.checker.report.genesis_hash)
+        prover = partial(prove_keys, link.client, link.checker.prove) if can_prove else None
+        participant = Participant(link.client, link.facts.party_id, self, prove_keys=prover)
         found = await participant.run(session_id, ManyHomes(problems, uses_batches=agent.uses_batches))
         prices = [] if found.prices_per_kwh is None else found.prices_per_kwh.tolist()
         ended = SessionDay(day=day, standing=found.standing, prices_per_kwh=prices)

@@ -12,6 +12,7 @@ from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.at_home.alone.saving import DAYS_NOTE, DaySaving
 from market.at_home.balance_link import BalanceStatus
+from market.at_home.checks.results import CheckReport, load_report
 from market.at_home.folder import HomeFolder
 from market.at_home.store import HAS_LEFT
 from market.households.kinds import KINDS
@@ -89,6 +90,7 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
     savings: list[DaySaving] = []
     holidays: list[date] = []
     peak: MonthPeak | None = None
+    checks: CheckReport | None = None
 
     @property
     def problems(self) -> list[str]:
@@ -96,7 +98,10 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
         if self.has_left:
             return [MOVED_BACK]
         if not self.is_running:
-            return ["the agent does not run; start `wattloom home run`"]
+            return [
+                "the agent does not run; start `wattloom home run`",
+                *(self.checks.faults if self.checks else ()),
+            ]
         if self.last_step is None:
             return ["the agent is starting"]
         silent_s = int(time.time()) - self.last_step.written_s
@@ -130,6 +135,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
         savings=(store.note(DAYS_NOTE, list[DaySaving]) or [])[-7:] if settings.is_alone else [],
         holidays=own_tariff.holidays_from(today) if own_tariff else [],
         peak=month_peak(store.known, store, facts.calendar, facts.tariff, now_s),
+        checks=None if settings.is_alone else load_report(store, store.bills()),
     )
 
 
@@ -156,6 +162,7 @@ def in_words(status: HomeStatus, folder: HomeFolder | None = None) -> dict[str, 
             lines["live balance"] = step.balance.sentence
     if status.portal:
         lines["last bill"] = cost_in_words(status.bills[-1], status.currency) if status.bills else "none yet"
+        lines |= status.checks.in_words() if status.checks else {}
     else:
         lines["saving"] = (
             _saving(status.savings[-1], status.currency) if status.savings else "no whole day yet"

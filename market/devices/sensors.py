@@ -24,12 +24,14 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True):
     ------
     price_per_kwh, feed_in_per_kwh : the prices of this slot
     rebate : the community rebate of this month
+    bill_faults : what the agent has found wrong with the home's bills
     """
 
     price_per_kwh: float | None = None
     feed_in_per_kwh: float | None = None
     rebate: float | None = None
     currency: str = "EUR"
+    bill_faults: tuple[str, ...] = ()
 
 
 def show_sensors(broker: Broker, home: str, figures: Figures, status: GuardStatus) -> None:
@@ -59,8 +61,9 @@ def show_sensors(broker: Broker, home: str, figures: Figures, status: GuardStatu
         **msgspec.structs.asdict(figures),
         **{field: getattr(points, field) for field in SET_POINT_OF.values()},
         "status": str(status)[:STATE_LETTERS],
-        "problem": "; ".join(status.notes)[:STATE_LETTERS] or "none",
+        "problem": "; ".join([*status.notes, *figures.bill_faults])[:STATE_LETTERS] or "none",
     }
+    del state["bill_faults"]
     with suppress(DeviceError):
         broker.publish(state_topic, msgspec.json.encode(state, enc_hook=float))
 

@@ -24,7 +24,7 @@ from market.tariffs.spot import SpotPrices
 from market.town.folder import Town
 from market.town.price_corrections import read_corrections
 from network.client import AsyncClient, Client, ClientError, NotAnswered, Refused, whole
-from network.proofs import Lineage
+from network.proofs import Lineage, public_genesis
 from wattloom.health import Part, State
 from wattloom.logs import log
 from wattloom.supervision import Supervisor, Task
@@ -147,6 +147,14 @@ def read_lineage(town: Town) -> Lineage | None:
     except MalformedRecord as error:
         log.warning("%s: is damaged, and is made anew", town.path / LINEAGE, reason=str(error))
         return None
+
+
+def stored_genesis_hash(town: Town) -> bytes:
+    """Return the genesis hash for checking proofs; on a network, it is empty until the service has run."""
+    if not town.settings.ledger.gateways:
+        return public_genesis(town.ledger().genesis()).hash
+    lineage = read_lineage(town)
+    return b"" if lineage is None else lineage.genesis_hash
 
 
 async def update_lineage(town: Town, client: AsyncClient) -> None:

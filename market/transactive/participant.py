@@ -80,6 +80,14 @@ class Group(Protocol):
         ...
 
 
+class KeyProver(Protocol):
+    """Checks the keys that a gateway shows against the validators' signatures."""
+
+    async def __call__(self, session_id: str, view: MaskedView, /, *, in_circles: bool) -> None:
+        """Raise `RosterRefused` unless the keys in `view` are proven."""
+        ...
+
+
 class Standing(StrEnum):
     """Whether a day's session gave a participant a plan, or why not."""
 
@@ -93,6 +101,7 @@ class Standing(StrEnum):
     CIRCLE_OUT = "circle-out"
     KEPT_OUT = "kept-out"
     WAITING = "waiting"
+    KEYS_UNPROVEN = "keys-unproven"
 
     @property
     def sentence(self) -> str:
@@ -134,6 +143,10 @@ _SENTENCES: Final = {
     Standing.WAITING: (
         "Your home plans only with the same few neighbours, or with three new ones, so that nobody can work "
         "out its plan. They were not all there. It follows the community's price."
+    ),
+    Standing.KEYS_UNPROVEN: (
+        "Your agent got no valid proof of your neighbours' keys, which hide its plan from others. It has "
+        "therefore sent no plan, and plans by itself. Tell your utility."
     ),
 }
 
@@ -210,11 +223,19 @@ class Participant:
     ----------
     client, party_id : a home's agent, or the session's coordinator, which answers for the hosted homes
     pass_deadline : is given each deadline while others are awaited, for a clock that must be moved there
+    prove_keys : is called before the first answer; without it, the participant trusts its gateway
     """
 
     def __init__(
-        self, client: AsyncClient, party_id: str, memory: Memory, *, pass_deadline: Deadline | None = None
+        self,
+        client: AsyncClient,
+        party_id: str,
+        memory: Memory,
+        *,
+        pass_deadline: Deadline | None = None,
+        prove_keys: KeyProver | None = None,
     ) -> None:
+        self._prove_keys = prove_keys
         self._client = client
         self._party_id = party_id
         self._memory = memory
@@ -257,10 +278,15 @@ class Participant:
                     _require_slots(view, group.homes[0])
                     self._flows = await self._flows_of(view, group)
                     masking = view.masking
-                if view.progress.phase not in ENDED:
+                if view.progress.phase in ENDED:
+                    continue
+                try:
                     await self._act(view, group, start)
-        if self._state.private_key:  # erase the key: the masked answers stay in blocks for ever
-            self._keep(replace(self._state, private_key=b"", numbers=[], anchored_kwh=b""))
+                except RosterRefused as refused:
+                    log.warning("no answer is sent", session_id=session_id, reason=str(refused))
+                    self._erase_key()
+                    return DayPlan(Standing.KEYS_UNPROVEN, to_wh(start), None, 0)
+        self._erase_key()
         seat = (await read_circle(self._client, session_id)).seat if self._in_circles else None
         return self._day_plan(view, group, start, None if seat is None else _FALLEN.get(seat.fate))
 
@@ -281,8 +307,13 @@ class Participant:
         self._memory.save(msgspec.msgpack.encode(state))
         self._state = state
 
+    def _erase_key(self) -> None:
+        """Erase the session's key, because the masked answers stay in blocks for ever."""
+        if self._state.private_key:
+            self._keep(replace(self._state, private_key=b"", numbers=[], anchored_kwh=b""))
+
     async def _act(self, view: MaskedView, group: Group, start: Array) -> None:
-        """Join, or answer the open round, if that is awaited."""
+        """Join, or answer the open round, if that is awaited; raise `RosterRefused` for unproven keys."""
         masking, state = view.masking, self._state
         joined_with = masking.public_keys.get(self._party_id)
         if view.progress.phase is Phase.JOINING and joined_with is None:
@@ -293,6 +324,9 @@ class Participant:
                 self._keep(state)
                 await self._send("join", JoinMasked(session_id=state.session_id, public_key=state.public_key))
         elif view.round and joined_with == state.public_key and self._party_id not in view.answered:
+            # `_masks_for` keeps to the participants of its first call, and to those of a stored answer.
+            if self._prove_keys is not None and self._masks is None and not state.roster:
+                await self._prove_keys(state.session_id, view, in_circles=self._in_circles)
             try:
                 masks = self._masks_for(view)
             except RosterRefused as refused:

@@ -23,6 +23,9 @@ PLAN, SAVING = "sensor.wattloom_plan", "sensor.wattloom_saving"
 NOTIFICATION: Final = "wattloom_not_steering"
 TITLE: Final = later("Wattloom does not steer all of your devices")
 
+BILL_NOTIFICATION: Final = "wattloom_bills"
+BILL_TITLE: Final = later("Wattloom has found a problem with your bills")
+
 NOTIFY_AFTER_S: Final = 300
 """How long a fault lasts before the family is notified, s. Most faults of a link end sooner."""
 
@@ -37,6 +40,7 @@ class AddonSensors:
         self._sent: Entities = {}
         self._faulty_since_s: float | None = None
         self._notified: bool | None = None  # None: an earlier run may have left a notification
+        self._notified_of_bills = ""
 
     def publish(self, api: HomeAssistant, source: PageBackend | None, problem: str = "") -> None:
         """Publish the state of a running agent, or else why none runs. May raise `WattloomError`."""
@@ -47,11 +51,14 @@ class AddonSensors:
         if self._sent and api.find(STATE) is None:  # a restart of Home Assistant also drops the notification
             self._sent = {}
             self._notified = None
+            self._notified_of_bills = ""
         for entity_id, each in entities.items():
             if self._sent.get(entity_id) != each:
                 api.put_state(entity_id, *each)
                 self._sent[entity_id] = each
         self._notify(api, reason)
+        if figures is not None:
+            self._notify_of_bills(api, _bill_faults(figures))
 
     def publish_stop(self, api: HomeAssistant) -> None:
         """Publish that the add-on ends, and notify the family now, because it cannot do so later."""
@@ -68,18 +75,30 @@ class AddonSensors:
         if self._faulty_since_s is None:
             self._faulty_since_s = time.monotonic()
         if not self._notified and time.monotonic() - self._faulty_since_s >= NOTIFY_AFTER_S:
-            title = (
-                translate(Path(__file__).parent, language, TITLE)
-                if (language := api.language()) in LOCALES
-                else TITLE
-            )
-            # Home Assistant shows a message as Markdown, and a reason may quote a device's own text.
-            message = "\n".join(f"    {line}" for line in reason.splitlines())
-            api.call(
-                "persistent_notification.create",
-                {"notification_id": NOTIFICATION, "title": title, "message": message},
-            )
+            _create_notification(api, NOTIFICATION, TITLE, reason)
             self._notified = True
+
+    def _notify_of_bills(self, api: HomeAssistant, faults: str) -> None:
+        if faults == self._notified_of_bills:
+            return
+        if faults:
+            _create_notification(api, BILL_NOTIFICATION, BILL_TITLE, faults)
+        else:
+            api.call("persistent_notification.dismiss", {"notification_id": BILL_NOTIFICATION})
+        self._notified_of_bills = faults
+
+
+def _create_notification(api: HomeAssistant, name: str, title: str, reason: str) -> None:
+    if (language := api.language()) in LOCALES:
+        title = translate(Path(__file__).parent, language, title)
+    # Home Assistant shows a message as Markdown, and a reason may quote a device's own text.
+    message = "\n".join(f"    {line}" for line in reason.splitlines())
+    api.call("persistent_notification.create", {"notification_id": name, "title": title, "message": message})
+
+
+def _bill_faults(figures: AgentDay | None) -> str:
+    checks = None if figures is None else figures.agent.checks
+    return "" if checks is None else "\n".join(checks.faults)
 
 
 def _why_not_steering(figures: AgentDay) -> str:
@@ -95,6 +114,7 @@ def _why_not_steering(figures: AgentDay) -> str:
 def _entities(figures: AgentDay | None, currency: str, reason: str) -> Entities:
     state = "stopped" if figures is None else _state(figures, reason)
     faults = figures.agent.faults if figures else []
+    reason = "\n".join(filter(None, (reason, _bill_faults(figures))))  # steering goes on, so not in `state`
     entities: Entities = {
         STATE: (state, {"friendly_name": "Wattloom state", "faults": faults}),
         PROBLEM: (

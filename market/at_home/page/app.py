@@ -195,6 +195,13 @@ def house() -> ResponseReturnValue:
     return redirect(url_for("today.show", _anchor="learns_house"), code=303)
 
 
+@bp.post("/today/genesis")
+def genesis() -> ResponseReturnValue:
+    """Confirm that the family has seen the ledger's new genesis hash, which the form has as `hash`."""
+    _source().confirm_genesis(request.form.get("hash", ""))
+    return redirect(url_for("today.show", _anchor="checks"), code=303)
+
+
 @bp.post("/today/skip")
 def skip() -> ResponseReturnValue:
     """Skip one of the grid operator's events.

@@ -14,6 +14,7 @@ from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Store
 from market.at_home.alone.saving import OwnSavings
 from market.at_home.balance_link import BalanceStatus
+from market.at_home.checks.results import CheckReport
 from market.devices.check import DeviceCheck
 from market.households.appliances import Appliance, ApplianceRun
 from market.households.devices import CarWish
@@ -49,6 +50,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     appliance_faults : the part of `faults` that concerns appliances
     waiting_runs : the runs of appliances that the agent has yet to start, even during a pause
     is_learning : a home without a market has too few readings yet to plan its battery
+    checks : which bills are checked against the ledger; None without a market
     """
 
     telemetry: Telemetry | None = None
@@ -66,6 +68,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     override: Override | None = None
     appliance_faults: list[str] = []
     waiting_runs: list[ApplianceRun] = []
+    checks: CheckReport | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -93,6 +96,7 @@ class PageBackend:
     link : the name of the link to the devices; empty without one
     set_appliances : keeps the family's appliances
     wake : has the agent take its next step at once
+    confirm_genesis : records that the family has seen this new genesis hash
     """
 
     home: str
@@ -118,6 +122,7 @@ class PageBackend:
     link: str = ""
     set_appliances: Callable[[tuple[Appliance, ...]], None] = lambda _appliances: None
     wake: Callable[[], object] = lambda: None
+    confirm_genesis: Callable[[str], None] = lambda _genesis_hash: None
     sharing: Callable[[range], Mapping[int, SharingEstimate]] = lambda _starts: {}
 
     @property

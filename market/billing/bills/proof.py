@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date
-from typing import Annotated, Final, Literal, TypeVar
+from typing import Annotated, Final, Literal, NamedTuple, TypeVar
 
 from msgspec import UNSET, Meta, UnsetType
 
@@ -78,6 +78,10 @@ RULES_1: Final = "billed under rules 1: the file cannot prove that the home had 
 
 class ProofInvalid(WattloomError):
     """A proof file is invalid: it was altered, is incomplete, or belongs to another ledger."""
+
+
+class ProofTooNew(ProofInvalid):
+    """A proof has a record of the ledger, or a tariff, that this release cannot read."""
 
 
 class ProvenPeriod(Record, frozen=True, kw_only=True):
@@ -159,6 +163,14 @@ class ProofResult(Record, frozen=True, kw_only=True):
     invoice_cents: int | None
     wrong: list[str]
     unproven: list[str]
+
+
+class Examined(NamedTuple):
+    """The result of checking a proof, with the verified records and the priced tariff of each period."""
+
+    result: ProofResult
+    billed: list[BilledPeriod]
+    tariffs: list[Tariff]
 
 
 def make_proof(
@@ -329,6 +341,11 @@ def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
 
 def check_proof(proof: BillProof, genesis_hash: bytes) -> ProofResult:
     """Recompute the bills of a proof; raise `ProofInvalid` if it proves nothing."""
+    return examine_proof(proof, genesis_hash).result
+
+
+def examine_proof(proof: BillProof, genesis_hash: bytes) -> Examined:
+    """Check a proof as `check_proof` does, and also return the records that it proves."""
     try:
         header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
         state = {each.key: each.value for each in proof.state.values if each.contract in (METERING, SERVICES)}
@@ -348,7 +365,7 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> ProofResult:
     unproven = [f"{_named(days)}: {sentence}" for sentence, days in found.unproven.items()]
     if invoice is not None and invoice.off_ledger:
         unproven.append(f"invoice {invoice.number}: {OFF_LEDGER}")
-    return ProofResult(
+    result = ProofResult(
         party_id=proof.periods[0].statement.party_id,
         chain_id=header.chain_id,
         genesis_hash=genesis_hash.hex(),
@@ -363,6 +380,8 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> ProofResult:
         wrong=wrong,
         unproven=unproven,
     )
+    spot = FixedPrices(found.spot)
+    return Examined(result, found.billed, [tariff.with_spot(spot) for tariff in found.tariffs])
 
 
 @dataclass(slots=True)
@@ -405,7 +424,10 @@ class _Findings:
             raise ProofInvalid("a tariff is not the one whose hash the ledger has")
         if self.billed and period.slot_s != self.billed[0].period.slot_s:
             raise ProofInvalid("its periods have slots of different lengths")
-        tariff, spot = unseal(proven.tariff, period.slot_start_s, period.end_s)
+        try:
+            tariff, spot = unseal(proven.tariff, period.slot_start_s, period.end_s)
+        except TariffError as error:
+            raise ProofTooNew(str(error)) from error
         day = local_time(period.slot_start_s, tariff.zone).date()
         signed = self._find(keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED), Commitment)
         # No proof shows that a key is absent; the bill's hash of the statement shows that it was capped.
@@ -501,7 +523,7 @@ class _Findings:
         try:
             return decode(self.state[key].encode(), kind) if key in self.state else None
         except MalformedRecord as error:
-            raise ProofInvalid(f"{key} needs a later release of Wattloom: {error}") from error
+            raise ProofTooNew(f"{key} needs a later release of Wattloom: {error}") from error
 
 
 def _require_order(statements: Sequence[Statement]) -> None:

@@ -185,13 +185,9 @@ def _show_checks(town: Town, checks: Sequence[Check]) -> None:
 
 def _genesis_hash(town: Town) -> str | None:
     """Return the genesis hash for checking proofs of bills; on a network, None until the service has run."""
-    from market.town.proofs import read_lineage  # loads the billing
-    from network.proofs import public_genesis
+    from market.town.proofs import stored_genesis_hash  # loads the billing
 
-    if not town.settings.ledger.gateways:
-        return public_genesis(town.ledger().genesis()).hash.hex()
-    lineage = read_lineage(town)
-    return None if lineage is None else lineage.genesis_hash.hex()
+    return stored_genesis_hash(town).hex() or None
 
 
 def _printable(text: str) -> str:

@@ -42,6 +42,7 @@ from market.households.readings import Source
 from market.local_time import Ints
 from market.portal.context import Portal, the_portal
 from market.portal.home import custody, moving
+from market.portal.home.agent_proofs import genesis_hash_of, with_proofs
 from market.portal.home.consent import owes_balance_answer
 from market.portal.market_kind import asks_for_orders
 from market.portal.money.home_bills import earned_by_day, share_of, slot_figures, trading_gain_nano, vat_rates
@@ -157,39 +158,50 @@ def market() -> Response:
 @bp.post(pairing.BILLS)
 @public
 def bills() -> Response:
-    """Return the bills that an agent does not have yet, or that have been corrected."""
+    """Return the bills that an agent does not have yet, or that have been corrected.
+
+    If the request has `wants_proofs`, the answer has their `proofs` by day.
+    """
     portal = the_portal()
     household, known = signed(KnownBills)
     now_s = int(portal.now_s())
-    days = []
+    found = []
+    being_corrected = []
     first_s = now_s - pairing.BILLED_DAYS * DAY_S
     earned_nano = earned_by_day(portal, household, first_s, now_s)
     for bill in portal.views.bills(portal.town.party(household.home), first_s, now_s):
         day = portal.local(bill.slot_start_s).date()
         mark = f"{bill.version}/{bill.amount_nano}"
         mark += f"/{earned_nano[day]}" if earned_nano[day] else ""  # an event may be paid after its bill
-        if known.marks.get(day) != mark and (slots := slot_figures(portal, household.home, bill)):
-            rates = vat_rates(portal, household, day)
-            gain = gain_in(portal, household, day, day + timedelta(days=1))
-            days.append(
-                SettledDay(
-                    day=day,
-                    mark=mark,
-                    start_s=bill.slot_start_s,
-                    tariff_nano=int(slots.tariff_nano.sum()),
-                    metered_wh=slots.metered_wh.tolist(),
-                    total_nano=slots.total_nano.tolist(),
-                    rebate_nano=slots.rebate_nano.tolist(),
-                    services_nano=-earned_nano[day],
-                    on_invoice=share_of(portal, household, bill, rates, earned_nano[day]),
-                    self_billed=bool(rates.supplied),
-                    trading_gain_nano=trading_gain_nano(portal, household.home, [bill]),
-                    gain_nano=gain.total_nano if gain else None,
-                    gain_by_trading_nano=gain.trading_nano if gain else None,
-                    peak_wh=_peak_wh(portal, household, bill.slot_start_s, slots.neighbours_wh),
-                )
-            )
-    return answer(pairing.NewBills(days=days))
+        if known.marks.get(day) == mark:
+            continue
+        slots = slot_figures(portal, household.home, bill)
+        if slots is None:
+            being_corrected.append(day)
+            continue
+        rates = vat_rates(portal, household, day)
+        gain = gain_in(portal, household, day, day + timedelta(days=1))
+        shown = SettledDay(
+            day=day,
+            mark=mark,
+            start_s=bill.slot_start_s,
+            tariff_nano=int(slots.tariff_nano.sum()),
+            metered_wh=slots.metered_wh.tolist(),
+            total_nano=slots.total_nano.tolist(),
+            rebate_nano=slots.rebate_nano.tolist(),
+            services_nano=-earned_nano[day],
+            on_invoice=share_of(portal, household, bill, rates, earned_nano[day]),
+            self_billed=bool(rates.supplied),
+            trading_gain_nano=trading_gain_nano(portal, household.home, [bill]),
+            gain_nano=gain.total_nano if gain else None,
+            gain_by_trading_nano=gain.trading_nano if gain else None,
+            peak_wh=_peak_wh(portal, household, bill.slot_start_s, slots.neighbours_wh),
+        )
+        found.append((shown, bill))
+    if not known.wants_proofs:
+        return answer(pairing.NewBills(days=[shown for shown, _ in found]))
+    days, proofs = with_proofs(portal, household.home, found)
+    return answer(pairing.NewBills(days=days, proofs=proofs, being_corrected=being_corrected))
 
 
 def _peak_wh(portal: Portal, household: Household, start_s: int, neighbours_wh: Ints) -> list[int]:
@@ -375,4 +387,5 @@ def _facts(portal: Portal, household: Household) -> MarketFacts:
         owes_balance_answer=owes_balance_answer(portal, household),
         has_declined_balance=household.has_declined(Purpose.BALANCE),
         area_sun=load_area_sun(portal.town),
+        genesis_hash=genesis_hash_of(portal).hex(),
     )

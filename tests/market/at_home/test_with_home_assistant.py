@@ -23,6 +23,7 @@ from market.agents.ports import DeviceError
 from market.at_home.addon import sensors
 from market.at_home.alone.saving import DaySaving, OwnSavings
 from market.at_home.alone.tariff import OwnTariff
+from market.at_home.checks.results import CheckReport
 from market.at_home.folder import HomeFolder
 from market.at_home.page.settings import PageSettings
 from market.at_home.run import run_until
@@ -175,6 +176,13 @@ def test_sensors_show_state_plan_and_saving_and_a_lasting_fault_is_notified_unti
     shown.publish(api, source)
     assert state_and_notifications() == ("fault", ["the battery does not follow"])
     family.report(faults=["tomorrow's prices are late"], unsteered=())
+    shown.publish(api, source)
+    assert state_and_notifications() == ("steering", [])
+    family.report(checks=CheckReport(faults=["the bill is wrong"]))
+    shown.publish(api, source)
+    assert state_and_notifications() == ("steering", ["the bill is wrong"])
+    assert api.state(sensors.PROBLEM).state == "on"
+    family.report(checks=CheckReport())
     shown.publish(api, source)
     assert state_and_notifications() == ("steering", [])
     shown.publish_stop(api)

@@ -1,0 +1,90 @@
+"""Compare a bill that the portal has sent with the proof that came with it."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from chaincode.api.records import MalformedRecord, decode, encode
+from market.agents.pairing import MarketFacts, SettledDay
+from market.at_home.checks.evidence import save_evidence
+from market.at_home.checks.results import Outcome, Verdict, both_amounts, digest_of
+from market.billing.bills.proof import BillProof, ProofInvalid, ProofTooNew
+from market.billing.bills.proven_day import ProvenDay
+from market.units import NANO
+from network.proofs import Lineage
+from wattloom.logs import log
+
+
+def check_day(
+    shown: SettledDay, data: bytes, genesis_hash: bytes, facts: MarketFacts, home: Path
+) -> tuple[Verdict, Lineage | None]:
+    """Check a bill by its proof, and save the evidence of a wrong one in the folder `home`.
+
+    Returns the verdict, and the verified history of validators if the bill is right.
+    """
+    digest = digest_of(shown)
+    shown_nano = sum(shown.total_nano)
+    currency = facts.tariff.currency
+    try:
+        proof = replace(decode(data, BillProof), total_nano=None, invoice=None)
+        proven = _verify(proof, genesis_hash, shown, facts.party_id)
+    except (MalformedRecord, ProofTooNew) as error:
+        log.warning("the proof of a bill cannot be read", day=str(shown.day), reason=str(error))
+        return Verdict(digest=digest, outcome=Outcome.NOT_CHECKED), None
+    except ProofInvalid as error:
+        reason = "".join(filter(str.isprintable, str(error)[:300]))
+        problem = f"the portal shows {shown_nano / NANO:.2f} {currency}, but its proof is false ({reason})"
+    else:
+        differences = proven.wrong or list(_differences(shown, proven, currency))
+        if shown_nano == proven.total_nano and not differences:
+            bill = proven.billed.bill
+            verdict = Verdict(
+                digest=digest, outcome=Outcome.CHECKED, version=bill.version, amount_nano=bill.amount_nano
+            )
+            return verdict, proof.state.lineage
+        problem = both_amounts(shown_nano, proven.total_nano, currency) + " before VAT"
+        if proven.wrong or shown_nano == proven.total_nano:
+            problem += f", but {differences[0].removeprefix(f'{shown.day}: ')}"
+    # With the total that was shown, `wattloom bill check` finds the difference too.
+    evidence = encode(replace(proof, total_nano=shown_nano))
+    advice = save_evidence(home, shown.day, shown, evidence, source="portal")
+    fault = f"the bill for {shown.day} is wrong: {problem}; {advice}"
+    return Verdict(digest=digest, outcome=Outcome.WRONG, fault=fault), None
+
+
+def _verify(proof: BillProof, genesis_hash: bytes, shown: SettledDay, party_id: str) -> ProvenDay:
+    """Return the proven bill; raise `ProofInvalid` unless it is that of this ledger, home and day."""
+    try:
+        proven = ProvenDay.of(proof, genesis_hash)  # (1) the validators of the trusted ledger have signed it
+    except (ValueError, ArithmeticError, LookupError) as error:  # no honest portal sends such a proof
+        raise ProofInvalid(f"it cannot be computed: {error}") from error
+    if proven.billed.bill.party_id != party_id:  # (2) for this home
+        raise ProofInvalid("it is the proof of another home")
+    if (proven.day, proven.billed.period.slot_start_s) != (shown.day, shown.start_s):  # (3) and this day
+        raise ProofInvalid(
+            f"it is the proof of {proven.day}, which begins at {proven.billed.period.slot_start_s}"
+        )
+    return proven
+
+
+def _differences(shown: SettledDay, proven: ProvenDay, currency: str) -> Iterator[str]:
+    """Yield a clause for each figure of the portal that is not the proven one."""
+    slots = proven.slots()
+    if currency != proven.tariff.currency:
+        yield f"the ledger's currency is {proven.tariff.currency}"
+    if shown.total_nano != slots.total_nano.tolist():
+        yield "the amounts of single slots differ"
+    if shown.metered_wh != slots.metered_wh.tolist():
+        yield "the energy differs"
+    if shown.rebate_nano != slots.rebate_nano.tolist():
+        yield "the rebate differs"
+    if shown.tariff_nano != int(slots.tariff_nano.sum()):
+        yield "the cost at the tariff alone differs"
+    if shown.services_nano != proven.services_nano:
+        yield f"for services to the grid {both_amounts(shown.services_nano, proven.services_nano, currency)}"
+    if shown.on_invoice is not None:
+        on_invoice = proven.on_invoice(self_billed=shown.self_billed)
+        if shown.on_invoice != on_invoice:
+            amounts = both_amounts(shown.on_invoice.total_nano, on_invoice.total_nano, currency)
+            yield f"the figures with VAT and fixed charges differ ({amounts})"

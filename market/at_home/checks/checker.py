@@ -1,0 +1,198 @@
+"""Runs an agent's checks of its bills, and keeps the genesis hash on which all its checks rest."""
+
+import asyncio
+import time
+from collections.abc import Collection, Iterable
+from datetime import date, timedelta
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from market.agents.pairing import BILLED_DAYS, KnownBills, NewBills
+from market.at_home.checks.bill_proofs import check_day
+from market.at_home.checks.ledger_bills import prove_differences, verdict_on
+from market.at_home.checks.results import (
+    LINEAGE,
+    RESULTS,
+    SEEN,
+    TRUSTED,
+    CheckReport,
+    Outcome,
+    Results,
+    Trusted,
+    load_report,
+)
+from market.at_home.checks.sensor import sensor_faults
+from network.client import NotAnswered, Refused
+from network.proofs import Lineage, StateProof
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+if TYPE_CHECKING:
+    from market.at_home.link import MarketLink
+
+ASK_AGAIN_S: Final = 3_600
+"""Interval at which the portal is asked again for bills that are not checked, in seconds of market time."""
+
+ALL_DAYS_S, OPEN_DAYS_S = 6 * 3_600, 600
+"""Intervals at which a gateway is asked for all bills, and for those that differ, in market seconds."""
+
+CATCH_UP_S: Final = 20
+"""Real seconds for which the portal may lag behind the ledger before a difference counts."""
+
+
+class OtherLedger(WattloomError):
+    """A gateway's proof begins with another genesis than the one that the portal has named."""
+
+
+class BillChecker:
+    """Checks the bills of a `MarketLink`. `report` has the current results, and any thread may read it."""
+
+    def __init__(self, link: "MarketLink") -> None:
+        self._link = link
+        self._store = link.store
+        self._results = self._store.note(RESULTS, Results) or Results()
+        self._being_corrected: Collection[date] = ()
+        self._new_days: set[date] = set()
+        self._ask_again_s = self._all_days_s = self._open_days_s = 0
+        self.report = CheckReport()
+        self.trust(link.facts.genesis_hash)
+
+    def trust(self, genesis_hash: str) -> None:
+        """Store the genesis hash that the portal names. A new one makes the agent check all bills again."""
+        before = self._store.note(TRUSTED, Trusted)
+        if genesis_hash and before is None:
+            self._store.put_note(TRUSTED, Trusted(genesis_hash=genesis_hash))
+        elif genesis_hash and before is not None and genesis_hash != before.genesis_hash:
+            log.warning("the ledger has a new genesis hash", old=before.genesis_hash, new=genesis_hash)
+            wrong = {day: each for day, each in self._results.by_proof.items() if each.fault}
+            self._save(replace(self._results, by_proof=wrong))
+            today = self._link.facts.calendar.day(self._link.clock.now_s() or int(time.time()))
+            self._store.put_note(SEEN, None)
+            self._store.put_note(TRUSTED, Trusted(genesis_hash=genesis_hash, changed_on=today))
+            self._ask_again_s = self._all_days_s = 0
+        self._refresh()
+
+    def confirm(self, genesis_hash: str) -> None:
+        """Record that the family has seen a new genesis hash, unless it has changed again since."""
+        trusted = self._store.note(TRUSTED, Trusted)
+        if trusted is not None and trusted.genesis_hash == genesis_hash:
+            self._store.put_note(SEEN, trusted)
+            self._refresh()
+
+    def request(self) -> KnownBills:
+        """Return the request for new bills. From time to time, it asks again for those not checked."""
+        link = self._link
+        known = link.bills
+        if link.facts.genesis_hash and link.clock.now_s() >= self._ask_again_s:
+            self._ask_again_s = link.clock.now_s() + ASK_AGAIN_S
+            known = [bill for bill in known if self.report.days.get(bill.day) is Outcome.CHECKED]
+        marks = {bill.day: bill.mark for bill in known}
+        return KnownBills(marks=marks, wants_proofs=bool(self.report.genesis_hash))
+
+    async def check(self, answer: NewBills) -> None:
+        """Check the portal's answer by its proofs, once the link has stored its bills."""
+        link = self._link
+        self._refresh()  # a new bill counts as not checked until it is
+        self._being_corrected = answer.being_corrected
+        genesis_hash = bytes.fromhex(self.report.genesis_hash)
+        sent_days = {bill.day for bill in answer.days}
+        for bill in [bill for bill in link.bills if bill.day in sent_days and genesis_hash]:
+            before = self._results.by_proof.get(bill.day)
+            verdict = replace(self._results, by_gateway={}).verdict_of(bill.day, bill)
+            if (data := answer.proofs.get(bill.day)) is not None:
+                asked = bill, bytes(data), genesis_hash, link.facts, link.folder.path
+                found, lineage = await asyncio.to_thread(check_day, *asked)
+                verdict = verdict if found.outcome is Outcome.NOT_CHECKED else found
+                self._remember(lineage)
+            if verdict != before:
+                self._new_days.add(bill.day)
+                self._ask_again_s = 0  # the portal may have further proofs, or have them in a moment
+                has_had_proofs = self._results.has_had_proofs or verdict.outcome is not Outcome.NOT_CHECKED
+                shown_days = {each.day for each in link.bills}
+                by_proof = {day: each for day, each in self._results.by_proof.items() if day in shown_days}
+                by_proof[bill.day] = verdict
+                self._save(replace(self._results, by_proof=by_proof, has_had_proofs=has_had_proofs))
+        self._refresh()
+
+    async def ask_gateway(self) -> None:
+        """Compare the bills with those that a gateway proves, if that is due."""
+        now_s = self._link.clock.now_s()
+        days, self._new_days = self._new_days, set()
+        if now_s >= self._all_days_s:
+            today = self._link.facts.calendar.day(now_s)
+            # The portal's window may end a day earlier.
+            days |= {today - timedelta(days=back) for back in range(1, BILLED_DAYS - 1)}
+        has_faults = bool(self._results.by_gateway or self._results.other_ledger)
+        if not (days or (has_faults and now_s >= self._open_days_s)) or not self.report.genesis_hash:
+            return
+        next_s = now_s + ALL_DAYS_S if now_s >= self._all_days_s else self._all_days_s
+        self._all_days_s = self._open_days_s = now_s + OPEN_DAYS_S  # if this attempt fails
+        try:
+            await self._compare(days | self._results.by_gateway.keys())
+        except (NotAnswered, Refused) as error:  # another job reports a ledger that is away
+            log.info("the bills are not compared with the ledger now", reason=str(error))
+            return
+        self._all_days_s = next_s
+
+    async def prove(self, keys: Iterable[tuple[str, str]]) -> StateProof:
+        """Return a gateway's proof of those keys that exist; raise `OtherLedger` or `ClientError`."""
+        proof = await self._link.client.prove_state(keys, self._store.note(LINEAGE, Lineage))
+        proven_hash = proof.lineage.genesis_hash.hex()
+        if proven_hash != self.report.genesis_hash:
+            raise OtherLedger(
+                f"the portal names the genesis hash {self.report.genesis_hash}, but the gateway's ledger has "
+                f"{proven_hash}, so your bills may not be those of the ledger; tell your utility"
+            )
+        self._remember(proof.lineage)
+        return proof
+
+    async def _compare(self, days: Collection[date]) -> None:
+        """Record the differences that last while the portal has time to catch up."""
+        link = self._link
+        first, other_ledger = await self._differences(days)
+        found = {}
+        if first or other_ledger:
+            await asyncio.sleep(CATCH_UP_S)
+            await link.ask_portal()
+            second, still_other = await self._differences(first)
+            found = {day: each for day, each in second.items() if each[0] == first[day][0]}
+            other_ledger = still_other if still_other == other_ledger else ""
+        shown = {bill.day: bill for bill in link.bills}
+        currency = link.facts.tariff.currency
+        by_gateway = {
+            day: verdict_on(day, shown.get(day), total_nano, proof, currency=currency, home=link.folder.path)
+            for day, (total_nano, proof) in found.items()
+        }
+        self._save(replace(self._results, by_gateway=by_gateway, other_ledger=other_ledger))
+        self._refresh()
+
+    async def _differences(self, days: Iterable[date]) -> tuple[dict[date, tuple[int, StateProof]], str]:
+        """Return the days that differ, or else the fault that the gateway has another ledger."""
+        link = self._link
+        shown = {bill.day: bill for bill in link.bills}
+        oldest = link.facts.calendar.day(link.clock.now_s()) - timedelta(days=BILLED_DAYS - 2)
+        # A day that is being corrected has no bill to show, but that is no excuse for a wrong one.
+        excused = set(self._being_corrected) - shown.keys()
+        asked = sorted(day for day in days if day >= oldest and day not in excused)
+        try:
+            return await prove_differences(self.prove, link.facts, asked, shown, self._results), ""
+        except OtherLedger as error:
+            # After a move to a network, the portal may not know the new hash yet.
+            return {}, str(error) if link.facts.genesis_hash else ""
+
+    def _remember(self, lineage: Lineage | None) -> None:
+        """Keep the changes of validators, which a pruned node cannot prove any more."""
+        if lineage is not None and lineage != self._store.note(LINEAGE, Lineage):
+            self._store.put_note(LINEAGE, lineage)
+
+    def _save(self, results: Results) -> None:
+        if results != self._results:
+            self._store.put_note(RESULTS, results)
+            self._results = results
+
+    def _refresh(self) -> None:
+        link, bills = self._link, self._link.bills
+        report = load_report(self._store, bills)
+        right = [bill for bill in bills if report.days[bill.day] is not Outcome.WRONG]
+        self.report = replace(report, faults=report.faults + sensor_faults(self._store, right, link.facts))

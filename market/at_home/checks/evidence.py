@@ -1,0 +1,38 @@
+"""The folder in which an agent keeps the evidence of wrong bills. Only the family deletes it."""
+
+from datetime import date
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from identity import files
+from identity.errors import KeyFileError
+from market.agents.pairing import SettledDay
+from market.at_home.checks.results import digest_of
+from wattloom.logs import log
+
+EVIDENCE: Final = "evidence"
+
+MAX_BYTES: Final = 20 << 20
+"""Size from which the folder takes no more, so that a portal cannot fill a memory card."""
+
+
+def save_evidence(home: Path, day: date, shown: SettledDay | None, proof: bytes, *, source: str) -> str:
+    """Save a proof beside the bill that the portal has sent, and return what the family should do.
+
+    `source` names who has given the proof. The first proof against a bill is never replaced.
+    """
+    folder = home / EVIDENCE
+    stem = f"{day}-{digest_of(shown)[:8] or 'missing'}"
+    file = folder / f"{stem}-{source}-proof.json"
+    try:
+        files.make_folder(folder)
+        if not file.exists() and sum(each.stat().st_size for each in folder.iterdir()) < MAX_BYTES:
+            files.replace(folder / f"{stem}-shown.json", msgspec.json.encode(shown), mode=files.PRIVATE)
+            files.replace(file, proof, mode=files.PRIVATE)
+    except (OSError, KeyFileError) as error:  # a full disk must not hide the fault
+        log.warning("the evidence of a wrong bill cannot be saved", reason=str(error))
+    if not file.exists():
+        return f"tell your utility. The evidence could not be saved, because {folder} takes no more"
+    return f"tell your utility. The evidence is in {file}"

@@ -1,0 +1,88 @@
+"""Find bills that the portal has left out, or has not corrected, by asking a gateway for the ledger's own.
+
+A portal's proof shows that a bill once stood on the ledger, but not that it still does.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from datetime import date
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.metering import keys
+from chaincode.metering.firm_trades import days_of, in_days
+from chaincode.metering.records import HomeBill, Traded
+from market.agents.pairing import MarketFacts, SettledDay
+from market.at_home.checks.evidence import save_evidence
+from market.at_home.checks.results import Outcome, Results, Verdict, both_amounts, digest_of
+from market.billing.bills.proof import METERING
+from market.units import NANO
+from network.proofs import StateProof
+
+Prove = Callable[[list[tuple[str, str]]], Awaitable[StateProof]]
+"""Returns those of some keys that exist, verified against the trusted genesis hash."""
+
+
+async def prove_differences(
+    prove: Prove, facts: MarketFacts, days: Iterable[date], shown: Mapping[date, SettledDay], results: Results
+) -> dict[date, tuple[int, StateProof]]:
+    """Return the ledger's total, with its proof, for each day on which the agent shows another or none."""
+    slots = {day: facts.calendar.slots_of(day) for day in days}
+    bill_keys = {day: keys.bill(facts.party_id, starts.start) for day, starts in slots.items()}
+    proof = await prove([(METERING, key) for key in bill_keys.values()])
+    values = {each.key: each.value.encode() for each in proof.values}
+    found = {}
+    for day, starts in slots.items():
+        if bill_keys[day] not in values:
+            continue  # no proof shows that a key is absent, and old bills leave the state
+        try:
+            checked = replace(results, by_gateway={}).verdict_of(day, shown.get(day))
+            if _is_covered(decode(values[bill_keys[day]], HomeBill), checked):
+                continue
+            traded_keys = [keys.traded(facts.party_id, each) for each in days_of(starts)]
+            day_proof = await prove([(METERING, key) for key in (bill_keys[day], *traded_keys)])
+            total_nano = _total_nano(day_proof, facts.party_id, starts)
+        except MalformedRecord:  # a later release has written it
+            continue
+        if total_nano is not None and (day not in shown or total_nano != sum(shown[day].total_nano)):
+            found[day] = total_nano, day_proof
+    return found
+
+
+def verdict_on(
+    day: date, shown: SettledDay | None, total_nano: int, proof: StateProof, *, currency: str, home: Path
+) -> Verdict:
+    """Save the evidence of a difference in the folder `home`, and return the verdict."""
+    if shown is None:
+        problem = (
+            f"is missing: the portal shows none, and the ledger bills {total_nano / NANO:.2f} {currency}"
+        )
+    else:
+        problem = f"is wrong: {both_amounts(sum(shown.total_nano), total_nano, currency)}"
+    advice = save_evidence(home, day, shown, encode(proof), source="gateway")
+    fault = f"the bill for {day} {problem} before VAT; {advice}"
+    return Verdict(digest=digest_of(shown), outcome=Outcome.WRONG, fault=fault)
+
+
+def _is_covered(bill: HomeBill, checked: Verdict) -> bool:
+    """Tell whether the portal has proven this bill or a later one, as it has if the gateway lags behind."""
+    if checked.outcome is not Outcome.CHECKED:
+        return False
+    is_same = (bill.version, bill.amount_nano) == (checked.version, checked.amount_nano)
+    return is_same or bill.version < checked.version
+
+
+def _total_nano(proof: StateProof, party_id: str, starts: range) -> int | None:
+    """Return what the ledger bills for a day with the home's trades; None if the proof does not show it."""
+    values = {each.key: each.value.encode() for each in proof.values}
+    data = values.get(keys.bill(party_id, starts.start))
+    if data is None:
+        return None
+    bill = decode(data, HomeBill)
+    lacks_trades = any(keys.traded(party_id, day) not in values for day in bill.traded_days or ())
+    if lacks_trades or bill.end_s != starts.stop:
+        return None
+    rows = [values.get(keys.traded(party_id, day)) for day in days_of(starts)]
+    traded = [Traded() if row is None else decode(row, Traded) for row in rows]
+    return bill.amount_nano + sum(in_days(traded, starts).paid_nano)
