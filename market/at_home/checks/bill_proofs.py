@@ -9,6 +9,7 @@ from chaincode.api.records import MalformedRecord, decode, encode
 from market.agents.pairing import MarketFacts, SettledDay
 from market.at_home.checks.evidence import save_evidence
 from market.at_home.checks.results import Outcome, Verdict, both_amounts, digest_of
+from market.billing.bills.peak_energy import peak_energy_wh
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofTooNew
 from market.billing.bills.proven_day import ProvenDay
 from market.units import NANO
@@ -77,6 +78,10 @@ def _differences(shown: SettledDay, proven: ProvenDay, currency: str) -> Iterato
         yield "the amounts of single slots differ"
     if shown.metered_wh != slots.metered_wh.tolist():
         yield "the energy differs"
+    # A peak charge may exempt the energy from neighbours.
+    peak_energies_wh = [peak_energy_wh(proven.billed.statement, wh) for wh in (0, slots.neighbours_wh)]
+    if shown.peak_wh and shown.peak_wh not in peak_energies_wh:
+        yield "the energy for the peak charge differs"
     if shown.rebate_nano != slots.rebate_nano.tolist():
         yield "the rebate differs"
     if shown.tariff_nano != int(slots.tariff_nano.sum()):

@@ -120,7 +120,7 @@ def digest_of(bill: SettledDay | None) -> str:
     """Return a hash of the figures that a check covers; it is empty for a missing bill."""
     if bill is None:
         return ""
-    rows = [bill.metered_wh, bill.total_nano, bill.rebate_nano]
+    rows = [bill.metered_wh, bill.total_nano, bill.rebate_nano, bill.peak_wh]
     amounts = [bill.tariff_nano, bill.services_nano, bill.on_invoice, bill.self_billed]
     return sha256(msgspec.json.encode([bill.day, bill.start_s, rows, amounts])).hexdigest()
 

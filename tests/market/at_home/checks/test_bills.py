@@ -125,6 +125,7 @@ def shift(row):
 ALTERED = {
     "amounts of single slots": shift("total_nano"),
     "energy": shift("metered_wh"),
+    "peak charge": lambda day: day.update(peak_wh=[1] * 24),
     "rebate": shift("rebate_nano"),
     "tariff alone": lambda day: day.update(tariff_nano=day["tariff_nano"] * 2),
     "services to the grid": lambda day: day.update(services_nano=-(10**9)),
