@@ -23,8 +23,9 @@ from market.at_home.checks.results import (
     load_report,
 )
 from market.at_home.checks.sensor import sensor_faults
-from network.client import NotAnswered, Refused
+from network.client import NotAnswered, ProofRefused, Refused
 from network.proofs import Lineage, StateProof
+from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -37,12 +38,15 @@ ASK_AGAIN_S: Final = 3_600
 ALL_DAYS_S, OPEN_DAYS_S = 6 * 3_600, 600
 """Intervals at which a gateway is asked for all bills, and for those that differ, in market seconds."""
 
+CORRECTION_S: Final = 2 * DAY_S
+"""How long the portal may withhold a bill because it is being corrected, in seconds of market time."""
+
 CATCH_UP_S: Final = 20
 """Real seconds for which the portal may lag behind the ledger before a difference counts."""
 
 
 class OtherLedger(WattloomError):
-    """A gateway's proof begins with another genesis than the one that the portal has named."""
+    """A gateway's proof does not follow from the genesis hash that the portal has named."""
 
 
 class BillChecker:
@@ -52,7 +56,6 @@ class BillChecker:
         self._link = link
         self._store = link.store
         self._results = self._store.note(RESULTS, Results) or Results()
-        self._being_corrected: Collection[date] = ()
         self._new_days: set[date] = set()
         self._ask_again_s = self._all_days_s = self._open_days_s = 0
         self.report = CheckReport()
@@ -93,8 +96,8 @@ class BillChecker:
     async def check(self, answer: NewBills) -> None:
         """Check the portal's answer by its proofs, once the link has stored its bills."""
         link = self._link
+        self._note_withheld(answer.being_corrected)
         self._refresh()  # a new bill counts as not checked until it is
-        self._being_corrected = answer.being_corrected
         genesis_hash = bytes.fromhex(self.report.genesis_hash)
         sent_days = {bill.day for bill in answer.days}
         for bill in [bill for bill in link.bills if bill.day in sent_days and genesis_hash]:
@@ -120,9 +123,7 @@ class BillChecker:
         now_s = self._link.clock.now_s()
         days, self._new_days = self._new_days, set()
         if now_s >= self._all_days_s:
-            today = self._link.facts.calendar.day(now_s)
-            # The portal's window may end a day earlier.
-            days |= {today - timedelta(days=back) for back in range(1, BILLED_DAYS - 1)}
+            days |= self._recent_days()
         has_faults = bool(self._results.by_gateway or self._results.other_ledger)
         if not (days or (has_faults and now_s >= self._open_days_s)) or not self.report.genesis_hash:
             return
@@ -135,9 +136,16 @@ class BillChecker:
             return
         self._all_days_s = next_s
 
-    async def prove(self, keys: Iterable[tuple[str, str]]) -> StateProof:
+    async def prove(self, keys: list[tuple[str, str]]) -> StateProof:
         """Return a gateway's proof of those keys that exist; raise `OtherLedger` or `ClientError`."""
-        proof = await self._link.client.prove_state(keys, self._store.note(LINEAGE, Lineage))
+        client = self._link.client
+        try:
+            proof = await client.prove_state(keys, self._store.note(LINEAGE, Lineage))
+        except ProofRefused:
+            try:  # a restored ledger may have lost a change of validators that the agent knows
+                proof = await client.prove_state(keys, None)
+            except ProofRefused as error:
+                raise OtherLedger("the gateway's proofs are not valid; tell your utility") from error
         proven_hash = proof.lineage.genesis_hash.hex()
         if proven_hash != self.report.genesis_hash:
             raise OtherLedger(
@@ -171,15 +179,27 @@ class BillChecker:
         """Return the days that differ, or else the fault that the gateway has another ledger."""
         link = self._link
         shown = {bill.day: bill for bill in link.bills}
-        oldest = link.facts.calendar.day(link.clock.now_s()) - timedelta(days=BILLED_DAYS - 2)
-        # A day that is being corrected has no bill to show, but that is no excuse for a wrong one.
-        excused = set(self._being_corrected) - shown.keys()
-        asked = sorted(day for day in days if day >= oldest and day not in excused)
+        now_s = link.clock.now_s()
+        withheld = self._results.withheld_since_s
+        excused = {day for day, since_s in withheld.items() if now_s < since_s + CORRECTION_S}
+        asked = sorted(self._recent_days().intersection(days) - excused)
         try:
             return await prove_differences(self.prove, link.facts, asked, shown, self._results), ""
         except OtherLedger as error:
             # After a move to a network, the portal may not know the new hash yet.
             return {}, str(error) if link.facts.genesis_hash else ""
+
+    def _recent_days(self) -> set[date]:
+        """Return the days whose bills the portal must send, with a margin at the end of its window."""
+        today = self._link.facts.calendar.day(self._link.clock.now_s())
+        return {today - timedelta(days=back) for back in range(1, BILLED_DAYS - 1)}
+
+    def _note_withheld(self, being_corrected: Iterable[date]) -> None:
+        """Record since when the portal withholds each day, so that it cannot excuse a day for ever."""
+        since_s = dict.fromkeys(being_corrected, self._link.clock.now_s()) | self._results.withheld_since_s
+        unbilled = self._recent_days() - {bill.day for bill in self._link.bills}
+        withheld = {day: at_s for day, at_s in since_s.items() if day in unbilled}
+        self._save(replace(self._results, withheld_since_s=withheld))
 
     def _remember(self, lineage: Lineage | None) -> None:
         """Keep the changes of validators, which a pruned node cannot prove any more."""

@@ -13,7 +13,7 @@ from market.at_home.checks.checker import OtherLedger
 from market.at_home.checks.ledger_bills import Prove
 from market.coordination.errors import RosterRefused
 from market.transactive.waiting import read_circle
-from network.client import AsyncClient, ProofRefused, Refused
+from network.client import AsyncClient, Refused
 
 TRANSACTIVE: Final = "transactive"
 
@@ -40,7 +40,7 @@ async def prove_keys(
                 else:
                     await _prove_masking(prove, session_id, view)
                 return
-        except (ProofRefused, OtherLedger, MalformedRecord) as error:
+        except (OtherLedger, MalformedRecord) as error:
             raise RosterRefused(f"the proof of the keys is not valid: {error}") from error
         await asyncio.sleep(PAUSE_S)
     raise RosterRefused("the gateway gives no proof of the keys")

@@ -58,12 +58,14 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     ------
     by_proof : the verdicts by the portal's proofs
     by_gateway : the days for which a gateway proves another bill, or one that the portal has left out
-    other_ledger : a fault if the gateway's genesis hash is not the portal's
+    other_ledger : a fault if the gateway's proofs do not follow from the portal's genesis hash
+    withheld_since_s : for each day without a bill, when the portal first said that it is being corrected
     """
 
     by_proof: dict[date, Verdict] = {}
     by_gateway: dict[date, Verdict] = {}
     other_ledger: str = ""
+    withheld_since_s: dict[date, int] = {}
     has_had_proofs: bool = False
 
     def verdict_of(self, day: date, bill: SettledDay | None) -> Verdict:
@@ -130,7 +132,8 @@ def load_report(store: HomeStore, bills: Sequence[SettledDay]) -> CheckReport:
     trusted = store.note(TRUSTED, Trusted) or Trusted(genesis_hash="")
     results = store.note(RESULTS, Results) or Results()
     shown = {bill.day: bill for bill in bills}
-    verdicts = {day: results.verdict_of(day, shown.get(day)) for day in sorted({*shown, *results.by_gateway})}
+    days = sorted({*shown, *results.by_gateway, *results.withheld_since_s})
+    verdicts = {day: results.verdict_of(day, shown.get(day)) for day in days}
     faults = [results.other_ledger, *(verdict.fault for verdict in verdicts.values())]
     lacks_proof = bool(bills) and verdicts[bills[-1].day].outcome is Outcome.NOT_CHECKED
     return CheckReport(

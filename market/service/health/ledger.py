@@ -279,18 +279,21 @@ def _privacy(moment: CheckMoment, gateways: list[Gateway]) -> Iterator[Check]:
     opened = [address for address, found in answers.items() if not found.closed_to_homes]
     if answers and not opened:
         yield PRIVACY.ok("the gateways show a home only its own records and the public ones")
-    elif opened and moment.records is not None and _have_own_keys(moment.town, moment.records):
+    elif opened and moment.records is not None and _have_own_keys(moment, moment.records):
         yield PRIVACY.warning(
             f"homes or meters hold their own keys, and can read everything at {some_of(opened)}"
         )
 
 
-def _have_own_keys(town: Town, records: Records) -> bool:
+def _have_own_keys(moment: CheckMoment, records: Records) -> bool:
     """Tell whether an agent at home, a certified meter or a family's browser has a key."""
-    has_meters = any(meter.revoked_s is None for meter in records.certified_meters())
-    return (
-        has_meters or any(home.own_agent for home in records.households()) or any(town.keys.glob("*/*.der"))
-    )
+
+    def meter_or_browser_has_key() -> bool:
+        has_meters = any(meter.revoked_s is None for meter in records.certified_meters())
+        return has_meters or any(moment.town.keys.glob("*/*.der"))
+
+    has_agents = any(home.own_agent for home in moment.cache.homes(records))
+    return has_agents or moment.cache.of_homes("own_keys", None, meter_or_browser_has_key)
 
 
 def _disks(nodes: list[NodeDescription]) -> Check:

@@ -4,13 +4,15 @@ import asyncio
 import json
 import shutil
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
+from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from market.agents import pairing
 from market.at_home.checks import checker, evidence
-from market.at_home.checks.results import Outcome
+from market.at_home.checks.results import LINEAGE, Outcome
 from market.at_home.folder import HomeFolder
 from market.at_home.page.app import unguarded_page
 from market.at_home.run import HomeProcess
@@ -18,6 +20,8 @@ from market.at_home.settings import HomeError
 from market.at_home.status import in_words, status_of
 from market.town.clock import ReplayClock
 from market.town.folder import Town
+from network.client import ProofRefused
+from network.proofs import Handover, Lineage
 from tests.market.at_home.checks.rig import DAYS, closed_to_homes, running
 from tests.market.moving import successor_of, with_gateways
 from tests.market.service.town import OPENS, bill_of, make_town, start_s
@@ -227,11 +231,31 @@ async def test_a_portal_that_catches_up_in_a_moment_raises_no_alarm(rig, ann):
     assert (await rig.report(ann, of_bills(lag_once))).days == ALL_CHECKED
 
 
-async def test_a_day_that_is_being_corrected_is_not_missing(rig, ann, monkeypatch):
+async def test_a_day_that_is_being_corrected_counts_as_missing_only_after_two_days(rig, ann, monkeypatch):
     monkeypatch.setattr("market.portal.home.agent_api.slot_figures", lambda *_: None)
     report = await rig.report(ann)
-    assert report.days == {}
+    assert report.days == {FIRST: Outcome.NOT_CHECKED, SECOND: Outcome.NOT_CHECKED}
     assert report.faults == []
+    await rig.market.clock.wait_until(BILLED_S + 2 * 86_400 + 60)
+    assert f"{FIRST} is missing" in (await rig.report(ann)).faults[0]
+
+
+async def test_a_gateway_whose_proofs_are_not_valid_is_a_fault(rig, ann):
+    async with rig.link(ann) as link:
+        await link.ask_portal()
+        link.client.prove_state = AsyncMock(side_effect=ProofRefused("a signature is wrong"))
+        await link.checker.ask_gateway()
+        assert link.checker.report.faults == ["the gateway's proofs are not valid; tell your utility"]
+
+
+async def test_a_change_of_validators_that_a_restore_has_undone_raises_no_alarm(rig, ann):
+    async with rig.link(ann) as link:
+        await link.ask_portal()
+        lost = Handover(signed=(await link.checker.prove([])).signed, validators=[])
+        link.store.put_note(LINEAGE, replace(link.store.note(LINEAGE, Lineage), handovers=[lost]))
+    await rig.bill(THIRD)
+    async with rig.link(ann) as link:
+        assert (await link.checker.prove([])).lineage.handovers == []
 
 
 async def correct_first_day(rig):
