@@ -99,6 +99,9 @@ def test_the_picture_shows_what_the_meters_have_counted_and_only_in_a_simulation
     assert re.findall('<li class="(feeds|draws)"', page) == ["feeds", "draws", "draws"]
     assert "<b>0.3 kW</b>to grid" in page
 
+    monkeypatch.setattr("market.portal.tour_picture._traded_w", lambda *_: 5_500)  # agents order in excess
+    assert "<b>0.6 kW</b>exchanged" in browser.get("/demo").text
+
     monkeypatch.setattr(Town, "is_simulated", False)
     assert browser.get("/demo.json").json["neighbourhood"]["homes"] == []
     assert 'id="street"' not in browser.get("/demo").text
