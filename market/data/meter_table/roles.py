@@ -37,6 +37,7 @@ NUMBER = re.compile(r"[-+\N{MINUS SIGN}]?[.,]?[0-9][0-9.,' \u202f]*([eE][-+]?[0-
 IDENTIFIER = re.compile(r"\b(id|no|nr|row|serial|code)\b|number|nummer|konto|contador|^$")
 LONG_ID = re.compile(r"\d{11,}")
 """Matches a number that is too long to be energy, such as a meter ID or a product code."""
+UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 MAX_KINDS = 8
 """A column with more different texts than this does not name directions."""
 OWN_FORM = re.compile(r"(.+)_(?:load|pv)_(?:[km]?wh|k?w)", re.IGNORECASE)
@@ -299,6 +300,9 @@ class Columns:
             if 1 < len(cells) <= MAX_KINDS and not PERSONAL.search(words):
                 self._roles.possible_kinds.append(self._labels[at])
             return Meaning(ColumnRole.IGNORE, remark="text")
+        is_row_id = words.endswith(" id") and not name.unit  # as in reading_id
+        if is_row_id or (cells and all(map(UUID.fullmatch, cells))):
+            return Meaning(ColumnRole.IGNORE, remark="an identifier")
         if not is_energy and cells and all(map(LONG_ID.fullmatch, cells)):
             return Meaning(ColumnRole.IGNORE, remark="an identifier")
         if (

@@ -195,7 +195,8 @@ def test_parquet_partitions_are_read(tmp_path, keys, capsys):
 def test_no_unused_column_makes_parquet_unreadable(tmp_path, capsys):
     whole = as_table(METERS)
     unused = {
-        "reading_id": pa.array([b"\xff" * 15 + bytes([row % 256]) for row in range(len(whole))], pa.uuid()),
+        "reading_id": pa.array(range(len(whole))),
+        "reading": pa.array([b"\x12" * 15 + bytes([row % 256]) for row in range(len(whole))], pa.uuid()),
         "signature": pa.array([b"\xff\xfe"] * len(whole)),
         "remark": pa.array(["x" * 5_000] * len(whole), pa.large_string()),
         "payload": pa.array(['{"a": 1}'] * len(whole), pa.json_()),
