@@ -150,7 +150,6 @@ class Reader:
     ) -> None:
         self._engine = engine
         self._is_open = is_open
-        self._closed_to_homes = closed_to_homes
         self._request: SignedTransaction | None = engine.identify_reader(signed) if signed else None
         if self._request is None:
             self._require_open()
@@ -158,7 +157,7 @@ class Reader:
         else:
             self.caller = callers.member(self._request.creator)
         self.home: Client | None = None
-        if closed_to_homes and is_home(client := self.member()):
+        if closed_to_homes and is_home(client := self.member()):  # `member` refuses a stranger
             self.home = client
         self._check_at_s = monotonic() + CHECK_AGAIN_S
 
@@ -184,5 +183,5 @@ class Reader:
             self._engine.require_member(self._request)
 
     def _require_open(self) -> None:
-        if self._closed_to_homes or not (self._is_open or self._engine.anybody_may_read()):
+        if not (self._is_open or self._engine.anybody_may_read()):
             raise ReaderUnknown

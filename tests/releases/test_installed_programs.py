@@ -3,7 +3,7 @@
 The ledger is today's, and has four members. If there are newer rules than the release knows, three members
 vote for them. The fourth, `west`, has not upgraded its market.
 The utility `town` has upgraded market and portal, but only one of its three agents at home is upgraded.
-The gateway is closed to homes.
+For the last release, the gateway is closed to homes.
 
 No step races a clock: the market's day would last 24 minutes, and the test moves it on when a step is done.
 """
@@ -35,6 +35,7 @@ from tests.market.at_home.harness import ROOT, pairing_code
 from tests.market.replay.days import JUNE, write_days
 from tests.market.service.by_hand import Hour
 from tests.releases.installations import (
+    LAST_RELEASE,
     RULES_OF_RELEASE,
     Installation,
     MarketServer,
@@ -211,7 +212,8 @@ def seen(request, exported, tmp_path_factory):
 
     with ExitStack() as stack:
         start = stack.enter_context
-        ledger = start(Server(new, f"ledger serve ledger --address {consortium.address} --closed-to-homes"))
+        closed = "--closed-to-homes" if release == LAST_RELEASE else ""
+        ledger = start(Server(new, f"ledger serve ledger --address {consortium.address} {closed}"))
         ledger.until_said("serving")
         make_markets(old, consortium.address)
         town = Town(folder / "town")
