@@ -18,8 +18,9 @@ from market.units import WH_PER_KWH, to_wh
 SAME_WH: Final = 10
 """Differences between two plans up to this energy are rounding."""
 
-SPARE_S, SPARE_UNTIL_S = 1_800, 7_200
-"""Under a peak charge: the time that a plan leaves free before the car is due, and until how long before."""
+NEAR_S: Final = 6 * 3_600
+NEAR_SPARE_S, FAR_SPARE_S = 900, 3_600
+"""Under a peak charge, the time that a plan leaves free before a car is due within `NEAR_S`, or later."""
 
 
 class CarPlanner(KindPlanner):
@@ -68,17 +69,18 @@ class CarPlanner(KindPlanner):
 
 
 def _finishing_early(charger: Charger, slot_s: int) -> Charger:
-    """Leave the last slots before the car is first due free, if it is still far off and has time enough.
+    """Leave the last slots before the car is first due free, if the others have room enough.
 
-    They take up what the car misses by giving way. A car that still lacks energy in its last minutes is
-    charged at full power by the guard, and that would set a new peak.
+    A car that still lacks energy in its last minutes is charged at full power by the guard, and that would
+    set a new peak. The time that is freed later takes up what the car has missed by giving way.
     """
     due = np.flatnonzero(charger.due_kwh)
-    if not due.size or (due[0] + 1) * slot_s <= SPARE_UNTIL_S:
+    if not due.size:
         return charger
     end = due[0] + 1
     most_kwh = charger.most_kwh.copy()
-    most_kwh[end - SPARE_S // slot_s : end] = 0.0
-    if most_kwh[:end].sum() < charger.due_kwh[due[0]]:
+    spare_s = NEAR_SPARE_S if end * slot_s <= NEAR_S else FAR_SPARE_S
+    most_kwh[max(end - spare_s // slot_s, 1) : end] = 0.0
+    if charger.stays[0] * charger.start_kwh + most_kwh[:end].sum() < charger.due_kwh[due[0]]:
         return charger
     return dataclasses.replace(charger, most_kwh=most_kwh)

@@ -35,7 +35,7 @@ def test_a_car_raises_a_low_peak_just_enough_for_the_cheap_hours():
 
 def test_a_car_that_needs_the_whole_night_is_ready_before_the_guard_charges_it_at_full_power():
     night = Night(HOME, peak_kw=2.5, kettles_s=KETTLES_S, periods=()).lived()
-    assert night.peak_w < 3_200
+    assert night.peak_w == pytest.approx(25_000 / 9 + BASE_W, rel=0.05)
     assert night.charged_kwh == FULL_KWH
 
 
@@ -72,7 +72,7 @@ def test_a_battery_that_charges_at_night_leaves_room_for_a_kettle():
     assert 1_000 < night.peak_w <= 2_500
 
 
-@pytest.mark.parametrize(("at_once", "hours", "peak_w"), [(True, 3, 11_000 + BASE_W), (False, 4, 7_500)])
+@pytest.mark.parametrize(("at_once", "hours", "peak_w"), [(True, 3, 11_000 + BASE_W), (False, 4, 7_030)])
 def test_a_wish_comes_before_the_peak(at_once, hours, peak_w):
     until_s = Night(HOME, peak_kw=4).ticks_s.start + hours * HOUR_S
     wish = CarWish(until_s=until_s, need_wh=25_000, at_once=at_once)
