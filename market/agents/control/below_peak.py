@@ -21,7 +21,7 @@ RAISE_BY_W: Final = 300.0
 """The smallest step by which early charging is raised, because many chargers have a budget of writes."""
 
 SHORTEST_PAUSE_S: Final = 300
-"""A charger at its minimum power pauses for at least about this time, to spare its relay and the car."""
+"""A charger at its minimum power that must pause does so this long before the slot ends, or earlier."""
 
 PAUSED_WH: Final = 50.0
 """A charger that rests has paused within this slot if it has taken more than this in it."""
@@ -84,7 +84,7 @@ def below_peak(
         # A car that gave way now might not get the write to speed up again.
         car = replace(car, early_w=0.0)
     elif car is not None:
-        car = _giving_way(car, planned, slot, before_w or 0.0)
+        car = _giving_way(car, planned.peak_w, slot, before_w or 0.0)
     # The battery keeps the margin by charging less, and discharges only for the peak itself.
     used_w = slot.others_w + (max(car.planned_w, car.early_w) if car else 0.0)
     rest_w = slot.rest_w(planned.peak_w)
@@ -92,15 +92,11 @@ def below_peak(
     return replace(targets, peak_w=peak_w, car=car)
 
 
-def _giving_way(car: CarTargets, planned: SlotTargets, slot: _Slot, before_w: float) -> CarTargets:
+def _giving_way(car: CarTargets, peak_w: float, slot: _Slot, before_w: float) -> CarTargets:
     """Return the car's targets with `early_w` as its power now, and `planned_w` at most that."""
     due_w = car.planned_w - car.can_wait_w
-    if slot.energy is not None and not car.least_w:
-        # Shortly before the car leaves, the guard may have charged it faster than planned.
-        due_ws = due_w * (planned.end_s - planned.start_s) - 3600 * slot.energy.drawn_wh[CAR]
-        due_w = max(min(due_w, due_ws / slot.left_s), 0.0)
-    # A plan that raises the peak has no slack, so the margin lies above its peak.
-    peak_w = planned.peak_w + (MARGIN_W if planned.peak_w > car.paid_peak_w else 0.0)
+    if peak_w > car.paid_peak_w:  # a plan that raises the peak has no slack, so the margin lies above it
+        peak_w += MARGIN_W
     car_w = max(_car_w(car, peak_w, slot, before_w), due_w)
     planned_w = min(car.planned_w, car_w)
     return replace(car, planned_w=planned_w, can_wait_w=max(planned_w - due_w, 0.0), early_w=car_w)
