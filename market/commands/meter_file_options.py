@@ -23,8 +23,8 @@ ClockOption = Annotated[
     Clock | None,
     typer.Option(
         rich_help_panel=PANEL,
-        help="What holds if times do not change in spring and autumn as their time zone does: they are local "
-        "times with a wrong offset, such as Z, or right as stated. Default: the command asks or warns.",
+        help="Meaning of times that do not change in spring and autumn as their time zone does: local times "
+        "with a wrong offset, such as Z, or right as stated. Default: the command asks or warns.",
     ),
 ]
 LabelOption = Annotated[

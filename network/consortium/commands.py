@@ -331,8 +331,9 @@ def status(
             "--wait",
             min=0,
             metavar="SECONDS",
-            help="Wait up to this long, such as 600, until the nodes in this folder run and agree, and all "
-            "validators sign. The exit code then tells only whether they do. Default: do not wait.",
+            help="Wait up to this many seconds, such as 600, until this folder's nodes run and agree, "
+            "and all validators sign. The exit code then tells only whether they do. "
+            "Default: do not wait.",
         ),
     ] = None,
 ) -> None:

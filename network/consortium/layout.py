@@ -104,9 +104,8 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     keep_blocks: int
     snapshot_every_blocks: int
     state_sync: StateSync | None = None
-    closed_to_homes: bool | msgspec.UnsetType = (
-        msgspec.UNSET
-    )  # left out, so that release 0.9.0 reads the file
+    # It is left out while unset, so that release 0.9.0 reads the file.
+    closed_to_homes: bool | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def name(self) -> str:

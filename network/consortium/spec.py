@@ -76,9 +76,8 @@ class Parameters(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     block_max_bytes: Annotated[int, Meta(ge=1 << 20, le=16 << 20)] = 4 << 20
     snapshot_every_blocks: Annotated[int, Meta(ge=0, le=1_000_000)] = 1_000
     keep_blocks: Annotated[int, Meta(ge=EVIDENCE_BLOCKS)] = 100_000
-    closed_to_homes: bool | msgspec.UnsetType = (
-        msgspec.UNSET
-    )  # left out, so that release 0.9.0 reads the file
+    # It is left out while unset, so that release 0.9.0 reads the file.
+    closed_to_homes: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class ClockSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -137,7 +137,9 @@ def by_post(
     folder: Folder,
     to: Annotated[
         Path | None,
-        typer.Option(help="Folder for a PDF of each batch that is not printed yet. Default: only list them."),
+        typer.Option(
+            help="Folder for a PDF of each batch that is not printed yet, such as post. Default: only list them."
+        ),
     ] = None,
     two_sided: Annotated[
         bool, typer.Option("--two-sided", help="Add blank pages, so that each document begins a new sheet.")
