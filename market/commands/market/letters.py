@@ -138,7 +138,8 @@ def by_post(
     to: Annotated[
         Path | None,
         typer.Option(
-            help="Folder for a PDF of each batch that is not printed yet, such as post. Default: only list them."
+            help="Folder for a PDF of each batch that is not printed yet, such as post. "
+            "Default: only list them."
         ),
     ] = None,
     two_sided: Annotated[
