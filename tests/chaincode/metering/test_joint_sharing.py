@@ -16,6 +16,7 @@ from chaincode.metering.billing import Billing, HomeEnergy, sums_of
 from chaincode.metering.errors import WindowClosed
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.joint_debts import JointEntries, JointMonth
+from chaincode.metering.joint_records import CharterMember
 from chaincode.metering.joint_sharing import JointTerms
 from chaincode.metering.matching import KEPT_S, OFFER_WITHIN_S
 from chaincode.metering.records import GainCap, Part, RoundSums, Rule, StateSums, Sums
@@ -338,3 +339,18 @@ def test_an_offer_is_kept_for_60_days_after_both_its_match_and_its_period_have_c
     assert valley.match("north") is not None
     valley.pass_s(1)
     assert valley.match("north") is None
+
+
+@pytest.mark.parametrize(("north_wh", "east_wh"), [(300, 10**6), (10**6, 300)])
+def test_the_limit_of_either_member_bounds_the_match(north_wh, east_wh):
+    members = [
+        CharterMember(organisation="east", most_wh=east_wh),
+        CharterMember(organisation="north", most_wh=north_wh),
+    ]
+    valley = Valley("north", "east")
+    valley.sign(charter_of("north", "east", members=members))
+    valley.open_day("north", [NORTH])
+    valley.open_day("east", [EAST])
+    valley.advance_to(valley.periods["north"].end_s)
+    matched(valley, north=SUNNY, east=SHADED)
+    assert list(valley.match("north").flows[0].matched_wh) == [300]

@@ -1,6 +1,7 @@
 import pytest
 from msgspec.structs import replace
 
+from chaincode.accounts import transfers
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Amount, Party
 from chaincode.api import Forbidden, Int64Array, InvalidArgument, NotFound, Page
@@ -413,3 +414,13 @@ def test_while_a_reading_is_awaited_an_estimate_refunds_only_what_the_home_has_p
     ctx = world.context()
     firm_trades.record(ctx, owed.party_id, period.starts(), trades_wh=[7, -3], paid_nano=[70, -30])
     assert settlement._payable_nano(ctx, owed) == payable_nano
+
+
+def test_the_refund_of_a_purchase_is_not_held_like_the_earnings_of_a_sale(world):
+    period = world.open_period(slots=2, gain_cap=GainCap())
+    world.deliver(period)
+    owed = replace(world.bill_for(world.homes[0], [0, 0]), amount_nano=-70)
+    ctx = world.context()
+    firm_trades.record(ctx, owed.party_id, period.starts(), trades_wh=[7, -3], paid_nano=[70, -30])
+    assert settlement._pay_due(ctx, owed).paid_nano == -70
+    assert transfers.load_account(ctx, owed.party_id).held_nano == 0

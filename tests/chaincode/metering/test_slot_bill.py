@@ -3,14 +3,15 @@
 import numpy as np
 import pytest
 
+from chaincode.api import Int64Array
 from chaincode.metering.billing import costs
-from chaincode.metering.by_meter import HomeSlot, Shortage, flowed_nano_kwh
+from chaincode.metering.by_meter import HomeSlot, Shortage, flowed_nano_kwh, sum_up_agreed
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.prices import Prices
-from chaincode.metering.records import GainCap, Rule
+from chaincode.metering.records import AcrossSums, GainCap, Rule
 from chaincode.metering.sharing import NANO_KWH_PER_WH, share_terms, sum_up
 from chaincode.metering.slot_bill import SlotTerms, itemise
-from chaincode.metering.stand_ins import Pools, PoolTerms, floor_nano
+from chaincode.metering.stand_ins import Pools, PoolTerms, floor_nano, position_of
 from market.billing.bills.exact_array import ExactArray
 
 PRICE = Prices(shortfall=30, surplus=10, inside=20, fee=0)
@@ -32,7 +33,12 @@ def test_under_a_cap_only_the_delivered_part_of_a_firm_trade_gains_the_spread():
 
 @pytest.mark.parametrize(
     ("firm_wh", "private_wh", "margin", "gain_nano"),
-    [(30, 20, 50, 30 * 70 + 20 * 30), (80, 80, 50, 80 * 70 + 20 * 30), (80, 80, 0, 80 * 30 + 20 * 20)],
+    [
+        (30, 20, 0, 30 * 20 + 20 * 30),
+        (30, 20, 50, 30 * 70 + 20 * 30),
+        (80, 80, 50, 80 * 70 + 20 * 30),
+        (80, 80, 0, 80 * 30 + 20 * 20),
+    ],
 )
 def test_under_a_cap_each_of_100_metered_wh_counts_once_for_the_trade_with_the_higher_limit(
     firm_wh, private_wh, margin, gain_nano
@@ -92,3 +98,40 @@ def test_in_an_array_of_slots_one_without_a_shortage_delivers_all_that_was_kept(
     unmatched_wh, kept_wh = ExactArray(np.array([40, 0])), ExactArray(np.array([100, 0]))
     flowed = flowed_nano_kwh(ExactArray(np.array([100, 100])), Shortage(unmatched_wh, kept_wh, unmatched_wh))
     assert flowed.to_numpy().tolist() == [60, 100]
+
+
+@pytest.mark.parametrize(("deviation_wh", "cost_nano"), [(50, 20 * 20 + 30 * 40), (-50, -20 * 20 - 30 * 5)])
+def test_under_rules_1_shared_energy_earns_no_rebate_on_the_part_of_a_trade_that_was_not_kept(
+    deviation_wh, cost_nano
+):
+    trade = Trade(-30, -30 * 40) if deviation_wh > 0 else Trade(30, 30 * 5)
+    assert costs([deviation_wh], [trade], [deviation_wh * NANO_KWH_PER_WH], [PRICE]) == [cost_nano]
+
+
+@pytest.mark.parametrize(
+    ("metered_wh", "private"), [(100, Trade(100, 100 * 20)), (0, Trade(-100, -100 * 20))]
+)
+def test_a_cap_leaves_the_reversal_of_an_ordinary_private_trade_alone(metered_wh, private):
+    home = HomeSlot(metered_wh, private=private)
+    terms = PLAIN._replace(short=Shortage(unmatched_wh=100, kept_wh=100, missed_wh=100))
+    assert itemise(home, terms, GainCap()) == itemise(home, terms)
+
+
+@pytest.mark.parametrize(("price", "margin_nano_per_kwh"), [(90, 20_000), (5, 0)])
+def test_a_sellers_margin_lies_between_zero_and_the_spread(price, margin_nano_per_kwh):
+    assert position_of(-100, Trade(-100, -100 * price), PRICE).margin == margin_nano_per_kwh
+
+
+@pytest.mark.parametrize(
+    ("metered_wh", "sold_wh", "by_partners_wh", "missed_wh"),
+    [((80, -30), 100, 0, 70), ((100, 0), 200, -40, 200)],
+)
+def test_a_shortage_of_sales_counts_only_the_sales_that_were_missed(
+    metered_wh, sold_wh, by_partners_wh, missed_wh
+):
+    """One home has bought 100 Wh. What buyers have missed, here or at other utilities, is no missed sale."""
+    across = AcrossSums(
+        agreed_wh=Int64Array([0]), missed_wh=Int64Array([0]), let_down_wh=Int64Array([by_partners_wh])
+    )
+    agreed = sum_up_agreed([[wh] for wh in metered_wh], [[100], [-sold_wh]], across)
+    assert list(agreed.missed_wh) == [missed_wh]

@@ -3,7 +3,8 @@
 import pytest
 
 from market.billing.bank.account import unbacked_cents
-from market.billing.bank.journal import Received, WriteOff
+from market.billing.bank.journal import Movement, MovementSource, Received, WriteOff
+from market.billing.bank.matching import share_out
 from market.billing.bank.set_off import set_off
 from tests.market.billing.bank.claims import ANN, DAY, book_by_hand, claim_of
 
@@ -78,3 +79,16 @@ def test_a_write_off_covers_no_more_than_the_clerk_has_entered_and_than_is_open(
     claim = claim_of(100, moved_cents=paid_cents, waived=[(DAY, write_off)])
     set_off([[claim]], across_until=None)
     assert claim.written_off_cents == cents
+
+
+@pytest.mark.parametrize(("cents", "shares"), [(100, {1: 100}), (400, {1: 300, 2: 100})])
+def test_a_payment_for_two_invoices_fills_the_first_one_first(cents, shares):
+    movement = Movement(source=MovementSource.STATEMENT, day=DAY, cents=cents)
+    assert share_out(movement, [claim_of(300), claim_of(300, number=2)]).shares == shares
+
+
+@pytest.mark.parametrize(("credit_cents", "set_off_cents"), [(-70, [50, 20, -70]), (-500, [50, 50, -100])])
+def test_a_credit_pays_the_oldest_debts_as_far_as_it_reaches(credit_cents, set_off_cents):
+    claims = [claim_of(50), claim_of(50, number=2), claim_of(credit_cents, number=3)]
+    set_off([[claim] for claim in claims], across_until=None)
+    assert [claim.set_off_cents for claim in claims] == set_off_cents

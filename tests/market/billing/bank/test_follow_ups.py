@@ -146,12 +146,15 @@ async def test_a_refund_that_is_not_due_yet_is_not_a_negative_number_of_days_lat
     assert refund.days == 0
 
 
-async def test_a_debit_that_the_bank_rejects_early_is_not_repeated_before_the_invoice_is_due(office, sample):
-    issue(office.folder, sample, 6, "ann", 500, 0, due_on=date(2026, 4, 30))
+@pytest.mark.parametrize(("due_on", "day"), [(date(2026, 4, 30), 30), (date(2026, 3, 31), 8)])
+async def test_a_debit_that_is_rejected_early_is_repeated_after_its_due_date_and_a_new_notice(
+    office, sample, due_on, day
+):
+    issue(office.folder, sample, 6, "ann", 500, 0, due_on=due_on)
     await write_bank_files(office.folder, office.client)
     await office.book(returned(500, ref="invoice-6"))
     await order(office, 6)
-    assert office.order("invoice-6-2").day == date(2026, 4, 30)
+    assert office.order("invoice-6-2").day == date(2026, 4, day)
 
 
 @pytest.fixture
@@ -177,3 +180,14 @@ async def test_a_debit_for_a_credit_that_was_overpaid_takes_no_earnings_off_the_
     await order(credited, 6)
     assert credited.order("invoice-6-2").cents == 300
     assert credited.balance("sun") == 2_000
+
+
+async def test_the_refund_of_an_overpaid_invoice_takes_no_earnings_off_the_ledger(office, sample):
+    office.bill("sun", -100)
+    issue(office.folder, sample, 6, "sun", 130, -100, customer=replace(CUSTOMERS["sun"], mandate=None))
+    await write_bank_files(office.folder, office.client)
+    [incoming] = (await office.book(transfer(200, "Too much"))).lines
+    await office.desk().assign(incoming.movement_id, [6], book=True)
+    restored = Office(office.town, office.records)
+    assert (await order(restored, 6, is_debit=False, anyway=True)).cents == -70
+    assert restored.balance("sun") == 2_000

@@ -226,3 +226,11 @@ def test_a_reissue_of_an_invoice_that_is_being_collected_leaves_the_other_open_a
     balance = invoice_balances._for_document(shared, claim_of(0, number=2), original)
     assert balance.earlier_open_cents == 500
     assert balance.credit_cents == 0
+
+
+async def test_an_unpaid_invoice_without_a_debit_is_neither_a_credit_nor_collected_twice(office):
+    books = Receivables(office.folder)
+    balance = invoice_balances._account_balance(books, books.account_of("tom"), first_new=6)
+    assert balance.earlier_open_cents == 5_200
+    assert balance.after_debit_cents == 0
+    assert balance.credit_cents == 0

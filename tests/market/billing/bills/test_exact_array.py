@@ -72,7 +72,13 @@ def test_a_rule_cannot_branch_on_an_array():
 @pytest.mark.parametrize(("bound", "large"), [(lesser, -(2**61)), (greater, 2**61)])
 def test_a_bound_by_a_large_number_does_not_let_a_later_product_wrap_around(bound, large):
     assert elements(bound(exact([1]), large) * 16, 1) == [16 * large]
+    assert elements(bound(exact([large]), 1) * 16, 1) == [16 * large]
 
 
 def test_the_total_of_no_homes_is_zero():
     assert total([exact([])]) == 0
+
+
+@pytest.mark.parametrize(("condition", "choices"), [(1, (2**61, 1)), (0, (1, 2**61))])
+def test_a_choice_of_a_large_number_does_not_let_a_later_product_wrap_around(condition, choices):
+    assert elements(choose(exact([condition]), *choices) * 16, 1) == [2**65]
