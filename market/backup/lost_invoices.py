@@ -22,8 +22,10 @@ from market.billing.bank.waiting import WAITING, doubt_waiting, read_waiting
 from market.billing.invoicing import numbering
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.meter_weights import read_weights, write_weights
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import BANK, ISSUED, Gap
+from market.billing.invoicing.terms import TERMS, read_terms, write_terms
 from market.billing.letters.outbox import MAIL, doubt_unsent
 from market.billing.letters.reminders import REMINDERS
 from market.local_time import local_time
@@ -45,7 +47,8 @@ class Resumed(NamedTuple):
     from the records. `credits_cents` are the credits in the customers' accounts, by the accounts' homes,
     which lost invoices may already have set off. `decided_homes` have a late correction that a clerk decided
     on lost readings or moves, and `lacks_decisions` tells that no copy has brought such decisions.
-    `ended_requests` asked for credits that may have been approved since the backup.
+    `ended_requests` asked for credits that may have been approved since the backup. `unknown_meters` have
+    weights in the copy, but are missing from the backup.
     """
 
     next_number: int
@@ -61,6 +64,7 @@ class Resumed(NamedTuple):
     decided_homes: tuple[str, ...] = ()
     lacks_decisions: bool = False
     ended_requests: tuple[int, ...] = ()
+    unknown_meters: tuple[str, ...] = ()
 
 
 def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
@@ -121,6 +125,12 @@ def resume(
         )
     unknown = {each.home for each in of_lost_homes(town, found, homes)}
     earnings_cents = _earnings_cents(folder, found) if last_invoice > known else {}
+    unknown_meters = []
+    if copy is not None and found:  # a copy without new invoices may be older than the backup
+        # An erased home has left its key folder, and its name is never used again.
+        erased = {each.name for each in town.keys.iterdir()} - homes
+        named = (homes - entered) | erased | {each.home for each in found}
+        unknown_meters = _take_terms_and_weights(town, copy, named)
     with closing(town.records()) as records:  # before the merge, after which no invoice counts as new
         decided_homes = late_decisions.restore_decisions(town, records, decisions, found)
         ended_requests = end_credit_requests(records, found, has_lost=last_invoice > known)
@@ -167,7 +177,24 @@ def resume(
         decided_homes=tuple(decided_homes),
         lacks_decisions=copy is None or not late_decisions.has_decisions(copy),
         ended_requests=tuple(ended_requests),
+        unknown_meters=tuple(unknown_meters),
     )
+
+
+def _take_terms_and_weights(town: Town, copy: Path, homes: set[str]) -> list[str]:
+    """Store the terms and weights by which a copy's invoices were written; return the meters left out.
+
+    Without the weights, a run would invoice a meter for which the members have already paid. Only the entries
+    of `homes` are taken, because any other name may be given to another customer.
+    """
+    period = town.settings.day.invoice_period
+    terms = read_terms(copy, period).homes
+    weights = read_weights(copy)
+    if (copy / TERMS).exists():
+        write_terms(town.invoices, {home: each for home, each in terms.items() if home in homes})
+    if weights:
+        write_weights(town.invoices, [each for each in weights if each.meter in homes])
+    return sorted({each.meter for each in weights} - homes)
 
 
 def _credits_cents(folder: Path) -> dict[str, int]:

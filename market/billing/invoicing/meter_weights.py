@@ -51,9 +51,14 @@ def read_weights(folder: Path) -> list[MeterWeights]:
 def add_weights(folder: Path, new: MeterWeights) -> None:
     """Store an entry in place of the meter's later ones; the caller holds the lock `writing`."""
     kept = [each for each in read_weights(folder) if each.meter != new.meter or each.since < new.since]
+    write_weights(folder, [*kept, new])
+
+
+def write_weights(folder: Path, entries: Sequence[MeterWeights]) -> None:
+    """Store the entries of all meters durably."""
     state_format(folder)
-    entries = sorted([*kept, new], key=lambda each: (each.since, each.meter))
-    inventory.write(folder / METER_WEIGHTS, encode(_Stored(entries=entries)), mode=files.PRIVATE)
+    in_order = sorted(entries, key=lambda each: (each.since, each.meter))
+    inventory.write(folder / METER_WEIGHTS, encode(_Stored(entries=in_order)), mode=files.PRIVATE)
 
 
 def weights_in(entries: Sequence[MeterWeights], month: date) -> dict[str, Weights]:

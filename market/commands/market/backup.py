@@ -348,6 +348,9 @@ def _resumed(resumed: "Resumed") -> Iterator[str]:
     if resumed.ended_requests:
         numbers = _all(resumed.ended_requests)
         yield f"requests for credits that may have been granted are rejected; ask again if not: {numbers}"
+    if resumed.unknown_meters:
+        meters = _all(resumed.unknown_meters)
+        yield f"the backup lacks meters that members pay for; enter them and their weights again: {meters}"
     if resumed.unknown_homes:
         homes = _all(resumed.unknown_homes)
         yield f"enter again, with their moves, the homes that the copy has and the backup lacks: {homes}"

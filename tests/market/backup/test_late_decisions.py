@@ -15,8 +15,9 @@ from msgspec.structs import replace
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.meter_weights import MeterWeights, add_weights
+from market.billing.invoicing.meter_weights import MeterWeights, add_weights, read_weights
 from market.billing.invoicing.numbering import InvoicesHeld, last_number
+from market.billing.invoicing.terms import HomeTerms, read_terms, write_terms
 from market.office.approval_requests.actions import Credit
 from market.office.approval_requests.previews import Preview
 from market.office.approval_requests.store import store_request, waiting_requests
@@ -195,9 +196,12 @@ async def test_a_settled_move_is_billed_to_neither_tenant(machines):
         assert await clerk.waiting() == {}
 
 
+def paid_by_ann(meter):
+    return MeterWeights(meter=meter, since=JUNE, weights={"ann": Decimal(1)}, entered_on=AUGUST)
+
+
 async def test_the_payer_of_a_common_meter_waits_for_that_meters_readings(machines):
-    weights = MeterWeights(meter="bob", since=JUNE, weights={"ann": Decimal(1)}, entered_on=AUGUST)
-    add_weights(machines.old.invoices, weights)
+    add_weights(machines.old.invoices, paid_by_ann("bob"))
     async with working(machines.old) as clerk:
         await clerk.invoice()
     machines.back_up()
@@ -211,6 +215,31 @@ async def test_the_payer_of_a_common_meter_waits_for_that_meters_readings(machin
         clerk.hand_in(FIRST, AT2=11_000)
         assert await clerk.invoice() == {}
         assert await clerk.waiting() == {}
+
+
+async def test_weights_and_terms_come_back_with_the_invoices_that_were_written_by_them(machines):
+    yearly = HomeTerms(period="year", instalment_cents=5_000, instalments_from=AUGUST.replace(day=1))
+    add_weights(machines.old.invoices, paid_by_ann("bob"))
+    async with working(machines.old) as clerk:
+        assert (await clerk.invoice()).keys() == {"ann"}
+    add_weights(machines.old.invoices, paid_by_ann("newcomer"))
+    write_terms(machines.old.invoices, {"sun": yearly, "newcomer": yearly})
+    resumed = machines.recover()
+    async with working(machines.new) as clerk:
+        assert await clerk.invoice() == {}
+    assert resumed.unknown_meters == ("newcomer",)
+    assert read_weights(machines.new.invoices) == [paid_by_ann("bob")]
+    assert read_terms(machines.new.invoices, "month").homes == {"sun": yearly}
+
+
+def test_a_copy_without_new_invoices_takes_no_terms_back(machines):
+    write_terms(machines.old.invoices, {"ann": HomeTerms(period="quarter")})
+    older = shutil.copytree(machines.old.invoices, machines.folder / "older")
+    write_terms(machines.old.invoices, {"ann": HomeTerms(period="year")})
+    machines.back_up()
+    machines.restore()
+    resume(machines.new, last_number(older), copy=older)
+    assert read_terms(machines.new.invoices, "month").period_of("ann") == "year"
 
 
 async def test_an_erased_home_gets_no_correction_back(machines):
