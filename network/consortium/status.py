@@ -79,6 +79,8 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
     def obstacle(self) -> str:
         """Say why no further node should be stopped now; empty if all nodes here keep up, and all sign."""
         for node in self.nodes:
+            if node.state == "failed":
+                return f"{node.node} has failed"
             if node.state != "running":
                 lacking = f", {node.behind_blocks} blocks behind" if node.behind_blocks else ""
                 return f"{node.node} is {node.state}{lacking}"
