@@ -1,6 +1,7 @@
 import subprocess
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,13 @@ def until(network, holds):
         assert time.monotonic() < deadline, found.alarms or found
         time.sleep(0.2)
     return found
+
+
+def metrics_of(node):
+    """Return the text that a node serves to Prometheus."""
+    with closing(HTTPConnection("127.0.0.1", node.settings().ports.metrics)) as server:
+        server.request("GET", "/metrics")
+        return server.getresponse().read().decode()
 
 
 def group_of(mark):

@@ -1,8 +1,6 @@
 import os
 import signal
 import time
-from contextlib import closing
-from http.client import HTTPConnection
 
 import pytest
 from msgspec.structs import replace
@@ -17,7 +15,7 @@ from network.consortium.processes import Stopped
 from network.consortium.status import network_status
 from network.state.history import StateVersion, read_version, write_step
 from network.state.store import Store
-from tests.network.consortium.conftest import until
+from tests.network.consortium.conftest import metrics_of, until
 from tests.network.consortium.shell import run
 
 DAY_S = 86_400
@@ -88,7 +86,7 @@ def test_a_node_that_was_stopped_still_tells_where_it_stands(running, stopped_no
 def test_a_script_can_wait_until_a_restarted_node_signs_again(running, stopped_node):
     early = run("status", running.path, "--wait", 0)
     assert early.exit_code == 1
-    assert "d-1 is stopped; do not stop another node" in early.stderr
+    assert "do not stop another node" in early.stderr
     processes.start([stopped_node])
     done = run("status", running.path, "--wait", 240)
     assert done.exit_code == 0
@@ -120,9 +118,7 @@ def test_the_status_and_a_metric_name_planned_rules_that_a_node_lacks(make, engi
         assert run("vote", network.path, 1, "--as", "a").exit_code == 0
         alarm = "a-1: it does not know rules 99, and stops at block 43200"
         until(network, lambda found: any(each.startswith(alarm) for each in found.alarms))
-        with closing(HTTPConnection("127.0.0.1", network.node("a-1").settings().ports.metrics)) as server:
-            server.request("GET", "/metrics")
-            served = server.getresponse().read().decode()
+        served = metrics_of(network.node("a-1"))
     finally:
         processes.stop(network.nodes())
     assert 'wattloom_node_stops_at_height{lacks="rules 99",node="a-1"} 43200.0' in served

@@ -176,9 +176,8 @@ async def test_a_worker_that_the_scheduler_cannot_reach_is_named_and_the_other_o
         healthy = cluster.start("worker")
         try:
             executor.start(CollectorRegistry())
-            await until(check_says(tasks, f"the worker {unreachable} cannot be reached"))
-            await until(lambda: not check_says(tasks, "is not used")())
-            assert check_says(tasks, f"the worker {unreachable} cannot be reached")()
+            fault = f"the worker {unreachable} cannot be reached"  # no "is not used" precedes it
+            await until(lambda: any(check.sentence.startswith(fault) for check in tasks.checks()))
             assert await executor.run("session", os.getpgrp) == healthy.pid
         finally:
             await executor.close()
