@@ -107,6 +107,10 @@ def _export_remedy(summary: Summary, customers: CustomerList | None, unlisted: S
 
 def _unmatched(customers: CustomerList, summary: Summary) -> DataError:
     listed = next(iter(customers.homes), "none")
+    if len(customers.homes) == 1 and summary.meters:
+        remedy = "choose another area too" if customers.homes_in_other_areas else "list all homes"
+        problem = f"only the home {listed} is to be assessed, but a market needs at least two"
+        return DataError(file=customers.file, problem=problem, remedy=remedy)
     problem = (
         f"fewer than two of its homes have readings: it has IDs such as {listed}, "
         f"and the meter files have IDs such as {min(summary.unlisted or summary.meters)}"

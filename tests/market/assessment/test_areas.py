@@ -197,6 +197,11 @@ def test_a_column_of_areas_must_exist_once(tmp_path, header):
         read_customers(write(tmp_path / "list.csv", header, "A,1,2"), "trafo")
 
 
+def test_a_single_chosen_home_is_refused_as_too_few(tmp_path):
+    with pytest.raises(DataError, match="a market needs at least two; choose another area too"):
+        assess_town(tmp_path, areas="transformer", only_areas=["Farm"])
+
+
 def test_an_unknown_area_is_refused_with_the_closest_name(tmp_path):
     with pytest.raises(DataError, match=r"has no area Vally; .*such as Valley"):
         assess_town(tmp_path, areas="transformer", only_areas=["Vally"])
