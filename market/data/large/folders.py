@@ -1,5 +1,6 @@
 """List the meter files of folders, so that they are read as the members of one zip file would be."""
 
+import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -18,23 +19,34 @@ def list_files(paths: Sequence[Path], *, but: Collection[Path] = ()) -> Files:
     """
     unwanted = {file.resolve() for file in but}
     found: dict[Path, tuple[Path, str]] = {}
-    for path in paths:
+    for path, name in zip(paths, _names(paths), strict=True):
         with reading(path):
             path.stat()
             if not path.is_dir():
-                found.setdefault(path.resolve(), (path, path.name))
+                found.setdefault(path.resolve(), (path, name.as_posix()))
                 continue
             files = [file for file in _files_below(path) if file.resolve() not in unwanted]
         if not files:
             raise DataError(file=path, problem="holds no meter file", remedy="check the path")
-        own_name = Path(path.resolve().name if len(paths) > 1 else "")
+        own_name = name if len(paths) > 1 else Path()
         for file in files:
             found.setdefault(file.resolve(), (file, (own_name / file.relative_to(path)).as_posix()))
     if len(found) == 1 and not paths[0].is_dir():
         return {paths[0]: None}
     pairs = paired([name for _, name in found.values()])
-    folder = (paths[0] if len(paths) == 1 else paths[0].parent).resolve().name
+    folder = (paths[0] if len(paths) == 1 else min(paths).parent).resolve().name
     return {file: Member(name, name in pairs, folder) for file, name in sorted(found.values())}
+
+
+def _names(paths: Sequence[Path]) -> list[Path]:
+    """Return each path's last part. Keep the folders too if they tell the paths apart, as in `*/*.csv`."""
+    whole = [path.resolve() if path.is_dir() else path.parent.resolve() / path.name for path in paths]
+    is_repeated = len({path.name for path in whole}) < len(set(whole))
+    is_needed = is_repeated or any("=" in path.parent.name for path in whole)
+    if not is_needed or len({path.anchor for path in whole}) > 1:
+        return [Path(path.name) for path in whole]
+    common = os.path.commonpath([path.parent for path in whole])
+    return [path.relative_to(common) for path in whole]
 
 
 def _files_below(folder: Path) -> Iterator[Path]:

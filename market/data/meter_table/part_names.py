@@ -30,6 +30,8 @@ ENDINGS = re.compile(r"(\.[A-Za-z]{2,4})+$")
 PERIOD = re.compile(r"((19|20)\d\d([-_ ]?\d\d){0,2}[-_ ]*)*")
 MONTH = re.compile(r"(?<![^-_ ])20[1-4]\d[-_](0[1-9]|1[0-2])([-_][0-3]\d)?(?![^-_ ])")
 """Matches a month or a day within a name, such as `2025-04`."""
+DATES_AFTER_NUMBER = re.compile(r"(?<=\d)([-_ ]20[1-4]\d(0[1-9]|1[0-2])([0-3]\d)?)+$")
+"""Matches months or days without hyphens after a meter's number. Elsewhere, `202504` may be that number."""
 TIME_KEY = re.compile(r"\b(year|quarter|month|week|day|date|dt|hour|jahr|monat|tag|datum)\b")
 """Matches the key of a partition, such as the folder `year=2025`, that divides a table by time."""
 NUMBERED_PART = re.compile(r"(part|data)[-_.]\d.*|[0-9a-f-]{32,}.*|\d+_\d+")
@@ -115,7 +117,7 @@ def _home_in(path: str) -> str:
     # A year alone may be a meter's number, unless a folder has the whole meter ID.
     if any(len(read_name(home).meter_id) >= FULL_METER_ID for home in homes):
         homes = [home for home in homes if not PERIOD.fullmatch(home)] or homes
-    without_months = (MONTH.sub("", home).strip("-_ ") for home in homes)
+    without_months = (MONTH.sub("", DATES_AFTER_NUMBER.sub("", home)).strip("-_ ") for home in homes)
     return next(filter(None, chain(without_months, homes)), "")
 
 

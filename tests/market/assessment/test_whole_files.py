@@ -14,7 +14,9 @@ from market.commands.readings import check
 from market.data.columns import Clock
 from market.data.curves import recording
 from market.data.large import parsing
+from market.data.large.folders import list_files
 from market.data.meter_table import table_rows
+from market.data.meter_table.part_names import read_part_name
 from market.data.tables import table
 from market.data.tables.table import DataError, Unclear
 from tests.market.assessment.support import (
@@ -161,7 +163,27 @@ def test_a_folder_is_read_as_a_zip_file_is(tmp_path, pattern, capsys):
     assert list(report["days_by_home"]) == list(METERS)
     assert assessed(tmp_path, archive)["cases"] == report["cases"]
     assert assessed(tmp_path, *(tmp_path / "in").iterdir())["cases"] == report["cases"]
+    assert assessed(tmp_path, *(tmp_path / "in").rglob("*.csv"))["cases"] == report["cases"]
     assert checked(tmp_path / "in", capsys)["homes"] == checked(archive, capsys)["homes"]
+
+
+def test_files_with_different_names_keep_their_partitions(tmp_path):
+    files = [write(tmp_path / f"meter={number}" / f"part-{number}.csv", HEADER) for number in (1, 2)]
+    paths = [member.path for member in list_files(files).values()]
+    assert paths == ["meter=1/part-1.csv", "meter=2/part-2.csv"]
+
+
+@pytest.mark.parametrize(
+    ("path", "meter"),
+    [
+        ("70001_202503.csv", "70001"),
+        ("70001_20250301-20250331.csv", "70001"),
+        ("house_202503.csv", "house_202503"),
+        ("202503.csv", "202503"),
+    ],
+)
+def test_a_month_without_a_hyphen_is_no_part_of_a_meters_number(path, meter):
+    assert read_part_name(path, "", beside_use=False).home == meter
 
 
 def test_the_names_of_a_folders_files_give_their_directions(tmp_path):
