@@ -18,13 +18,16 @@ from market.at_home.page.app import unguarded_page
 from market.at_home.run import HomeProcess
 from market.at_home.settings import HomeError
 from market.at_home.status import in_words, status_of
+from market.tariffs.invoice_share import InvoiceShare
 from market.town.clock import ReplayClock
 from market.town.folder import Town
 from network.client import ProofRefused
 from network.proofs import Handover, Lineage
 from tests.market.at_home.checks.rig import DAYS, closed_to_homes, running
 from tests.market.moving import successor_of, with_gateways
-from tests.market.service.town import OPENS, bill_of, make_town, start_s
+from tests.market.service.duties.priced_days import spot
+from tests.market.service.duties.spot_market import publish
+from tests.market.service.town import OPENS, bill_of, make_town, morning_after, start_s
 from wattloom import cli
 
 FIRST, SECOND, THIRD = DAYS[:3]
@@ -385,3 +388,29 @@ async def test_a_fault_reaches_the_agents_status_its_page_and_its_mqtt_figures(r
         assert fault in process._status().faults
         assert process._figures(BILLED_S).bill_faults == (fault,)
         assert "Wrong or missing" in unguarded_page(process._source()).test_client().get("/today").text
+
+
+async def test_spot_prices_that_come_after_the_bill_and_an_estimated_day_raise_no_alarm(tmp_path):
+    town = make_town(tmp_path / "town")
+    (town.path / "tariff.yaml").write_text(spot())
+    publish(town, FIRST)
+    async with running(town, ReplayClock(start_s(OPENS) + 3_600)) as rig:
+        await rig.bill(FIRST)
+        await rig.bill(SECOND)  # at the fallback price
+        publish(town, *DAYS[:5])
+        for day in DAYS[2:7]:  # without readings
+            await morning_after(rig.market, day)
+        await rig.keeper.caught_up()
+        await rig.pair("ann", tmp_path / "ann")
+        report = await rig.report(tmp_path / "ann")
+        statements = rig.portal.records.statements(0, 2**40, home="ann")
+    assert any(statement.estimated for statement in statements)
+    assert list(report.days.values()) == [Outcome.CHECKED] * len(statements)
+    assert report.faults == []
+
+
+async def test_the_portal_leaves_out_an_invoices_share_that_the_ledger_cannot_prove(rig, ann, monkeypatch):
+    # as for a day that the home has lost by a move
+    monkeypatch.setattr("market.portal.home.agent_api.share_of", lambda *_: InvoiceShare.summed([]))
+    assert (await rig.report(ann)).days == ALL_CHECKED
+    assert [day["on_invoice"] for day in (await rig.answer(ann))["days"]] == [None, None]
