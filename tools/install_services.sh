@@ -15,6 +15,7 @@ declare -A package_of=(
   [systemd-analyze]=systemd
   [ip]=iproute2
   [pdftotext]=poppler-utils
+  [qemu-aarch64-static]=qemu-user-static
 )
 declare -A package_of_font=(
   [NotoSansThai-Regular.ttf]=fonts-noto-core

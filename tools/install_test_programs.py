@@ -8,6 +8,7 @@ from pathlib import Path
 
 SCRIPTS = (
     "install_services.sh",
+    "install_arm_python.sh",
     "install_home_assistant.sh",
     "install_oidc_provider.sh",
     "install_openadr_server.sh",
