@@ -9,6 +9,7 @@ from typing import Final
 from market.billing.bank.arrears import STATEMENT_DAYS, find_arrears, is_unanswered
 from market.billing.bank.open_books import open_books
 from market.billing.bank.posting import COUNTED
+from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK, ISSUED
 from market.service.health.moment import CheckMoment, some_of
 from wattloom.health import Check, CheckDefinition, Part
@@ -28,7 +29,9 @@ def check_bank(moment: CheckMoment) -> Iterator[Check]:
         parts = (folder / name for name in (BANK, ISSUED, COUNTED))
         changed_ns = tuple(each.stat().st_mtime_ns for each in parts if each.exists())
         probe = partial(_statements, folder, moment.today, changed_ns)
-        yield moment.cache.get("statements", (moment.today, changed_ns), partial(STATEMENTS.run, probe))
+        # New invoices are not overdue, so a large run need not have the books read again and again.
+        inputs = moment.today, stamp_of(folder / BANK), stamp_of(folder / COUNTED)
+        yield moment.cache.get("statements", inputs, partial(STATEMENTS.run, probe))
 
 
 @lru_cache(maxsize=1)

@@ -2,6 +2,7 @@
 
 import io
 import json
+import os
 import re
 from contextlib import ExitStack
 from datetime import date
@@ -20,8 +21,10 @@ from market.office.documents import by_post
 from market.office.invoice_runs.report import Document, RunReport, keep_run
 from market.portal.people.accounts import Role
 from tests.market.billing.bank.office import CUSTOMERS
+from tests.market.billing.bank.statements import transfer
 from tests.market.portal.bank_office import (
     COLLECTED,
+    NOW_S,
     RETURNED,
     confirmed,
     open_office,
@@ -158,8 +161,20 @@ def test_the_overview_shows_how_far_an_invoice_run_is(office):
     report = RunReport(today=JUNE, through=date(2024, 5, 1), invoices=planned, is_finished=False)
     keep_run(office.town, report)
     assert "3 of 10 invoices are written." in text_of(office.staff.get("/console"))
+    for name in ("last-run.json", "issued"):
+        os.utime(office.town.invoices / name, (0, 0))
+    assert "An invoice run has stopped" in office.staff.get("/console").text
     keep_run(office.town, replace(report, is_finished=True))
     assert office.staff.get("/console.json").json["invoice_run"] is None
+
+
+def test_the_overview_counts_movements_in_doubt_and_failed_e_mails(office):
+    confirmed(office.staff, "statement", file=upload(transfer(777, "thanks", day="2024-05-27")))
+    for number, last_s in ((1, NOW_S), (2, NOW_S - 15 * 86_400)):
+        refused = Mailing(document=f"invoice-{number}", state=MailState.REFUSED, last_s=last_s)
+        outbox.record(office.town.invoices, refused)
+    waiting = office.staff.get("/console.json").json["waiting"]
+    assert waiting == {"movements_in_doubt": 1, "failed_mails": 1, "documents_to_print": 3}
 
 
 def test_an_auditor_sees_no_work_of_the_office(office):
