@@ -34,7 +34,6 @@ DAY_NANO = (19 * 20 + 5 * 35) * 10**7 // 2
 
 TEST_TERMS = """\
 market_clock: {start: 2024-06-01T01:00:00+01:00}
-parameters: {snapshot_every_blocks: 200}
 accounts: [{party_id: south.ann, free_nano: 1000000000}, {party_id: east.ben}]
 """
 
@@ -201,8 +200,9 @@ def test_a_consortium_lives_through_cuts_a_move_a_join_and_a_new_ca(consortium):
 
 def found(consortium):
     consortium.follow("Found the network")
-    with (consortium.path / "consortium.yaml").open("a") as terms:
-        terms.write(TEST_TERMS)
+    terms = consortium.path / "consortium.yaml"
+    with_snapshots = terms.read_text().replace("parameters: {", "parameters: {snapshot_every_blocks: 200, ")
+    terms.write_text(with_snapshots + TEST_TERMS)
     for heading in ("1. Prepare", "2. Assemble", "3. Review", "4. Confirm", "5. Start your node", "Monitor"):
         consortium.follow(heading)
     settings = consortium.path / "town/market.toml"
