@@ -101,9 +101,12 @@ class Street:
             around = Surroundings(self._billed, self._replayed.measured.zone, load_wh, sun_wh)
             homes.append(HomeScenario(home, around, DeviceState()))
         groups = [homes] if self._shares else [[home] for home in homes]
+        planned = sum(by_one_planner(self._tariff, group)[0].total for group in groups)
+        # A plan's cost leaves out the charge on the tariff's minimum, which no plan can change.
+        least = at_tariff(self._tariff, self._billed, np.zeros(len(self._billed), dtype=np.int64))
         return {
             "normal_mode_alone": round(sum(by_inverter(self._tariff, home).total for home in homes), 2),
-            "planner": round(sum(by_one_planner(self._tariff, group)[0].total for group in groups), 2),
+            "planner": round(planned + len(homes) * least, 2),
         }
 
     def _row(self, town: SharingInMemory, home: Household, name: str) -> Ints:
