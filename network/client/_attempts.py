@@ -14,6 +14,9 @@ LATE: Final = Failure(
     Effect.UNKNOWN, retryable=True, code="DEADLINE_EXCEEDED", sentence="no answer in time", details={}
 )
 
+LONGEST_CALL_S: Final = 86_400.0
+"""The longest timeout of one attempt, s. gRPC takes an endless or huge timeout for one that has passed."""
+
 
 class Stream(Protocol):
     """A stream that numbers its submissions; `committed_number` is the highest that a block holds."""
@@ -104,7 +107,7 @@ class Attempts:
 
     def left_s(self) -> float:
         """Return how much of the call's patience is left, as a timeout."""
-        return max(self.ends_s - monotonic(), 0.001)
+        return min(max(self.ends_s - monotonic(), 0.001), LONGEST_CALL_S)
 
     def is_worth_waiting(self, gateway: int) -> bool:
         """Tell whether to wait on for a late gateway, because it is only busy or no other one is left."""

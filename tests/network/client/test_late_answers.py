@@ -1,5 +1,6 @@
 """An answer that comes after an attempt's timeout still ends the call, and a slow gateway gets no copies."""
 
+import math
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -30,9 +31,9 @@ def begin_write(request, ca_pem, community, monkeypatch):
     options = {"ca_certificate": ca_pem, "identity": community.member("anna"), "chain_id": CHAIN_ID}
     with ThreadPoolExecutor(1) as pool, ExitStack() as clients:
 
-        def begin(*gateways):
+        def begin(*gateways, patience_s=TIMEOUT_S):
             addresses = [gateway.address for gateway in gateways]
-            client = clients.enter_context(request.param(addresses, patience_s=TIMEOUT_S, **options))
+            client = clients.enter_context(request.param(addresses, patience_s=patience_s, **options))
             return pool.submit(client.submit, "notes:write", Note(name="late"), Note)
 
         yield begin
@@ -55,6 +56,12 @@ def test_a_slow_gateway_gets_one_copy_and_its_answer_counts(begin_write, gateway
     engine.release()
     assert writing.result().result == Note(name="late")
     assert len(copies) == 1
+
+
+@pytest.mark.parametrize("gateways", [1, 2])
+def test_a_client_with_endless_patience_gets_its_answer(begin_write, gateway, gateways):
+    writing = begin_write(*[gateway] * gateways, patience_s=math.inf)
+    assert writing.result(timeout=TIMEOUT_S).result == Note(name="late")
 
 
 def test_the_first_gateways_answer_ends_the_call_while_the_second_is_silent(
