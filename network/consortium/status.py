@@ -63,6 +63,8 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
     validators : how many are active; 0 if no node answers
     seats, signing : each active validator as the node `seen_by` sees it, and a sentence that sums them up;
         empty if no node here is up to date
+    unheard : the validators among the peers of `seen_by` that it does not hear from. One that has just
+        stopped still counts as signing for some blocks.
     warnings : about a backlog, and risky or edited plug-ins; unlike alarms, they do not change the exit code
     """
 
@@ -75,6 +77,7 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
     signing: str = ""
     seen_by: str = ""
     warnings: Sequence[str] = ()
+    unheard: Sequence[str] = ()
 
     def obstacle(self) -> str:
         """Say why no further node should be stopped now; empty if all nodes here keep up, and all sign."""
@@ -88,7 +91,9 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
                 return f"{node.node} has not shown that it agrees with the others"
         if not self.seats:
             return "no node here knows yet which validators sign"
-        return "" if all(each.signs for each in self.seats) else self.signing
+        if not all(each.signs for each in self.seats):
+            return self.signing
+        return f"{self.seen_by} does not hear from {', '.join(self.unheard)}" if self.unheard else ""
 
 
 def network_status(network: NetworkFolder) -> NetworkStatus:
@@ -127,6 +132,7 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
         signing=describe_signing(seats) if seats else "",
         seen_by=witness.name if witness and seats else "",
         warnings=[*_backlog_warnings(nodes), *sorted(risks)],
+        unheard=_unheard(witness) if witness else (),
     )
 
 
@@ -150,6 +156,15 @@ def _knowledge(probe: Probe) -> tuple[bool, bool, int]:
     """Rank a node by how well it knows the present state of the validators."""
     has_view = bool(probe.survey and probe.survey.validators)
     return has_view, _state(probe) == "running", probe.answer.height if probe.answer else 0
+
+
+def _unheard(probe: Probe) -> list[str]:
+    """Return the validators among a node's peers that it does not hear from."""
+    if probe.survey is None:
+        return []
+    peer_ids = {peer.partition("@")[0] for peer in probe.settings.peers}
+    lost_ids = {node_id for node_id in peer_ids if not probe.survey.hears(node_id)}
+    return [seat.node for seat in probe.seats if seat.node_id in lost_ids]
 
 
 def seat_row(seat: ValidatorHealth, *, seen_by: str) -> tuple[str, ...]:

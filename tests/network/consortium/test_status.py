@@ -1,3 +1,4 @@
+import dataclasses
 import os
 import signal
 import time
@@ -91,6 +92,21 @@ def test_a_script_can_wait_until_a_restarted_node_signs_again(running, stopped_n
     done = run("status", running.path, "--wait", 240)
     assert done.exit_code == 0
     assert "all 4 sign" in done.stdout
+
+
+def test_a_lost_connection_is_an_obstacle_while_the_last_signatures_still_count(running, monkeypatch):
+    examine = status._examine
+
+    def without_connections(node):
+        probe = examine(node)
+        if probe.survey is None:
+            return probe
+        return replace(probe, survey=dataclasses.replace(probe.survey, quiet_s={}))
+
+    monkeypatch.setattr(status, "_examine", without_connections)
+    found = until(running, lambda found: "does not hear from" in found.obstacle())
+    assert found.signing == "all 4 sign"
+    assert {found.seen_by, *found.unheard} == {"a-1", "b-1", "c-1", "d-1"}
 
 
 def test_a_validator_far_behind_and_a_backlog_are_reported(running, monkeypatch):
