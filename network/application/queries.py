@@ -42,7 +42,7 @@ class Question:
 
     After the run, `recall.missed` tells whether a node that keeps more may answer otherwise.
     A plug-in's query runs in a worker, and `run_in` lets the caller choose which.
-    `history_reader` is the caller of `ledger:history`, which returns records that no contract has filtered.
+    `client` is the caller of a query that reads records, which a gateway may withhold from it.
     """
 
     creator: bytes
@@ -51,7 +51,7 @@ class Question:
     function: str = ""
     run_in: Callable[[TrialRunner], tuple[bytes, int]] | None = None
     missed_payloads: set[str] = field(default_factory=set)
-    history_reader: Client | None = None
+    client: Client | None = None
 
 
 def admit_contract_query(
@@ -59,14 +59,14 @@ def admit_contract_query(
 ) -> Question:
     """Admit a call of a contract's query function; see `Application.admit_query`."""
     with committed.overlay() as overlay:
-        caller = committed.judge(overlay, tx, kind=Kind.QUERY, time_s=committed.time_s()).caller()
+        client = committed.judge(overlay, tx, kind=Kind.QUERY, time_s=committed.time_s())
     recall = Recall()
     seen = None if tx.creator in state_alone and not committed.is_plugin_call(tx) else recall
     missed: set[str] = set()
-    answer = partial(_answer, committed, tx, caller, overlay.changes, seen, missed)
+    answer = partial(_answer, committed, tx, client.caller(), overlay.changes, seen, missed)
     if committed.needs_trial(tx):
-        return Question(tx.creator, partial(answer, runner), recall, tx.function, answer, missed)
-    return Question(tx.creator, answer, recall, tx.function, missed_payloads=missed)
+        return Question(tx.creator, partial(answer, runner), recall, tx.function, answer, missed, client)
+    return Question(tx.creator, answer, recall, tx.function, missed_payloads=missed, client=client)
 
 
 def admit_history_query(committed: CommittedState, tx: SignedTransaction) -> Question:
@@ -81,7 +81,7 @@ def admit_history_query(committed: CommittedState, tx: SignedTransaction) -> Que
             recall.history = partial(_read_history, committed, snapshot)
             return recall.read_history(request), committed.world.height_of(snapshot)
 
-    return Question(tx.creator, answer, recall, tx.function, history_reader=client)
+    return Question(tx.creator, answer, recall, tx.function, client=client)
 
 
 def admit_timers_query(committed: CommittedState, tx: SignedTransaction, monitor: TimerMonitor) -> Question:

@@ -26,9 +26,12 @@ PUBLIC_RECORDS: Final[Mapping[str, tuple[str, ...]]] = {
     "metering": ("period", "gain_cap", "sums", "archive", "split", "charter"),
     "registry": ("organisation", "manufacturer"),
     "services": ("programme", "event"),
-    "transactive": ("session", "progress", "prices", "roster", "masking", "circling", "circle"),
+    "transactive": ("session", "progress", "roster", "masking", "circling", "circle"),
 }
-"""The first part of the keys that every home may prove, by contract."""
+"""The first part of the keys that every home may prove, by contract.
+
+A session's `prices` are not public, because without masks they hold what each home's decision costs.
+"""
 
 OWN_RECORDS: Final[Mapping[str, tuple[str, ...]]] = {
     "accounts": ("account/{party}", "payment/{party}/*", "due/{party}/*"),
@@ -85,6 +88,12 @@ OWN_EVENTS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The events that a home gets if it is one of their `_Parties`, by contract."""
 
+WITHHELD_QUERIES: Final = frozenset({"ledger:history", "auction:read_batch"})
+"""The queries whose own check of roles would show a home its neighbours' records.
+
+A batch names no homes, but a home's orders have about the same place in every batch.
+"""
+
 
 class _Parties(msgspec.Struct, frozen=True):
     """The fields by which an event names those whom it concerns."""
@@ -97,6 +106,11 @@ class _Parties(msgspec.Struct, frozen=True):
 def is_home(client: Client) -> bool:
     """Tell whether a client is a home, an agent or a meter, and not one of an organisation's own."""
     return client.role in HOME_ROLES or client.mandate is not None
+
+
+def may_ask(client: Client, function: str) -> bool:
+    """Tell whether any client may run a query, which then checks its role as usual."""
+    return not (function in WITHHELD_QUERIES and is_home(client))
 
 
 def may_prove(home: Client, contract: str, key: str) -> bool:

@@ -30,7 +30,7 @@ from network.gateway.errors import (
     Stopping,
     Withheld,
 )
-from network.gateway.home_access import header_only, is_home, may_prove, may_see
+from network.gateway.home_access import header_only, may_ask, may_prove, may_see
 from network.gateway.load import MAX_WAIT_MS, MESSAGE_BYTES, Limits, Metrics, TimerMetrics
 from network.gateway.payloads import answer_with_payloads, payload_status, store_payload
 from network.gateway.programs import Programs
@@ -243,7 +243,7 @@ class GatewayService:
             _require_current(self._engine)
         state_alone = () if request.wants_dropped else self._provers
         question = self._engine.admit_query(request.transaction, state_alone=state_alone)
-        if self._closed_to_homes and question.history_reader and is_home(question.history_reader):
+        if self._closed_to_homes and question.client and not may_ask(question.client, question.function):
             raise Withheld
         caller = self._callers.member(question.creator)
         self._count_question(caller)

@@ -30,7 +30,8 @@ class GatewayStub:
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
     A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
-    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as does ledger:history.
+    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
+    ledger:history and auction:read_batch.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -111,7 +112,8 @@ class GatewayServicer:
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
     A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
-    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as does ledger:history.
+    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
+    ledger:history and auction:read_batch.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -280,7 +282,8 @@ class Gateway:
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
     A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
-    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as does ledger:history.
+    only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
+    ledger:history and auction:read_batch.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.

@@ -35,4 +35,6 @@ def save_evidence(home: Path, day: date, shown: SettledDay | None, proof: bytes,
         log.warning("the evidence of a wrong bill cannot be saved", reason=str(error))
     if not file.exists():
         return f"tell your utility. The evidence could not be saved, because {folder} takes no more"
-    return f"tell your utility. The evidence is in {file}"
+    # `wattloom bill check` reads only the portal's proof, so a gateway's must not hide it.
+    proofs = " and ".join(sorted((each.name for each in folder.glob(f"{stem}-*-proof.json")), reverse=True))
+    return f"tell your utility. The evidence is in {folder}: {proofs}"

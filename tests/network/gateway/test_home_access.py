@@ -6,10 +6,12 @@ import pytest
 from chaincode.accounts import keys as account_keys
 from chaincode.accounts.records import Transfer
 from chaincode.api.state import HistoryRequest
+from chaincode.auction.batch_records import BatchRef
 from chaincode.installed import CONTRACTS
 from chaincode.metering import keys as metering_keys
 from chaincode.registry.records import Client as KnownClient
 from chaincode.services import keys as services_keys
+from chaincode.transactive import keys as session_keys
 from network.client import Client, Refused
 from network.consortium.create import settings_of
 from network.consortium.spec import parse_spec
@@ -114,6 +116,16 @@ def test_a_home_gets_no_history_of_a_plug_ins_record(clients):
     assert codes == {"anna": "WITHHELD", "clerk": "INVALID_ARGUMENT"}  # the notes declare no history
 
 
+def test_a_home_gets_no_batch_of_its_neighbours_orders(clients):
+    asked = BatchRef(market_id="hills", slot_start_s=0, position="0000000001.000000")
+    codes = {}
+    for name in ("anna", "clerk"):
+        with pytest.raises(Refused) as refusal:
+            clients[name].evaluate("auction:read_batch", asked, dict)
+        codes[name] = refusal.value.code
+    assert codes == {"anna": "WITHHELD", "clerk": "NOT_FOUND"}
+
+
 def test_it_is_refused_on_a_ledger_that_strangers_may_read(engine, tls):
     with pytest.raises(ServerNotStarted, match="strangers may read"):
         GatewayThread(engine, tls=tls, open_reading=True, closed_to_homes=True).__enter__()
@@ -169,6 +181,10 @@ def test_a_home_may_prove_the_records_of_its_own_bill_and_not_those_of_similar_n
     assert home_access.may_prove(ANNA, contract, key_of("hills.anna"))
     for other in ("hills.bert", "hills.anna2", "dales.anna"):
         assert not home_access.may_prove(ANNA, contract, key_of(other))
+
+
+def test_a_home_may_not_prove_a_sessions_prices_which_hold_each_homes_cost():
+    assert not home_access.may_prove(ANNA, "transactive", session_keys.prices("day"))
 
 
 def test_the_tables_name_only_events_that_exist():

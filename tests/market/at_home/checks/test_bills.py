@@ -113,6 +113,7 @@ async def test_a_halved_bill_is_a_fault_with_both_amounts_and_evidence_that_anyb
     assert fault.startswith(f"the bill for {FIRST} is wrong: {amounts}")
     assert report.days == ALL_CHECKED | {FIRST: Outcome.WRONG}
     [file] = (ann / "evidence").glob("*-portal-proof.json")
+    assert file.name in fault
     checked = CliRunner().invoke(cli.app, ["bill", "check", str(file), "--genesis", report.genesis_hash])
     assert checked.exit_code == 1
     assert f"the bills make {billed_nano}" in " ".join(checked.output.split())
