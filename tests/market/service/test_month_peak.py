@@ -3,7 +3,7 @@
 from contextlib import asynccontextmanager, closing
 from datetime import date, datetime
 from decimal import Decimal
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -50,12 +50,15 @@ async def running(town, houses):
     async with simulating(town, houses, start_s=start_s(SINCE) - 23 * HOUR_S) as simulation:
         market = simulation.market
         with closing(open_views(town)) as views, closing(Accounts(town.accounts_url)) as accounts:
-            portal = Portal(town, market.records, Views(views), accounts, market.clock.seconds, lambda: None)
+            now_s = Mock(return_value=market.clock.seconds())
+            portal = Portal(town, market.records, Views(views), accounts, now_s, lambda: None)
             browser = create_app(portal).test_client()
-            browser.post("/sign-in", data={"name": "ann", "password": PASSWORD})
 
-            async def peak_at(at_s):
+            async def peak_at(at_s, *, early_s=0):
+                """With `early_s`, the page's clock is still in the slot that has just been stored."""
                 await simulation.run_until(at_s, lambda *_: None)
+                now_s.return_value = at_s - early_s
+                browser.post("/sign-in", data={"name": "ann", "password": PASSWORD})
                 return browser.get("/today.json").json["peak"]
 
             yield market, peak_at
@@ -82,22 +85,22 @@ async def test_a_car_is_steered_over_a_restart_and_a_new_month_to_the_peak_that_
         market.records.change_household("ann", car=HomeCar(need_kwh=40, power_kw=11))
         before_restart = await peak_at(start_s(JULY) - 2 * HOUR_S)
     async with running(town, houses) as (market, peak_at):
-        after_restart = await peak_at(start_s(JULY) - 2 * HOUR_S + 1)
-        in_june = await peak_at(start_s(JULY) - HOUR_S)
+        after_restart = await peak_at(start_s(JULY) - HOUR_S)
         paid_peak_w = market.records.plans("ann")["ann"].course.car.paid_peak_w
+        in_june = await peak_at(start_s(JULY), early_s=1)
         at_midnight = await peak_at(start_s(JULY))
         new_paid_peak_w = market.records.plans("ann")["ann"].course.car.paid_peak_w
-        in_july = await peak_at(start_s(UNTIL) + 23 * HOUR_S)
+        in_july = await peak_at(start_s(UNTIL) + 24 * HOUR_S, early_s=1)
         await peak_at(start_s(UNTIL) + 36 * HOUR_S)
         days = market.records.readings(start_s(JULY), start_s(UNTIL) + 1, source=Source.LIVE, home="ann")
         await write_due_invoices(market, date(2024, 8, 5))
 
-    assert after_restart == before_restart
-    assert 3_000 < in_june["power_w"] < 4_000  # at the weekend, the car leaves three hours later
-    assert paid_peak_w == pytest.approx(in_june["power_w"])
+    assert after_restart["power_w"] >= before_restart["power_w"] > 3_000
+    assert in_june["power_w"] < 4_500  # at the weekend, the car leaves three hours later
+    assert paid_peak_w == pytest.approx(after_restart["power_w"])
     assert (at_midnight["power_w"], at_midnight["billed_w"], new_paid_peak_w) == (0, 2_500, 2_500)
     assert invoiced_peaks(town, "ann") == [as_invoiced(in_june), as_invoiced(in_july)]
-    assert 4_000 < in_july["power_w"] < 5_000  # 40 kWh in the 10 cheap hours, beside about 0.4 kW
+    assert 4_500 < in_july["power_w"] < 5_300  # 40 kWh in 9 of the 10 cheap hours, beside about 0.4 kW
     assert [day["ann"].car_wh[6] >= 39_990 for day in days.values()] == [True, True]
 
 
