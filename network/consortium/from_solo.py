@@ -24,13 +24,14 @@ from chaincode.governance.plugins import FirstRules, first_rules, first_rules_ke
 from chaincode.governance.records import Rules
 from chaincode.governance.rules import FIRST_RULES, planned_rules
 from chaincode.governance.seats import GOVERNANCE, governance_of
+from chaincode.registry import keys as registry_keys
 from chaincode.registry.records import Organisation
 from identity.certificates import Authority
 from network.application.rules import installed_rules, open_state
 from network.chain.genesis import Genesis
 from network.consortium.create import Predecessor, Progress, create_network
 from network.consortium.errors import FolderError
-from network.consortium.layout import NetworkFolder
+from network.consortium.layout import ADMIN_NAME, NetworkFolder
 from network.consortium.new_heights import converted, converted_plan, plan_entry
 from network.consortium.spec import NetworkSpec
 from network.private.files import PayloadFiles
@@ -141,7 +142,23 @@ def network_from_solo(
         tell(
             f"private data is now on its readers' nodes: delete {solo.payloads.path}, where nothing erases it"
         )
+    for note in _administrator_notes(solo.entries, authorities, network):
+        tell(note)
     return network
+
+
+def _administrator_notes(
+    carried: Sequence[GenesisEntry], authorities: Sequence[Authority], network: NetworkFolder
+) -> Iterator[str]:
+    """Name each new administrator's key that the ledger refuses, because it knows an earlier one."""
+    registry = {entry.key for entry in carried if entry.contract == "registry"}
+    for authority in authorities:
+        party_id = f"{authority.organisation}.{ADMIN_NAME}"
+        if registry_keys.party(party_id) in registry:
+            yield (
+                f"{party_id} already has a key on this ledger, and can vote and declare only with that one: "
+                f"copy its client.key and client.pem to {network.admin_path(authority.organisation)}"
+            )
 
 
 def _hand_out_payloads(

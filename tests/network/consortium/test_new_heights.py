@@ -13,7 +13,7 @@ from chaincode.governance.messages import CastVote, Proposal, Propose, Upgrade
 from chaincode.governance.records import Rules, Software, address_of
 from network.application.application import Application
 from network.application.execution import DecidedBlock
-from network.consortium.from_solo import read_solo
+from network.consortium.from_solo import network_from_solo, read_solo
 from network.consortium.layout import NetworkFolder
 from network.consortium.new_heights import TIMER_TURNS, converted
 from network.solo.sequencer import SteppedEngine
@@ -25,9 +25,9 @@ from tests.network.consortium.shell import run
 UPGRADE_HEIGHT, PROPOSED_HEIGHT = 30, 500
 
 
-def stopped_ledger(path, height):
+def stopped_ledger(path, height, community=None):
     """Return a ledger with an upgrade that has passed and one that is proposed, stopped at a height."""
-    community = Community()
+    community = community or Community()
     ledger = create_ledger(path, chain_id=CHAIN_ID, organisations=[community.authority], rules_version=7)
     calls = [
         ("declare_software", Software(versions=[7, 8])),
@@ -65,6 +65,14 @@ def test_a_voted_upgrade_keeps_its_remaining_notice(tmp_path, height, begins_at)
             with store.batch() as batch:
                 application.commit(batch)
         assert application.next_rules() == Rules(version=8, from_height=begins_at)
+
+
+def test_the_move_names_an_administrator_who_needs_the_earlier_key(tmp_path):
+    community = Community()
+    solo = read_solo(stopped_ledger(tmp_path / "ledger", 18, community))
+    told = []
+    network = network_from_solo(solo, tmp_path / "net", authorities=[community.authority], tell=told.append)
+    assert told[-1].endswith(f"client.pem to {network.admin_path(community.authority.organisation)}")
 
 
 def test_an_open_proposal_is_converted_and_a_closed_one_stays(tmp_path):
