@@ -28,9 +28,7 @@ from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from chaincode.api.context import MarketClock
-from chaincode.governance.clock import MoveClock
 from identity.certificates import BACKDATE_S, Authority
-from identity.credentials import ClientIdentity
 from market.at_home.folder import HomeFolder
 from market.at_home.page.settings import PageSettings
 from market.at_home.status import status_of
@@ -212,11 +210,8 @@ class FastTown:
             self._start_portal()
 
     def skip_to(self, to_s):
-        """Move the ledger's clock, and restart the service; return when it has made up for the slots."""
-        if self.ledger is None:
-            move_clock(network_of(self.town.path), to_s, speed=self.clock.speed)
-        else:
-            self._move_solo_clock(to_s)
+        """Move a network's clock, and restart the service; return when it has made up for the slots."""
+        move_clock(network_of(self.town.path), to_s, speed=self.clock.speed)
         self._end(self.service)
         self.service.start()
         with closing(self.town.records()) as records:
@@ -243,14 +238,6 @@ class FastTown:
         agent.folder.put_settings(replace(agent.folder.settings(), devices=linked, page=page, **settings))
         self._stack.callback(agent.kill)
         return agent
-
-    def _move_solo_clock(self, to_s):
-        root = (self.town.path / GATEWAY_CA).read_bytes()
-        admin = ClientIdentity.load(self.folder / "clock-mover")
-        move = MoveClock(to_s=to_s, speed=self.clock.speed)
-        with connect(self.town.settings.ledger.gateways, ca_certificate=root, identity=admin) as client:
-            while client.submit("governance:move_clock", move, MarketClock).result.start_s < to_s:
-                pass  # the clock stops for each timer
 
     def _start_portal(self):
         self.portal.start()
@@ -292,10 +279,6 @@ def _solo_ledger(folder, port):
     def join(_path, measured, first, speed):
         now_s, start_s = int(time.time()), day_start_s(first - timedelta(days=1), measured.zone)
         authority = Authority.create("town CA", organisation="town", not_before_s=now_s - BACKDATE_S)
-        admin = authority.issue_client(
-            "clock-mover", role="consortium-admin", not_before_s=now_s - BACKDATE_S
-        )
-        admin.save(folder / "clock-mover")
         clock = MarketClock(start_s=start_s, speed=speed, since_s=now_s)
         made = create_ledger(
             folder / "ledger", chain_id="town-replay", organisations=[authority], market_clock=clock
