@@ -86,12 +86,13 @@ class MonthlyParts:
         earlier = {_stem_of(part): part for part in self.parts}
         self._stored = {}
         for month in self._months(left_out):
-            stem = f"{month.label}-{self._fingerprint(month.files)}"
+            stem = self._stem_for(month)
             self.tell(f"the part {month.label} is compared with its files")
-            part = earlier.pop(stem, None) or self.store.find(stem, self.warnings.append)
-            part = part or self._pack(month, stem)
-            self._stored[month.label] = _Stored(part, month.numbers, self._state_of(month))
-        for outdated in earlier.values():
+            if part := earlier.get(stem) or self.store.find(stem, self.warnings.append):
+                self._stored[month.label] = _Stored(part, month.numbers, self._state_of(month))
+            else:
+                self._stored[month.label] = self._pack(month)
+        for outdated in set(earlier.values()).difference(self.parts):
             (self.scratch / outdated.name).unlink(missing_ok=True)
 
     def are_unchanged(self, left_out: set[str]) -> bool:
@@ -202,10 +203,13 @@ class MonthlyParts:
             digest.update(ascii((name, times)).encode())
         return digest.hexdigest()[:16]
 
+    def _stem_for(self, month: _Month) -> str:
+        return f"{month.label}-{self._fingerprint(month.files)}"
+
     def _state_of(self, month: _Month) -> str:
         return self._fingerprint(listing.coupled(month.files))
 
-    def _pack(self, month: _Month, stem: str) -> Part:
+    def _pack(self, month: _Month) -> _Stored:
         """Pack a copy of a month's files, because a file that changes while it is packed spoils the part."""
         self.tell(f"the part {month.label} is packed")
         size_bytes = listing.size_of(month.files)
@@ -215,13 +219,17 @@ class MonthlyParts:
         only_files: Listing = {name: status for name, status in month.files.items() if status}
         for folder in {name.rpartition("/")[0] for name in only_files}:
             files.make_folder(copy / folder)
-        listing.bring_up_to_date(self.root, copy, only_files, {})
+        copied: Listing = {}
+        listing.bring_up_to_date(self.root, copy, only_files, copied)
+        # A file that was away for a moment must not count as stored, or every later backup would lack it.
+        held = {name: status for name, status in month.files.items() if status is None or name in copied}
+        month = month._replace(files=held)
         archive.pack(copy, Contents.of_folder(copy), packed, encrypt_to=self.encrypt_to)
         shutil.rmtree(copy)
         found = archive.describe_file(packed)
-        name = f"{stem}-{found.sha256[:16]}{ENCRYPTED_SUFFIX if self.encrypt_to else SUFFIX}"
+        name = f"{self._stem_for(month)}-{found.sha256[:16]}{ENCRYPTED_SUFFIX if self.encrypt_to else SUFFIX}"
         packed.rename(self.scratch / name)
-        return Part(name, found.size, found.sha256)
+        return _Stored(Part(name, found.size, found.sha256), month.numbers, self._state_of(month))
 
 
 def _stem_of(part: Part) -> str:

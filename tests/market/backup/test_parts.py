@@ -234,3 +234,22 @@ def test_a_backup_in_one_file_warns_long_before_its_limit(town, backups, monkeyp
     with tarfile.open(back_up(town, backups).file) as packed:
         monkeypatch.setattr(archive, "MAX_MANIFEST_BYTES", packed.getmember("manifest.json").size * 3 // 2)
     assert "--monthly-parts" in back_up(town, backups).warnings[0]
+
+
+def test_a_part_that_was_packed_while_its_folder_was_away_is_not_used(town, backups, tmp_path, monkeypatch):
+    """A folder can lie on a disk that is gone for a moment. Its files then keep their sizes and times."""
+    bring_up_to_date, done, interrupted = listing.bring_up_to_date, town.inbox / "done", []
+
+    def without_the_folder_once(root, copy, listed, copied):
+        if interrupted or "readings/done/4.csv" not in listed:
+            return bring_up_to_date(root, copy, listed, copied)
+        interrupted.append(done.rename(tmp_path / "away"))
+        bring_up_to_date(root, copy, listed, copied)
+        return interrupted[0].rename(done)
+
+    monkeypatch.setattr(listing, "bring_up_to_date", without_the_folder_once)
+    monkeypatch.setattr(taking, "LOOK_AGAIN_S", 0)
+    taken = back_up(town, backups, monthly_parts=True)
+    assert interrupted
+    assert "readings/done/4.csv" in unpacked(taken.file, tmp_path / "copy")
+    assert stored(backups) == names(taken)
