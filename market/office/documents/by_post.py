@@ -19,6 +19,7 @@ from identity import files
 from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import pdf_of
+from market.billing.invoicing.numbering import issued_numbers
 from market.billing.letters import outbox, reminders
 from market.billing.letters.outbox import MAIL, MailState
 from market.office.customers.lookup import homes_customers
@@ -148,10 +149,13 @@ def _postal_numbers(town: Town, records: Records) -> dict[str, set[int]]:
         if mailing.state is MailState.BY_POST:
             kind, number = outbox.split_name(name)
             found[kind].add(number)
-    if unsent := [sent for sent in sent_invoices(town) if f"invoice-{sent.number}" not in recorded]:
+    if unsent := {n for n in issued_numbers(town.invoices) if f"invoice-{n}" not in recorded}:
+        homes = {sent.number: sent.home for sent in sent_invoices(town, unsent)}
+        # An invoice whose PDF is lost must stay in its batch, so that printing names it.
+        homes |= {each.number: each.home for each in read_invoices(town.invoices, unsent - homes.keys())}
         customers = homes_customers(town, records)
         with_address = {home for home, customer in customers.items() if ascii_address(customer.email)}
-        found["invoice"].update(sent.number for sent in unsent if sent.home not in with_address)
+        found["invoice"].update(number for number, home in homes.items() if home not in with_address)
     return found
 
 

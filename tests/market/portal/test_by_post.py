@@ -123,6 +123,13 @@ def test_a_damaged_pdf_is_named_and_not_left_out(office):
     assert "bob-4.pdf: is lost or damaged" in answer.text
 
 
+def test_a_lost_pdf_is_named_and_not_left_out(office):
+    write_pdf(office, 4, pages=2).unlink()
+    answer = office.staff.get("/office/mail/3-invoices-3-5.pdf")
+    assert answer.status_code == 422
+    assert "bob-4.pdf: is lost or damaged" in answer.text
+
+
 def test_a_damaged_list_of_printed_documents_is_named_and_closes_no_page(office):
     (office.town.invoices / "mail").mkdir()
     (office.town.invoices / by_post.PRINTED).write_text("{")
