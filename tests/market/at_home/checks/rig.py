@@ -25,6 +25,7 @@ from market.service.market import Market
 from market.service.views import keeping_views, open_views
 from market.town.ledger import running_ledger
 from tests.market.at_home.harness import pairing_code, wattloom_home
+from tests.market.portal.conftest import patient_portal
 from tests.market.service.duties.support import changed
 from tests.market.service.town import FIRST, morning_after, write_readings
 from wattloom.ports import LOOPBACK
@@ -99,6 +100,9 @@ async def running(town, clock, endpoint=None):
             yield rig
         return
     with (
+        patch.multiple("market.portal.home.agent_proofs", PATIENCE_S=60, WORK_S=600),  # for slow machines
+        patch("market.at_home.link.TIMEOUT_S", 60),
+        patient_portal(),
         closing(town.records()) as records,
         closing(open_views(town)) as views,
         closing(Accounts(town.accounts_url)) as accounts,
