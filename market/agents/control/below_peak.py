@@ -23,7 +23,7 @@ RAISE_BY_W: Final = 300.0
 SHORTEST_PAUSE_S: Final = 300
 """A charger at its minimum power that must pause does so this long before the slot ends, or earlier."""
 
-PAUSED_WH: Final = 50.0
+PAUSED_WH: Final = 10.0
 """A charger that rests has paused within this slot if it has taken more than this in it."""
 
 
@@ -112,8 +112,8 @@ def _others_w(targets: SlotTargets, telemetry: Telemetry) -> float:
 
 def _car_w(car: CarTargets, peak_w: float, slot: _Slot, before_w: float) -> float:
     """Return the car's power: as planned below `peak_w`, and more below the peak that is paid for."""
-    if car.least_w and not before_w and slot.energy is not None and slot.energy.drawn_wh[CAR] > PAUSED_WH:
-        return 0.0  # a charger that has paused waits for the next slot
+    if not before_w and slot.energy is not None and slot.energy.drawn_wh[CAR] > PAUSED_WH:
+        return 0.0  # a charger that has paused waits for the next slot, or it would follow a hob's cycles
     as_planned_w = min(car.planned_w, slot.aim_w(peak_w))
     aim_w = max(as_planned_w, min(car.early_w, slot.aim_w(car.paid_peak_w)), 0.0)
     limit_w = max(min(car.planned_w, slot.limit_w(peak_w)), min(car.early_w, slot.limit_w(car.paid_peak_w)))

@@ -59,6 +59,15 @@ def test_three_phases_raise_a_low_peak_only_to_their_minimum_and_the_usual_load(
     assert night.charged_kwh == FULL_KWH
 
 
+@pytest.mark.parametrize("min_power_kw", [0, 1.38])
+def test_a_charger_does_not_follow_an_oven_that_switches_every_minute(min_power_kw):
+    home = replace(HOME, car=replace(HOME.car, need_kwh=15, min_power_kw=min_power_kw))
+    oven_s = [at_s for at_s in range(HOUR_S, 2 * HOUR_S) if at_s // 60 % 2 == 0]
+    night = Night(home, peak_kw=2.5, oven_s=oven_s).lived()
+    assert len(night.pauses_s) <= HOUR_S // QUARTER_S + 1
+    assert night.charged_kwh == pytest.approx(15.25, abs=0.3)
+
+
 def test_a_charger_with_few_writes_is_not_left_at_a_low_power():
     kettles_s = range(HOUR_S + 100, 8 * HOUR_S, 1_300)
     night = Night(HOME, peak_kw=4, kettles_s=kettles_s, writes_per_day=48).lived()
