@@ -26,7 +26,7 @@ def test_the_page_has_the_peak_with_its_time_and_warns_before_a_wish():
     assert (peak["power_w"], peak["start_s"], peak["charge_nano"]) == (800, at(0) - 86_400, 10 * 10**9)
     assert "0.800 kW" in text
     assert "Your tariff bills at least</dt><dd>2.500 kW" in text
-    assert "A part of the month has no readings" in text
+    assert ". A part of the month has no readings" in text
     assert "11.0 kW, that adds about €34.00" in text
 
 
