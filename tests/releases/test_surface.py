@@ -24,6 +24,7 @@ NOT_RUN = {
     "wattloom home check --json": "needs devices",
     "wattloom market approvals --json": "needs a request under four eyes",
     "wattloom market charters --json": "needs two utilities on one ledger",
+    "wattloom market late-corrections --json": "needs new readings of a day that the ledger has closed",
     "wattloom market meters --json": "needs an enrolled meter",
     "wattloom market recertify --json": "needs a network whose members have replaced a CA",
     "wattloom market remove-root-key --json": "needs a running network",
