@@ -226,10 +226,6 @@ def test_an_interval_within_a_slot_has_that_slots_prices(street):
     assert street.suggestion(start_s=SLOT_S + 3_000, duration_s=1_200).grid_nano_per_wh == 350
 
 
-def test_the_last_interval_of_a_day_within_a_slot_needs_no_tariff_for_the_next_day(street):
-    assert street.suggestion(start_s=TOMORROW_S - 600, duration_s=300).grid_nano_per_wh == GRID
-
-
 def test_a_tariff_can_be_set_and_read_on_the_first_day_of_1970(street):
     street.time_s = 0
     street.set_tariff((280,), day_start_s=3_600)

@@ -1,10 +1,13 @@
 """A refused query never passes for a missing bill, trade or cap, and an archived day needs its copy."""
 
 import pytest
+from msgspec.structs import replace
 
+from chaincode.api import Int64Array
 from chaincode.metering.records import HomeBill, Period
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed, read_trades_of
+from market.billing.bills.peak_energy import peak_energy_wh
 from market.billing.bills.statement import check_bill, read_match
 from network.client import Refused
 from tests.market.billing.bills.billed_pair import HOMES
@@ -49,3 +52,8 @@ async def test_the_copies_do_not_answer_a_query_that_the_ledger_forbids(pair, st
     client = WithArchive(Refusing(pair.grid, "metering:read_bill"), pair)
     with pytest.raises(Refused, match="needs another role"):
         await client.evaluate("metering:read_bill", statements[0].home_period, HomeBill)
+
+
+def test_a_slot_with_feed_in_has_no_energy_for_a_peak_charge(pair):
+    statement = replace(pair.open_day()[0], metered_wh=Int64Array([300, -200]))
+    assert peak_energy_wh(statement, 0) == [300, 0]

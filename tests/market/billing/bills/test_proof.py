@@ -18,6 +18,7 @@ from chaincode.metering.split_records import BillSplit, StateSplit
 from chaincode.services.records import EventRef, Phase
 from market.billing.bills import proof, split_proof
 from market.billing.bills.proof import Invoiced, ProofInvalid, check_proof, make_proof
+from market.billing.bills.proven_day import ProvenDay
 from market.billing.bills.settlement import settle
 from market.billing.bills.split_proof import SplitProof, check_split_proof, split_keys
 from market.billing.bills.split_statement import PointStatement, SplitStatement
@@ -177,3 +178,12 @@ def test_the_proof_of_an_official_split_is_invalid_with_another_statement(pair):
     cheaper = replace(statement, points=(point(50_000),))
     with pytest.raises(ProofInvalid, match="not the one that the ledger's bill names"):
         check_split_proof(SplitProof(statement=cheaper, state=state), b"")
+
+
+async def test_a_proof_of_two_days_does_not_pass_for_the_proof_of_one(pair):
+    days = [pair.open_day(0), pair.open_day(1)]
+    pair.end_days(2)
+    for statements in days:
+        await settle(pair.grid, statements)
+    with pytest.raises(ProofInvalid, match="a proof of several days"):
+        ProvenDay.of(prove(pair, days[0][0], days[1][0]), b"")
