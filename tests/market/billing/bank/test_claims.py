@@ -5,7 +5,9 @@ import pytest
 from market.billing.bank.account import unbacked_cents
 from market.billing.bank.journal import Movement, MovementSource, Received, WriteOff
 from market.billing.bank.matching import share_out
+from market.billing.bank.posting import Debt, LedgerTally
 from market.billing.bank.set_off import set_off
+from market.tariffs.invoice_lines import NANO_PER_CENT
 from tests.market.billing.bank.claims import ANN, DAY, book_by_hand, claim_of
 
 
@@ -92,3 +94,9 @@ def test_a_credit_pays_the_oldest_debts_as_far_as_it_reaches(credit_cents, set_o
     claims = [claim_of(50), claim_of(50, number=2), claim_of(credit_cents, number=3)]
     set_off([[claim] for claim in claims], across_until=None)
     assert [claim.set_off_cents for claim in claims] == set_off_cents
+
+
+def test_money_that_is_paid_out_for_an_invoice_with_earnings_posts_nothing_to_the_ledger():
+    paid = claim_of(10, ledger_cents=10, moved_cents=10)
+    with_earnings = claim_of(100, number=2, ledger_cents=-80, moved_cents=-20)
+    assert Debt(ANN, "invoices-1-2", [paid, with_earnings], LedgerTally()).wanted_nano == 10 * NANO_PER_CENT
