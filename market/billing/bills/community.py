@@ -36,11 +36,10 @@ def share(terms: OpenPeriod, homes: Sequence[str], metered_wh: Ints) -> list[Del
     )
     idle = [NO_TRADE] * terms.slots
     energy = [HomeEnergy(home, row.tolist(), idle) for home, row in zip(homes, metered_wh, strict=True)]
-    prices = prices_of(period)
-    arrays = stack_homes(period, energy, prices)
-    common = period_terms(period, sum_up_arrays(period, arrays))
-    bills = itemise_homes(common, arrays, np.zeros_like(metered_wh))
-    inside = np.array([price.inside for price in prices])
+    arrays = stack_homes(period, energy, prices_of(period))
+    sums = sum_up_arrays(period, arrays)
+    bills = itemise_homes(period_terms(period, sums), arrays, np.zeros_like(metered_wh))
+    inside = np.array([price.inside for price in prices_of(period, sums)])
     return [
         Delivered(terms.slot_start_s, terms.slot_s, own_wh, neighbours_wh, neighbours_wh * inside)
         for own_wh, neighbours_wh in zip(metered_wh, bills.neighbours_wh, strict=True)

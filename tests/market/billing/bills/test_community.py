@@ -5,6 +5,7 @@ from decimal import Decimal
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 
 from chaincode.metering.records import Rule
 from market.billing.bills.community import share
@@ -31,6 +32,15 @@ def test_half_of_what_sharing_saves_goes_to_each_side(tmp_path):
         (12 * (18 + 2) + 12 * 30, 0),
         (0, -24 * 18),
     ]
+
+
+def test_a_key_with_the_community_price_pays_more_for_scarce_energy(tmp_path):
+    """Demand is twice the supply, so a kWh is worth the mean of 18 and 28 cents, of which 3/4 count."""
+    tariff, terms = period(tmp_path, date(2026, 6, 1))
+    terms = replace(terms, sharing=replace(terms.sharing, community_price=True))
+    metered_wh = np.array([[1_000] * 24, [1_000] * 24, [-1_000] * 24])
+    *_, producer = share(terms, ["north.a", "north.b", "north.c"], metered_wh)
+    assert make_invoice(tariff, producer).income_cents == -24 * (3 * 23 + 18) / 4
 
 
 @pytest.mark.parametrize(("day", "slots"), [(date(2026, 3, 29), 92), (date(2026, 10, 25), 100)])
