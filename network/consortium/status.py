@@ -139,13 +139,16 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
 def wait_for_status(network: NetworkFolder, *, within_s: float, tell: Callable[[str], None]) -> NetworkStatus:
     """Return the first status without an obstacle, or the last one when the time is up."""
     deadline_s = time.monotonic() + within_s
-    told = ""
-    while (obstacle := (found := network_status(network)).obstacle()) and time.monotonic() < deadline_s:
-        if obstacle != told:
+    last_obstacle = ""
+    while True:
+        status = network_status(network)
+        obstacle = status.obstacle()
+        if not obstacle or time.monotonic() >= deadline_s:
+            return status
+        if obstacle != last_obstacle:
             tell(f"waiting: {obstacle}")
-        told = obstacle
+        last_obstacle = obstacle
         time.sleep(LOOK_AGAIN_S)
-    return found
 
 
 def _examine(node: NodeFolder) -> Probe:

@@ -71,7 +71,8 @@ class ClockEvidence:
 
     def question(self) -> Unclear | None:
         """Return the question about the first change at which one file, or all files, are wrong."""
-        all_wrong, all_right = _by_change(self.wrong), _by_change(self.right)
+        all_wrong = _by_change(self.wrong)
+        all_right = _by_change(self.right)
         # Hourly times can fit two zones. The likelier one was examined first.
         for file, change in self.questions:
             counts = (
