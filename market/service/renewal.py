@@ -492,11 +492,19 @@ async def _require_unreplaced(town: Town, endpoint: Endpoint, authority: Authori
         return
     async with aclosing(KeyRenewal(town, endpoint, authority, stores_authority=False)) as renewal:
         await renewal.follow_authority()
+        await _wait_until_provable(renewal.registrar)
         if await _is_outdated(town, renewal.registrar, town.member("utility").client_id):
             raise RenewalRefused(
                 "the members have replaced the organisation's CA, and renewing would make the old keys valid "
                 "again; use `wattloom market recertify`"
             )
+
+
+async def _wait_until_provable(client: AsyncClient) -> None:
+    """Wait for the next block, because a proof does not show what the newest block has changed."""
+    height = (await client.describe()).height + 1
+    async for _ in client.blocks(height, to_height=height):
+        pass
 
 
 async def renew_keys(
