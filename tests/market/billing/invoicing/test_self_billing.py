@@ -89,6 +89,7 @@ def test_months_before_a_change_of_status_have_the_other_one(owes_vat):
     ]
 
 
+@pytest.mark.long
 def test_services_bear_the_producers_vat_and_penalties_and_reversals_do_not(tmp_path):
     more = [
         InvoiceLine(SERVICES, "Demand response", Decimal(3), "kWh", None, -3_120_000_000),
@@ -119,6 +120,7 @@ def test_a_month_without_supplies_is_an_ordinary_invoice(tmp_path):
     assert not with_producer_vat(make_invoice(tariff, delivered)).self_billed
 
 
+@pytest.mark.long
 async def test_a_swiss_group_that_supplies_in_full_has_the_treatment_that_fits_its_tariff(hamlet):
     async def month(treatment, percent):
         hamlet.tariff = replace(hamlet.tariff, vat_percent=Decimal(percent))
