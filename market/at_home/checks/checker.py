@@ -4,11 +4,11 @@ import asyncio
 import time
 from collections.abc import Collection, Iterable
 from datetime import date, timedelta
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from msgspec.structs import replace
 
-from market.agents.pairing import BILLED_DAYS, KnownBills, NewBills
+from market.agents.pairing import BILLED_DAYS, KnownBills, MarketFacts, NewBills, SettledDay
 from market.at_home.checks.bill_proofs import check_day
 from market.at_home.checks.ledger_bills import prove_differences, verdict_on
 from market.at_home.checks.results import (
@@ -23,14 +23,14 @@ from market.at_home.checks.results import (
     load_report,
 )
 from market.at_home.checks.sensor import sensor_faults
-from network.client import NotAnswered, ProofRefused, Refused
+from market.at_home.clock import HomeClock
+from market.at_home.folder import HomeFolder
+from market.at_home.store import HomeStore
+from network.client import AsyncClient, NotAnswered, ProofRefused, Refused
 from network.proofs import Lineage, StateProof
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-
-if TYPE_CHECKING:
-    from market.at_home.link import MarketLink
 
 ASK_AGAIN_S: Final = 3_600
 """Interval at which the portal is asked again for bills that are not checked, in seconds of market time."""
@@ -49,10 +49,33 @@ class OtherLedger(WattloomError):
     """A gateway's proof does not follow from the genesis hash that the portal has named."""
 
 
+class Link(Protocol):
+    """What the checker needs of the `MarketLink` that owns it."""
+
+    facts: MarketFacts
+    bills: list[SettledDay]
+    client: AsyncClient
+
+    @property
+    def folder(self) -> HomeFolder:
+        """The agent's folder."""
+
+    @property
+    def store(self) -> HomeStore:
+        """The agent's database."""
+
+    @property
+    def clock(self) -> HomeClock:
+        """The market's time."""
+
+    async def ask_portal(self) -> None:
+        """Fetch the new bills."""
+
+
 class BillChecker:
     """Checks the bills of a `MarketLink`. `report` has the current results, and any thread may read it."""
 
-    def __init__(self, link: "MarketLink") -> None:
+    def __init__(self, link: Link) -> None:
         self._link = link
         self._store = link.store
         self._results = self._store.note(RESULTS, Results) or Results()
