@@ -39,6 +39,7 @@ from tests.market.coordination.served import (
     linear,
     turned,
 )
+from tests.network.waiting import wait_for
 
 
 class Hangs(Linear):
@@ -226,14 +227,13 @@ async def test_a_home_may_come_again_as_long_as_joining_lasts():
         both = [attend(server.address, 0, linear(0)) for _ in range(2)]
         _, placed = await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
         placed.pop().cancel()
-        others = [attend(server.address, index, linear(index)) for index in (1, 2)]
-        leading = asyncio.create_task(server.coordinate())
-        again = None
-        while not leading.done():  # turned away until the coordinator, too, has seen the first one go
-            again = attend(server.address, 0, linear(0))
-            await asyncio.wait([again, leading], return_when=asyncio.FIRST_COMPLETED)
-        assert leading.result().homes == 3
-        assert all(each.homes == 3 for each in await ended([*others, again]))
+        # Otherwise the other two homes could end joining before the coordinator has seen this one leave.
+        await asyncio.to_thread(wait_for, lambda: not server._admission.connections, "the home has left")
+        homes = [attend(server.address, index, linear(index)) for index in range(3)]
+        found = await server.coordinate()
+        told = await ended(homes)
+    assert found.homes == 3
+    assert [each.homes for each in told] == [3, 3, 3]
 
 
 async def test_a_method_that_fails_ends_the_session_for_all():

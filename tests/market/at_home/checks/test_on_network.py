@@ -21,7 +21,7 @@ from network.client import Refused
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
-from network.consortium.governance import administrator, administrator_client
+from network.consortium.governance import administrator, administrator_client, submit_patiently
 from network.consortium.spec import ClockSpec, NetworkSpec, OrganisationSpec, Parameters
 from network.proofs import Lineage
 from tests.market.at_home.checks.rig import DAYS, running
@@ -50,7 +50,7 @@ def remove_a_validator(network):
     with administrator_client(network, "town") as admin:
         proposed = Propose(action=RemoveValidator(node="town-5"))
         number = admin.submit("governance:propose", proposed, Proposal).result.number
-        admin.submit("governance:vote", CastVote(number=number, approve=True))
+        submit_patiently(admin, "governance:vote", CastVote(number=number, approve=True), Proposal)
 
 
 async def check(link):
