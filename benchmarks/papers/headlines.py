@@ -199,7 +199,11 @@ def _of_validators(runs: Sequence[Run], compacted_block_bytes: Mapping[str, int]
             what="disk use for each block, bytes (ours holds one transfer)",
             published=PAPER_BLOCK_BYTES,
             better="lower",
-            ours=by_ledger(lambda run: run.lone.usage.disk_bytes / max(run.lone.usage.blocks, 1)),
+            ours={
+                run.setup.ledger: run.lone.usage.disk_bytes / max(run.lone.usage.blocks, 1)
+                for run in runs
+                if run.lone.usage.disk_bytes > 0  # the stores shrink if the engine compacts them meanwhile
+            },
             why_not="CometBFT also stores each block's votes and results, and we keep indexes.",
         ),
         Headline(

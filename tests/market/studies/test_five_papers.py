@@ -76,6 +76,14 @@ def test_each_cost_of_the_auction_comes_from_the_run_with_the_papers_share():
     }
 
 
+def test_stores_that_shrink_during_a_measurement_do_not_meet_the_papers_disk_use():
+    usual = run()
+    shrunk = replace(usual, lone=replace(usual.lone, usage=replace(usual.lone.usage, disk_bytes=-2_000_000)))
+    figures = headlines_by_paper(Results(transfers=[shrunk]))[headlines.VALIDATORS]
+    [disk_use] = [figure for figure in figures if "holds one transfer" in figure.what]
+    assert disk_use.verdict == "not measured"
+
+
 def test_the_manual_has_a_measured_result_beside_every_headline_figure():
     manual = (ROOT / "docs/research/papers.md").read_text()
     for figures in headlines_by_paper(Results()).values():
