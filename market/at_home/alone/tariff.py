@@ -166,7 +166,8 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             _require_cents("feed_in_cents_per_kwh", self.feed_in_cents_per_kwh, "feed_in_periods", periods)
         for name in ("export_limit_kw", "peak_least_kw"):
             if (getattr(self, name) or 0) > self.connection_kw:
-                raise WrongField(name, f"is above connection_kw; write {self.connection_kw:g} or less, in kW")
+                remedy = f"write {self.connection_kw:g} or less, in kW"
+                raise WrongField(name, f"is more than the grid connection carries; {remedy}")
         if self.peak_least_kw and self.peak_per_kw_month is UNSET:
             raise WrongField("peak_per_kw_month", "is missing; add it, or leave out peak_least_kw")
         if self.spot_source:

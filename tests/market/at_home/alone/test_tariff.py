@@ -88,7 +88,10 @@ def test_settings_without_portal_and_tariff_name_both(tmp_path):
         (FIXED | {"export_limit_kw": "5400"}, "^export_limit_kw: "),
         (FIXED | {"peak_least_kw": "2.5"}, "^peak_per_kw_month: is missing"),
         (FIXED | {"peak_per_kw_month": "450"}, "^peak_per_kw_month: .*100"),
-        (FIXED | {"peak_per_kw_month": "4.5", "peak_least_kw": "25"}, "^peak_least_kw: is above"),
+        (
+            FIXED | {"peak_per_kw_month": "4.5", "peak_least_kw": "25"},
+            "^peak_least_kw: is more than the grid connection",
+        ),
         (FIXED | {"feed_in_follows_spot": "yes"}, "add spot_source"),
         (SPOT | {"spot_source": "awatar"}, "^spot_source: is unknown"),
         (SPOT | {"spot_source": "http://example.org/prices"}, "^spot_source: .* write https"),
