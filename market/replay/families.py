@@ -13,7 +13,7 @@ from market.agents.answers import SMALLEST_ORDER_WH
 from market.agents.forecast.sharing_prices import SharingEstimate, fair_prices
 from market.agents.store import Plan
 from market.households.household import Household
-from market.portal.tour_takeover import is_taken_over
+from market.portal.tour.takeover import is_taken_over
 from market.replay.prepared_trades import Family
 from market.service.market import Market
 from network.client import ClientError

@@ -30,7 +30,7 @@ from market.negotiation.errors import MessageRefused
 from market.negotiation.routing import Backbone
 from market.negotiation.server import BackboneServer
 from market.negotiation.terms import Side
-from market.portal.tour_takeover import is_taken_over
+from market.portal.tour.takeover import is_taken_over
 from market.service.market import Market, submit_once
 from market.service.private_trading import desk_of, offers_private_trades
 from market.town.folder import KEY_DAYS, SETTINGS, Town

@@ -32,7 +32,7 @@ from wattloom.terminal import ProgressLine, fail, show_progress, tell, warn
 if TYPE_CHECKING:
     from market.commands.market import showing
     from market.endpoint import Endpoint
-    from market.portal.tour import DemoState
+    from market.portal.tour.page import DemoState
     from market.replay.past_cache import PastCache
     from market.replay.town import Replayed
     from market.town.settings import MarketKind
@@ -198,7 +198,7 @@ def _may_cache(options: Mapping[str, object]) -> bool:
 @contextmanager
 def _discarding_after_failure(past: "PastCache | None", state: "DemoState") -> Iterator[None]:
     """Remove the cached past if the demo fails before it opens, so that it cannot fail the next start too."""
-    from market.portal.tour import Phase
+    from market.portal.tour.page import Phase
 
     try:
         yield
@@ -224,7 +224,7 @@ def _open(
 ) -> "tuple[list[Replayed], DemoState]":
     """Make or resume the demo's markets; return them, and the state with which the demo starts."""
     from market.commands.market import example
-    from market.portal.tour import DemoState
+    from market.portal.tour.page import DemoState
 
     kept = example.kept_past(path)
     if kept is not None:
@@ -293,7 +293,7 @@ def _run(
 ) -> None:
     """Start the portals, the network and the markets, and run them until the last day is billed."""
     from market.commands.market import example, showing
-    from market.portal.tour import Phase
+    from market.portal.tour.page import Phase
     from market.replay.network import running_network
     from market.replay.simulated_meters import admit_manufacturers
     from market.replay.utilities import found_community
@@ -344,7 +344,7 @@ def _serving_portal(
     """Make the accounts of the utility at `place` in `addresses`, and serve its portal with the tour."""
     from market.commands.market.example import COOLED, NAMES, PASSWORD, STAFF, cooled_homes, let_in
     from market.portal.people.accounts import Role
-    from market.portal.tour import Demo, DemoSignIn
+    from market.portal.tour.page import Demo, DemoSignIn
     from network.client import NotAnswered
 
     let_in(shown, NAMES[place])

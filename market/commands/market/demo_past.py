@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from market.commands.market import example
-from market.portal.tour import NEIGHBOUR_NAME, DemoState
-from market.portal.tour_steps import Milestone
+from market.portal.tour.page import NEIGHBOUR_NAME, DemoState
+from market.portal.tour.steps import Milestone
 from market.replay.families import (
     AHEAD_S,
     OrderingFamilies,

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from market.endpoint import Endpoint
     from market.portal.server import PortalUvicorn
-    from market.portal.tour import Demo
+    from market.portal.tour.page import Demo
 
 ADDRESS: Final = "127.0.0.1:8470"
 URL: Final = "http://localhost:8470"

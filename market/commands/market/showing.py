@@ -27,7 +27,7 @@ from market.commands.market.demo_past import (
 from market.endpoint import Endpoint
 from market.office.partners.utilities import balance_cents, statement_days
 from market.portal.people.accounts import Accounts
-from market.portal.tour import DemoState, Phase
+from market.portal.tour.page import DemoState, Phase
 from market.replay.clerk import book_first_payment
 from market.replay.failures import FailureLimit
 from market.replay.families import (

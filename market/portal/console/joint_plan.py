@@ -6,7 +6,7 @@ from chaincode.transactive.grid_records import PlannedAlone
 from chaincode.transactive.masked_records import MaskedRound
 from chaincode.transactive.messages import SessionId
 from market.portal.context import the_portal
-from market.portal.tour import shown_account
+from market.portal.tour.page import shown_account
 from market.read_model.blocks import Reader
 from market.read_model.records import SessionRecord
 

@@ -22,7 +22,7 @@ from market.commands.market.example import PASSWORD
 from market.commands.market.portal import portal_beside
 from market.households.devices import DeviceState
 from market.office.customers.lookup import customers_of
-from market.portal.tour import DemoState
+from market.portal.tour.page import DemoState
 from market.town.folder import SETTINGS
 from market.town.settings import SettingsError
 from network.client import NotAnswered

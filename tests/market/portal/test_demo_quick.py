@@ -45,14 +45,14 @@ SHOWN_AT_STOP = {
 
 
 WITH_SKIP_TO_EVENING = """
-from market.portal import tour, tour_skips
+from market.portal.tour import page, skips
 from wattloom.cli import main
 
 def noon_or_evening(portal, now_s):
     hour = 12 if portal.local(now_s).hour < 12 else 22
-    return next(event for event in tour_skips._coming(portal, now_s) if portal.local(event.at_s).hour == hour)
+    return next(event for event in skips._coming(portal, now_s) if portal.local(event.at_s).hour == hour)
 
-tour.next_session_or_bill = noon_or_evening
+page.next_session_or_bill = noon_or_evening
 main()
 """
 

@@ -12,7 +12,7 @@ from msgspec import structs
 from market.agents.private.facts import TradingFacts
 from market.portal.money.home_bills import slot_figures
 from market.portal.people.accounts import Role
-from market.portal.tour import Demo, DemoState, Phase
+from market.portal.tour.page import Demo, DemoState, Phase
 from market.portal.trading.books import order_slots
 from market.replay.run import replay
 from market.replay.town import open_town

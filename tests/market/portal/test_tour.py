@@ -13,10 +13,10 @@ from chaincode.auction.records import Side
 from market.households.readings import Reading, Source
 from market.portal.console.block_list import BlockRow
 from market.portal.people.accounts import Role
-from market.portal.tour import Demo, DemoSignIn, DemoState, Phase
-from market.portal.tour_picture import NewestBlocks
-from market.portal.tour_result import street_result
-from market.portal.tour_steps import Milestone
+from market.portal.tour.page import Demo, DemoSignIn, DemoState, Phase
+from market.portal.tour.picture import NewestBlocks
+from market.portal.tour.result import street_result
+from market.portal.tour.steps import Milestone
 from market.town.agenda import Duty
 from market.town.folder import Town
 from tests.market.portal.conftest import PASSWORD
@@ -99,7 +99,7 @@ def test_the_picture_shows_what_the_meters_have_counted_and_only_in_a_simulation
     assert re.findall('<li class="(feeds|draws)"', page) == ["feeds", "draws", "draws"]
     assert "<b>0.3 kW</b>to grid" in page
 
-    monkeypatch.setattr("market.portal.tour_picture._traded_w", lambda *_: 5_500)  # agents order in excess
+    monkeypatch.setattr("market.portal.tour.picture._traded_w", lambda *_: 5_500)  # agents order in excess
     assert "<b>0.6 kW</b>exchanged" in browser.get("/demo").text
 
     monkeypatch.setattr(Town, "is_simulated", False)
@@ -133,7 +133,9 @@ def test_the_picture_plays_the_past_and_the_tour_opens_when_that_ends(app, brows
     state.phase, state.percent = Phase.REPLAYING, 43
     block = {"time_s": 0, "hash": "ab" * 32, "proposer": "", "refused": 0, "functions": {}, "timer_events": 0}
     answers = [NewestBlocks(validators={}, blocks=[BlockRow(height=4711, transactions=0, **block)])]
-    monkeypatch.setattr("market.portal.tour.newest_blocks", lambda **_: answers.pop() if answers else None)
+    monkeypatch.setattr(
+        "market.portal.tour.page.newest_blocks", lambda **_: answers.pop() if answers else None
+    )
     for _ in ("the ledger answers", "the ledger does not answer"):
         page = browser.get("/demo", **DIRECT).text
         assert 'value="43"' in page

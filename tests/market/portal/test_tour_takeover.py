@@ -5,8 +5,8 @@ import pytest
 from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import OrderTerms, Side
 from market.agents.private.trade import SaleLimits
-from market.portal.tour import Demo, DemoState, Phase
-from market.portal.tour_takeover import TRADING_FORMS
+from market.portal.tour.page import Demo, DemoState, Phase
+from market.portal.tour.takeover import TRADING_FORMS
 from market.replay.families import OrderingFamilies, scripted_homes
 from market.service.private_trading import desk_of
 from tests.market.portal.key_forms import confirm

@@ -28,17 +28,17 @@ from market.portal.context import Portal, the_portal
 from market.portal.people.access import current_account, public, start_session
 from market.portal.people.accounts import Account, Role
 from market.portal.people.sign_in import wanted_page
-from market.portal.tour_offer import prefill_offer
-from market.portal.tour_picture import (
+from market.portal.tour.offer import prefill_offer
+from market.portal.tour.picture import (
     SHOWN_BLOCKS,
     Neighbourhood,
     NewestBlocks,
     neighbourhood_of,
     newest_blocks,
 )
-from market.portal.tour_skips import bill_of_last_trade, next_session_or_bill
-from market.portal.tour_steps import EARLY_PAGES, Milestone, TourLink, TourStep, tour_steps
-from market.portal.tour_takeover import take_over_on_first_trade
+from market.portal.tour.skips import bill_of_last_trade, next_session_or_bill
+from market.portal.tour.steps import EARLY_PAGES, Milestone, TourLink, TourStep, tour_steps
+from market.portal.tour.takeover import take_over_on_first_trade
 from market.town.agenda import Event
 from wattloom.ports import is_loopback
 

@@ -14,7 +14,7 @@ from market.portal.console.blocks import validator_names
 from market.portal.console.ledger import read_ledger
 from market.portal.context import Portal
 from market.portal.market_kind import is_peer_to_peer_on
-from market.portal.tour_result import StreetResult, street_result
+from market.portal.tour.result import StreetResult, street_result
 from market.portal.trading.depth import cleared_books
 from network.client import ClientError
 from wattloom import DAY_S
