@@ -46,11 +46,9 @@ MOVED: dict[str, str] = {
     "market.agents.forecasts": "market.agents.forecast.forecasts",
     "market.agents.pairing:HomeModel": "market.agents.pairing:HomeEquipment",
     "market.portal.tour": "market.portal.tour.page",
-    **_modules(
-        "market.portal", "market.portal.tour", "tour_offer>offer tour_picture>picture tour_skips>skips"
-    ),
-    **_modules("market.portal", "market.portal.tour", "tour_result>result tour_steps>steps"),
-    "market.portal.tour_takeover": "market.portal.tour.takeover",
+    **_modules("market.portal", "market.portal.tour", "tour_offer>offer tour_picture>picture"),
+    **_modules("market.portal", "market.portal.tour", "tour_result>result tour_skips>skips"),
+    **_modules("market.portal", "market.portal.tour", "tour_steps>steps tour_takeover>takeover"),
     "market.replay.assessment": "market.assessment",
     "market.billing.key": "market.billing.bills.key",
     "market.data.quality": "market.data.curves.quality",
