@@ -11,17 +11,20 @@ from chaincode.metering.by_meter import HomeSlot, Shortage, kept_wh, sum_up_acro
 from chaincode.metering.prices import Prices
 from chaincode.metering.records import Missed, PoolSums, StandInSums, Sums
 from chaincode.metering.stand_ins import (
+    BUYERS,
     FEWEST_HOMES,
-    PREMIUM_PERCENT,
     SELLERS,
     SIDES,
     WH_PER_KWH,
+    Pools,
     PoolTerms,
     Position,
+    cover_wh,
     pooled_position,
     pooled_trade,
     pools_of,
     position_of,
+    premium_of,
     spread_of,
     unpooled_trade,
 )
@@ -143,6 +146,28 @@ def lack_spare_energy(sums: StandInSums, slots: Iterable[HomeSlot], prices: Sequ
     return False
 
 
+def estimate_pools(pools: Pools, home: HomeSlot, *, billed_wh: int, short: Shortage, price: Prices) -> Pools:
+    """Estimate a slot's pools from its sums, if a home had another reading than `billed_wh`.
+
+    The home's pool gets its new spare and missed energy, and keeps its rates. No bill uses this estimate.
+    """
+    trade = pooled_trade(home, price)
+    old, new = (position_of(wh, trade, price) for wh in (billed_wh, home.metered_wh))
+    pool = pools.terms_for(old.side)
+    if not pool.covered_wh:
+        # The sums state no energy then, but this pool has missed what the other side's partners missed.
+        stated_wh = max(-old.side * short.unmatched_wh, 0)
+        gain = old.margin + premium_of(old.margin, spread=spread_of(price))
+        pool = pool._replace(missed_wh=stated_wh, spare_wh=old.spare_wh, gain_nano_per_kwh=gain)
+    missed_wh = pool.missed_wh + new.missed_wh - old.missed_wh
+    spare_wh = pool.spare_wh + new.spare_wh - old.spare_wh
+    # If spare energy was left unused, the other side's misses have limited the cover, and they still do.
+    others_lost_wh = pool.missed_wh - pool.covered_wh if pool.covered_wh < pool.spare_wh else 0
+    covered_wh, _ = cover_wh([missed_wh, others_lost_wh], [spare_wh, 0])
+    pool = pool._replace(missed_wh=missed_wh, spare_wh=spare_wh, covered_wh=covered_wh)
+    return pools._replace(buyers=pool) if old.side == BUYERS else pools._replace(sellers=pool)
+
+
 def _positions_of(home: HomeSlot, price: Prices) -> tuple[Position, Position]:
     """Return the position of a home's trade in a pool, and that of its other trades."""
     pooled = pooled_trade(home, price)
@@ -156,8 +181,9 @@ def _sides_of(pooled: Sequence[Position], unpooled: Sequence[Position]) -> list[
     for sign in SIDES:
         members = _concealed(_on_side(pooled, sign))
         sides.append(_Side(sign, _total(members), _total(_on_side(unpooled, sign)), 0, members))
-    lost_wh = max(side.missed_wh - min(side.pool.spare_wh, side.pool.missed_wh) for side in sides)
-    return [side._replace(covered_wh=max(side.missed_wh - lost_wh, 0)) for side in sides]
+    spare_wh = [min(side.pool.spare_wh, side.pool.missed_wh) for side in sides]  # only for its own pool
+    covered_wh = cover_wh([side.missed_wh for side in sides], spare_wh)
+    return [side._replace(covered_wh=wh) for side, wh in zip(sides, covered_wh, strict=True)]
 
 
 def _at_usual_price(buyers: _Side, sellers: _Side, spread: int) -> tuple[_Side, _Side]:
@@ -257,7 +283,7 @@ def _settle(sides: tuple[_Side, _Side], short: Shortage, void_wh: int, spread: i
 def _terms(side: _Side, charges_pico: int, spread: int) -> PoolTerms:
     """Return a pool's terms without the bonus. The premium for covered energy is added to the charges."""
     pool = side.pool
-    premium = (spread - pool.missed_margin) * PREMIUM_PERCENT // 100
+    premium = premium_of(pool.missed_margin, spread=spread)
     charge = divide_up(charges_pico + premium * side.covered_wh, max(pool.missed_wh, 1))
     if side.usual_margin is not None:
         charge = min(charge, spread - side.usual_margin)

@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from chaincode.api import Int64Array
 from chaincode.api.records import per_slot
-from chaincode.metering.arithmetic import choose, greater
+from chaincode.metering.arithmetic import choose, greater, lesser
 from chaincode.metering.records import Period, Sums
 
 FREE = Int64Array((0,))
@@ -72,11 +72,12 @@ def community_price(price: Prices, plan_nano_per_wh: int, *, drawn_wh: int, spar
 
     Where supply meets demand, a Wh is worth the session's dual variable. It is worth up to the utility's
     price as demand passes supply, and down to the feed-in price the other way round. The community price is
-    three parts of that and one part of the stated price, so that both sides always gain.
+    three parts of that and one part of the stated price, so that both sides always gain. Any value may be an
+    array; see `arithmetic`.
     """
-    matched_wh, most_wh = sorted((drawn_wh, spare_wh))
-    if not most_wh or not price.is_worth_sharing:
-        return price.inside
-    plan = min(max(plan_nano_per_wh, price.surplus), price.highest)
+    matched_wh = lesser(drawn_wh, spare_wh)
+    most_wh = greater(drawn_wh, spare_wh)
+    plan = lesser(greater(plan_nano_per_wh, price.surplus), price.highest)
     beyond = price.highest * (drawn_wh - matched_wh) + price.surplus * (spare_wh - matched_wh)
-    return (3 * ((plan * matched_wh + beyond) // most_wh) + price.inside) // 4
+    worth = (plan * matched_wh + beyond) // choose(most_wh == 0, 1, most_wh)
+    return choose((most_wh != 0) & price.is_worth_sharing, (3 * worth + price.inside) // 4, price.inside)

@@ -17,6 +17,7 @@ Private trades have the first claim on a meter's energy, and are billed `by_mete
 of a trade gains against the tariff. Margins are in nano per kWh, so their products with Wh are in pico.
 """
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from chaincode.metering.arithmetic import anywhere, choose, divide_up, greater, lesser, sign_of, within
@@ -162,6 +163,17 @@ def position_of(metered_wh: int, trade: Trade, price: Prices) -> Position:
 def spread_of(price: Prices) -> int:
     """Return the margins of a buyer and a seller together."""
     return price.spread * WH_PER_KWH
+
+
+def cover_wh(missed_wh: Sequence[int], spare_wh: Sequence[int]) -> list[int]:
+    """Return how much of each side's missed energy is covered: as much as the other side can match."""
+    lost_wh = max(missed - min(spare, missed) for missed, spare in zip(missed_wh, spare_wh, strict=True))
+    return [max(missed - lost_wh, 0) for missed in missed_wh]
+
+
+def premium_of(margin: int, *, spread: int) -> int:
+    """Return what a covered kWh earns beyond the margin of the missed energy."""
+    return (spread - margin) * PREMIUM_PERCENT // 100
 
 
 def itemise_pooled(

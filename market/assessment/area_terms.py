@@ -2,7 +2,7 @@
 
 The contract adds up one community slot by slot, which would take too long for hundreds of areas. This module
 gives the same bills for what an assessment simulates: sharing by use without trades, or trades at one price
-in each book with neighbours who stand in. A property test compares the two.
+in each book with neighbours who stand in. `test_area_terms.py` compares the two.
 """
 
 from typing import NamedTuple
@@ -10,14 +10,14 @@ from typing import NamedTuple
 import numpy as np
 
 from chaincode.api import Int64Array
-from chaincode.metering.arithmetic import choose, divide_up, greater, lesser
+from chaincode.metering.arithmetic import divide_up
 from chaincode.metering.billing import Billing
 from chaincode.metering.by_meter import Shortage
-from chaincode.metering.prices import Prices, prices_of
+from chaincode.metering.prices import Prices, community_price, prices_of
 from chaincode.metering.records import Period, Rule, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH, ShareTerms, _Round, share_of
 from chaincode.metering.slot_bill import SlotTerms
-from chaincode.metering.stand_ins import FEWEST_HOMES, PREMIUM_PERCENT, SIDES, WH_PER_KWH, Pools, PoolTerms
+from chaincode.metering.stand_ins import FEWEST_HOMES, SIDES, WH_PER_KWH, Pools, PoolTerms, premium_of
 from market.assessment.areas import Areas
 from market.billing.bills.array_bills import Nested, PeriodTerms, in_blocks, map_arrays, to_numpy
 from market.billing.bills.exact_array import ExactArray, Operand
@@ -70,21 +70,11 @@ def sharing_terms(areas: Areas, period: Period, plan_nano_per_wh: Ints, metered_
         )
         got_nano_kwh[homes] = to_numpy(got, open_wh[homes].shape)
     sold_nano_kwh: Operand = areas.sums(got_nano_kwh)
-    inside = _community_price(price, plan_nano_per_wh, drawn_wh, spare_wh)
+    inputs: Operand = map_arrays(ExactArray, (price, plan_nano_per_wh, drawn_wh, spare_wh))
+    stated, plan, drawn, spare = inputs
+    inside: Operand = to_numpy(community_price(stated, plan, drawn_wh=drawn, spare_wh=spare), drawn_wh.shape)
     sharing = ShareTerms(spare_wh, sold_nano_kwh, (asked,))
     return AreaTerms(areas, period, SlotTerms(price._replace(inside=inside), sharing=sharing))
-
-
-def _community_price(price: Prices, plan_nano_per_wh: Ints, drawn_wh: Ints, spare_wh: Ints) -> Operand:
-    """Return the contract's `community_price`. The plan's prices already lie within the spread."""
-    exact = map_arrays(ExactArray, price)
-    arrays: list[Operand] = [ExactArray(each) for each in (plan_nano_per_wh, drawn_wh, spare_wh)]
-    plan, drawn, spare = arrays
-    matched = lesser(drawn, spare)
-    most = greater(drawn, spare)
-    worth = plan * matched + exact.highest * (drawn - matched) + exact.surplus * (spare - matched)
-    mixed = (3 * (worth // greater(most, 1)) + exact.inside) // 4
-    return to_numpy(choose(most > 0, mixed, exact.inside), drawn_wh.shape)
 
 
 def trading_terms(
@@ -128,7 +118,7 @@ def _pool_terms(
 ) -> PoolTerms:
     """Return a pool's terms. It pays the other pool's margin on `caused_wh`, and a premium for cover."""
     covered_wh = pool.missed_wh - lost_wh
-    premium = others_margin * PREMIUM_PERCENT // 100
+    premium = premium_of(margin, spread=margin + others_margin)
     charges_pico = ExactArray(caused_wh) * ExactArray(others_margin) + ExactArray(covered_wh) * ExactArray(
         premium
     )

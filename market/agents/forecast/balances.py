@@ -1,6 +1,7 @@
 """The community's supply and demand according to the ledger's public sums, and the rebates that they bring.
 
-The rebates follow the contract `metering` in floats, for many days at once. A test holds the two together.
+`rebates` is a copy in floats of the contract's `community_price` and `rebate_nano`, because each forecast
+prices many days with fractions of a Wh at once. `test_balances.py` compares the two.
 """
 
 from collections.abc import Sequence

@@ -39,8 +39,5 @@ def share(terms: OpenPeriod, homes: Sequence[str], metered_wh: Ints) -> list[Del
     arrays = stack_homes(period, energy, prices_of(period))
     sums = sum_up_arrays(period, arrays)
     bills = itemise_homes(period_terms(period, sums), arrays, np.zeros_like(metered_wh))
-    inside = np.array([price.inside for price in prices_of(period, sums)])
-    return [
-        Delivered(terms.slot_start_s, terms.slot_s, own_wh, neighbours_wh, neighbours_wh * inside)
-        for own_wh, neighbours_wh in zip(metered_wh, bills.neighbours_wh, strict=True)
-    ]
+    rows = zip(metered_wh, bills.shared_wh, bills.shared_nano, strict=True)
+    return [Delivered(terms.slot_start_s, terms.slot_s, *home) for home in rows]

@@ -22,17 +22,11 @@ from chaincode.metering.arithmetic import sign_of
 from chaincode.metering.billing import HomeEnergy
 from chaincode.metering.by_meter import HomeSlot
 from chaincode.metering.firm_trades import Trade
+from chaincode.metering.pool_sums import estimate_pools
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import is_peer_to_peer
-from chaincode.metering.slot_bill import SlotTerms, itemise
-from chaincode.metering.stand_ins import (
-    BUYERS,
-    FEWEST_HOMES,
-    PREMIUM_PERCENT,
-    pooled_trade,
-    position_of,
-    spread_of,
-)
+from chaincode.metering.slot_bill import itemise
+from chaincode.metering.stand_ins import FEWEST_HOMES
 from market.agents.forecast.balances import Balances, rebates
 from market.agents.forecast.forecasts import by_clock
 from market.agents.forecast.sharing_prices import COMPARED_DAYS, RANGE_QUANTILES
@@ -178,35 +172,11 @@ def _traded_costs_nano(
         home = HomeSlot(int(metered_wh[place]), trade)
         can_stand_in = sizes[place, sign_of(trade.energy_wh)] >= FEWEST_HOMES
         billed_wh = int(found.slots.metered_wh[place])
-        bill = itemise(home, _terms_after(terms, home, billed_wh) if can_stand_in else terms)
+        pools = terms.pools
+        if pools is not None and can_stand_in and home.metered_wh != billed_wh:
+            pools = estimate_pools(pools, home, billed_wh=billed_wh, short=terms.short, price=terms.price)
+        bill = itemise(home, terms._replace(pools=pools))
         adjustment_nano = bill.charge_nano - bill.compensation_nano  # it bears no VAT
         rate = rates.bought if home.metered_wh > 0 else rates.supplied
         costs_nano.append(bill.total_nano + float(rate) * (bill.total_nano - adjustment_nano))
     return np.array(costs_nano)
-
-
-def _terms_after(terms: SlotTerms, home: HomeSlot, billed_wh: int) -> SlotTerms:
-    """Return a slot's terms after a home's reading has changed from `billed_wh`, as far as the sums tell.
-
-    The home's pool gets its new spare and missed energy, and keeps its rates.
-    """
-    if terms.pools is None or home.metered_wh == billed_wh:
-        return terms
-    trade = pooled_trade(home, terms.price)
-    old, new = (position_of(wh, trade, terms.price) for wh in (billed_wh, home.metered_wh))
-    pool = terms.pools.terms_for(old.side)
-    if not pool.covered_wh:
-        # The sums state no energy then, but the other side's unmatched trades are what this pool has missed.
-        premium = (spread_of(terms.price) - old.margin) * PREMIUM_PERCENT // 100
-        unmatched_wh = max(-old.side * terms.short.unmatched_wh, 0)
-        pool = pool._replace(
-            missed_wh=unmatched_wh, spare_wh=old.spare_wh, gain_nano_per_kwh=old.margin + premium
-        )
-    missed_wh = pool.missed_wh + new.missed_wh - old.missed_wh
-    spare_wh = pool.spare_wh + new.spare_wh - old.spare_wh
-    # If spare energy was left unused, the other side's misses have limited the cover, and they still do.
-    uncoverable_wh = pool.missed_wh - pool.covered_wh if pool.covered_wh < pool.spare_wh else 0
-    covered_wh = max(min(missed_wh - uncoverable_wh, spare_wh), 0)
-    pool = pool._replace(missed_wh=missed_wh, spare_wh=spare_wh, covered_wh=covered_wh)
-    pools = terms.pools._replace(buyers=pool) if old.side == BUYERS else terms.pools._replace(sellers=pool)
-    return terms._replace(pools=pools)

@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.metering import pool_sums
-from chaincode.metering.billing import sums_of
+from chaincode.metering.billing import Billing, sums_of
+from chaincode.metering.by_meter import HomeSlot
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import Missed
@@ -51,3 +52,37 @@ def test_in_an_array_of_homes_one_without_a_trade_has_no_margin():
     trades = Trade(ExactArray(np.array([100, 0])), ExactArray(np.array([100 * 25, 0])))
     position = position_of(ExactArray(np.array([100, 100])), trades, prices_of(PERIOD)[0])
     assert position.margin.to_numpy().tolist() == [5_000, 0]
+
+
+def terms_of(ann_wh, bob_wh, sold_wh):
+    """Return a slot's terms. Three homes have each bought 100 Wh from one seller, and the third draws none."""
+    buyers = [home("ann", ann_wh, 100, 18), home("bob", bob_wh, 100, 18), home("cat", 0, 100, 18)]
+    sums = sums_of(PERIOD, [*buyers, home("dan", -sold_wh, -300, 18)])
+    return Billing(PERIOD, sums).terms[0]
+
+
+@pytest.mark.parametrize(
+    ("billed_wh", "changed_wh", "bob_wh", "sold_wh", "covered_wh"),
+    [
+        pytest.param(100, 130, 100, 300, 30, id="the first cover"),
+        pytest.param(110, 150, 120, 300, 70, id="more cover"),
+        pytest.param(110, 400, 120, 300, 100, id="no more than was missed"),
+        pytest.param(110, 60, 120, 300, 20, id="a miss of its own"),
+        pytest.param(150, 190, 140, 260, 60, id="no more than the seller can match"),
+    ],
+)
+def test_an_estimated_pool_covers_as_the_sums_of_the_changed_reading_do(
+    billed_wh, changed_wh, bob_wh, sold_wh, covered_wh
+):
+    billed = terms_of(billed_wh, bob_wh, sold_wh)
+    ann = HomeSlot(changed_wh, Trade(100, 100 * 18))
+
+    estimated = pool_sums.estimate_pools(
+        billed.pools, ann, billed_wh=billed_wh, short=billed.short, price=billed.price
+    ).buyers
+
+    exact = terms_of(changed_wh, bob_wh, sold_wh).pools.buyers
+    assert estimated.covered_wh == exact.covered_wh == covered_wh
+    assert estimated.missed_wh == exact.missed_wh
+    assert estimated.spare_wh == exact.spare_wh
+    assert estimated.gain_nano_per_kwh == exact.gain_nano_per_kwh
