@@ -76,9 +76,9 @@ class TradingTown(TradingInMemory):
             totals.market[row] += (sum(bill.total_nano for bill in bills) + alone.real_wear_nano) / NANO
             totals.alone[row] += at_tariff(alone.metered_wh) + alone.wear_nano / NANO
             totals.tariff_only[row] += at_tariff(load_wh)
-            flowed_wh = sum(max(bill.delivered_nano_kwh, 0) for bill in bills) / NANO_KWH_PER_WH
-            totals.traded_kwh += flowed_wh / WH_PER_KWH
-            totals.missed_kwh += (traded_wh[row].clip(0).sum() - flowed_wh) / WH_PER_KWH
+            delivered_wh = sum(max(bill.delivered_nano_kwh, 0) for bill in bills) / NANO_KWH_PER_WH
+            totals.traded_kwh += delivered_wh / WH_PER_KWH
+            totals.missed_kwh += (traded_wh[row].clip(0).sum() - delivered_wh) / WH_PER_KWH
         totals.peak_wh = max(totals.peak_wh, float(meters_wh.sum(axis=0).max()))
         totals.peak_alone_wh = max(totals.peak_alone_wh, float(alone_wh.max()))
         drawn_wh, spare_wh = meters_wh.clip(0).sum(axis=0), (-meters_wh).clip(0).sum(axis=0)

@@ -21,9 +21,9 @@ class Cost(NamedTuple):
 
     taxed: Fraction
     untaxed: Fraction
-    flowed_wh: Fraction
+    delivered_wh: Fraction
     missed_wh: int
-    let_down_wh: Fraction
+    missed_by_partners_wh: Fraction
 
 
 def clear(orders):
@@ -62,12 +62,12 @@ def slot(tariffs, meters, orders):
     for home, metered in meters.items():
         tariff = tariffs[home[0]]
         side = 1 if traded[home] > 0 else -1
-        flowed = own_kept[home] * flowing_part(home[0], side)
+        delivered = own_kept[home] * flowing_part(home[0], side)
         missed = abs(traded[home]) - own_kept[home]
         penalty = missed * (price - tariff.sell if side > 0 else tariff.top - price)
         if metered > 0:
-            taxed, untaxed = flowed * (price + tariff.fee) + (metered - flowed) * tariff.buy, penalty
+            taxed, untaxed = delivered * (price + tariff.fee) + (metered - delivered) * tariff.buy, penalty
         else:
-            taxed, untaxed = 0, penalty - flowed * price - (-metered - flowed) * tariff.sell
-        costs[home] = Cost(taxed, untaxed, flowed, missed, own_kept[home] - flowed)
+            taxed, untaxed = 0, penalty - delivered * price - (-metered - delivered) * tariff.sell
+        costs[home] = Cost(taxed, untaxed, delivered, missed, own_kept[home] - delivered)
     return costs

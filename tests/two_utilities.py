@@ -57,17 +57,17 @@ def slot(*, buyer, seller, deal, drawn, fed):
     """Return what a slot costs buyer and seller in all, and what the seller's utility owes for a miss."""
     drawn, fed = Fraction(drawn), Fraction(fed)
     taken, given = (min(max(each, 0), deal.kwh) for each in (drawn, fed))
-    flowed = min(taken, given)
+    delivered = min(taken, given)
     buyer_pays = (
-        flowed * (deal.price + buyer.fee)
-        + tariff(buyer, drawn - flowed)
-        + (taken - flowed) * max(deal.price - buyer.top, 0)
+        delivered * (deal.price + buyer.fee)
+        + tariff(buyer, drawn - delivered)
+        + (taken - delivered) * max(deal.price - buyer.top, 0)
         + (deal.kwh - taken) * max(deal.price - buyer.feed_in, 0)
     )
     seller_pays = (
-        -flowed * deal.price
-        + tariff(seller, flowed - fed)
-        + (given - flowed) * max(seller.feed_in - deal.price, 0)
+        -delivered * deal.price
+        + tariff(seller, delivered - fed)
+        + (given - delivered) * max(seller.feed_in - deal.price, 0)
         + (deal.kwh - given) * max(seller.top - deal.price, 0)
     )
     return buyer_pays, seller_pays, (deal.kwh - given) * max(seller.top - EXCHANGE, 0)

@@ -223,7 +223,7 @@ PLUGIN_RISKS_ACCEPTED: Final = 7
 """The commands declare a new plug-in that a trial cannot guard only if the operator accepts it by name."""
 
 NEIGHBOURS_STAND_IN: Final = 7
-"""A peer-to-peer period can let homes cover each other's missed trades, and compensate those let down."""
+"""A peer-to-peer period can let homes cover each other's missed trades, and compensate the partners."""
 
 ORDER_BATCHES: Final = 7
 """A utility can send the orders of homes whose agents have delegated that to it, many in one transaction."""

@@ -1,7 +1,7 @@
 """Guests: homes that trade in one utility's market but are billed by another (from rules 3 on).
 
 A guest's prices are limited by its own utility's tariff. That utility also bills the grid fee, on the energy
-that has actually flowed. The market takes no fee from a guest.
+that was delivered. The market takes no fee from a guest.
 """
 
 from collections.abc import Iterator

@@ -14,7 +14,7 @@ ledger stores hashes, sums and amounts, but never a reading. Read the modules in
 
 The other modules serve special cases:
 
-- Trades between utilities: `net_trades`, `across`, `let_down` and `counted_misses`.
+- Trades between utilities: `net_trades`, `across`, `missed_debts` and `counted_misses`.
 - Joint communities: `charters`, `joint_sharing`, `matching` and `joint_debts`.
 - Communities that bill by the grid operator's split: `official_split` and `late_periods`.
 - Old periods: `archive`.

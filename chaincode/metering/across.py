@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from chaincode.api import Context, Int64Array
 from chaincode.api.versions import MISSED_DELIVERIES_SETTLED
 from chaincode.metering import counted_misses, firm_trades, keys, net_trades
-from chaincode.metering.by_meter import let_down_wh
+from chaincode.metering.by_meter import missed_by_partners_wh
 from chaincode.metering.kept import load_period, newest_sums
-from chaincode.metering.let_down import settle_let_down
+from chaincode.metering.missed_debts import record_debts
 from chaincode.metering.records import NOTHING, Missed, MissedDay, Period, PeriodRef, StateSums, Sums
 
 
@@ -57,7 +57,7 @@ def _record_unlimited(ctx: Context, period: Period, sums: Sums) -> None:
         elif ctx.state.exists(key):
             ctx.state.delete(key)
     if ctx.rules_version >= MISSED_DELIVERIES_SETTLED:
-        settle_let_down(ctx, period, sums)
+        record_debts(ctx, period, sums)
 
 
 def read_missed(ctx: Context, request: PeriodRef) -> Missed:
@@ -87,7 +87,7 @@ def read_missed(ctx: Context, request: PeriodRef) -> Missed:
         purchases[unlimited:], sales[unlimited:] = (row[unlimited:] for row in counted)
     is_news = False
     if stated is not None and stated.across:
-        now_wh = map(let_down_wh, stated.across.agreed_wh, purchases, sales)
+        now_wh = map(missed_by_partners_wh, stated.across.agreed_wh, purchases, sales)
         is_news = list(now_wh) != list(stated.across.let_down_wh)
     return Missed(purchases_wh=Int64Array(purchases), sales_wh=Int64Array(sales), changes_bills=is_news)
 

@@ -1,12 +1,12 @@
 """Billing by the meter: a home pays its tariff for what its meter has counted, less what neighbours save it.
 
-Trades set the price of energy that flows, and never add energy to a bill. Of a slot's trades, taken net:
+Trades set the price of delivered energy, and never add energy to a bill. Of a slot's trades, taken net:
 
 1. A home has **kept** what its own meter shows, and has **missed** the rest.
-2. Kept purchases and kept sales flow to each other. What one side has more of is **unmatched**: it flows as
-   far as other neighbours have energy, or a use for it, after sharing. Energy that was agreed with another
-   organisation counts as kept there, unless its utility states it as missed (`across`).
-3. What does not flow is reversed: the home gets back what it has paid, or pays back what it has earned. A
+2. Kept purchases and kept sales are **delivered** to each other. What one side has more of was **missed by
+   partners**, unless other neighbours have energy, or a use for it, after sharing. Energy that was agreed
+   with another organisation counts as kept there, unless its utility states it as missed (`across`).
+3. Undelivered energy is reversed: the home gets back what it has paid, or pays back what it has earned. A
    home that has missed its trade also pays what the other side could have gained. Nobody gains by it.
 4. In a period with a `GainCap`, trades gain no more than the metered energy can be worth.
 
@@ -93,9 +93,9 @@ NO_ITEMS = TradeItems()
 
 
 class Shortage(NamedTuple):
-    """One slot's values from `AgreedSums`, and how much unmatched traded energy other neighbours covered."""
+    """One slot's values from `AgreedSums`, and how much of the partners' misses other neighbours covered."""
 
-    unmatched_wh: int = 0
+    missed_by_partners_wh: int = 0
     kept_wh: int = 0
     missed_wh: int = 0
     covered_nano_kwh: int = 0
@@ -106,7 +106,7 @@ def kept_wh(metered_wh: int, agreed_wh: int) -> int:
     return within(metered_wh, agreed_wh) if anywhere(agreed_wh) else 0
 
 
-def let_down_wh(agreed_wh: int, missed_purchases_wh: int, missed_sales_wh: int) -> int:
+def missed_by_partners_wh(agreed_wh: int, missed_purchases_wh: int, missed_sales_wh: int) -> int:
     """Return how much of a community's net trades its partners in other organisations failed to keep."""
     return max(min(agreed_wh, missed_sales_wh), -missed_purchases_wh)
 
@@ -118,9 +118,11 @@ def sum_up_across(
     net = [total(slot) for slot in zip(*agreed_wh, strict=True)]
     slots = zip(zip(*metered_wh, strict=True), zip(*agreed_wh, strict=True), net, strict=True)
     missed = [wh - kept_wh(total(map(kept_wh, metered, agreed)), wh) for metered, agreed, wh in slots]
-    let_down = map(let_down_wh, net, others.purchases_wh, others.sales_wh) if others else [0] * len(net)
+    by_partners = [0] * len(net)
+    if others:
+        by_partners = list(map(missed_by_partners_wh, net, others.purchases_wh, others.sales_wh))
     return AcrossSums(
-        agreed_wh=Int64Array(net), missed_wh=Int64Array(missed), let_down_wh=Int64Array(let_down)
+        agreed_wh=Int64Array(net), missed_wh=Int64Array(missed), let_down_wh=Int64Array(by_partners)
     )
 
 
@@ -129,19 +131,19 @@ def sum_up_agreed(
 ) -> AgreedSums:
     """Return, per slot, the kept trades that lack a kept counterpart; inputs are homes by slots."""
     slots = map(_shortage, zip(*metered_wh, strict=True), zip(*agreed_wh, strict=True), across.let_down_wh)
-    unmatched, kept, missed, _ = map(Int64Array, zip(*slots, strict=True))
-    return AgreedSums(unmatched_wh=unmatched, kept_wh=kept, missed_wh=missed)
+    by_partners, kept, missed, _ = map(Int64Array, zip(*slots, strict=True))
+    return AgreedSums(unmatched_wh=by_partners, kept_wh=kept, missed_wh=missed)
 
 
-def _shortage(metered_wh: Sequence[int], agreed_wh: Sequence[int], let_down: int) -> Shortage:
+def _shortage(metered_wh: Sequence[int], agreed_wh: Sequence[int], by_other_utilities_wh: int) -> Shortage:
     kept = list(map(kept_wh, metered_wh, agreed_wh))
     for side in (1, -1):
-        unmatched = side * total(kept) - max(side * (total(agreed_wh) - let_down), 0)
-        if unmatched > 0:
+        by_partners = side * total(kept) - max(side * (total(agreed_wh) - by_other_utilities_wh), 0)
+        if by_partners > 0:
             pairs = zip(kept, agreed_wh, strict=True)
             missed = total(greater(side * (own - agreed), 0) for own, agreed in pairs)
-            missed += max(side * let_down, 0)
-            return Shortage(side * unmatched, total(greater(side * own, 0) for own in kept), missed)
+            missed += max(side * by_other_utilities_wh, 0)
+            return Shortage(side * by_partners, total(greater(side * own, 0) for own in kept), missed)
     return Shortage()
 
 
@@ -151,7 +153,7 @@ def itemise_trade(metered_wh: int, trade: Trade, *, short: Shortage, price: Pric
     if not anywhere(agreed_wh) and not anywhere(paid_nano):
         return NO_ITEMS
     kept = kept_wh(metered_wh, agreed_wh) * NANO_KWH_PER_WH
-    delivered = flowed_nano_kwh(kept, short)
+    delivered = delivered_nano_kwh(kept, short)
     charge_nano = _charge_nano(trade, kept=kept, delivered=delivered, short=short, price=price)
     return TradeItems(
         agreed_wh=agreed_wh,
@@ -172,15 +174,16 @@ def pro_rata(amount_nano: int, part_nano_kwh: int, agreed_wh: int) -> int:
     return amount_nano * part_nano_kwh // choose(agreed_wh == 0, 1, agreed_wh * NANO_KWH_PER_WH)
 
 
-def flowed_nano_kwh(kept_nano_kwh: int, short: Shortage) -> int:
+def delivered_nano_kwh(kept_nano_kwh: int, short: Shortage) -> int:
     """Return how much of a home's kept trade was actually exchanged with a counterpart."""
-    short_side = sign_of(short.unmatched_wh)
+    short_side = sign_of(short.missed_by_partners_wh)
     is_short = short_side * kept_nano_kwh > 0
     if not anywhere(is_short):
         return kept_nano_kwh
-    all_flowed = (short.kept_wh - abs(short.unmatched_wh)) * NANO_KWH_PER_WH + short.covered_nano_kwh
-    flowed = abs(kept_nano_kwh) * all_flowed // greater(short.kept_wh * NANO_KWH_PER_WH, 1)
-    return choose(is_short, short_side * flowed, kept_nano_kwh)
+    matched_wh = short.kept_wh - abs(short.missed_by_partners_wh)
+    all_delivered = matched_wh * NANO_KWH_PER_WH + short.covered_nano_kwh
+    delivered = abs(kept_nano_kwh) * all_delivered // greater(short.kept_wh * NANO_KWH_PER_WH, 1)
+    return choose(is_short, short_side * delivered, kept_nano_kwh)
 
 
 def _charge_nano(trade: Trade, *, kept: int, delivered: int, short: Shortage, price: Prices) -> int:
@@ -188,12 +191,12 @@ def _charge_nano(trade: Trade, *, kept: int, delivered: int, short: Shortage, pr
 
     Each undelivered part is reversed at the agreed price, or at the price that applies to that part if this
     is worse for the home. Homes therefore cannot agree on a price that makes their utility pay for energy
-    that never flowed. If the surplus price is above the highest price, this guarantee also needs a `GainCap`.
+    that was not delivered. If the surplus price exceeds the highest price, this also needs a `GainCap`.
     """
     agreed_wh, paid_nano = trade
     agreed = agreed_wh * NANO_KWH_PER_WH
     missed = abs(agreed - kept)
-    is_failing_side = agreed_wh * sign_of(short.unmatched_wh) < 0
+    is_failing_side = agreed_wh * sign_of(short.missed_by_partners_wh) < 0
     all_missed = greater(short.missed_wh * NANO_KWH_PER_WH, 1)
     shared = is_failing_side * missed * short.covered_nano_kwh // all_missed
     parts = (

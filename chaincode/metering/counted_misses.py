@@ -6,8 +6,8 @@
    false private trade cannot touch a firm one.
 3. A miss falls first on energy that the other side has missed too. The organisations on that side share the
    rest in proportion to the energy that they have kept.
-4. A sellers' utility owes its own price for its missed sales, as in `let_down`. It can waive a part only as
-   far as the buyers' utilities have stated a miss too.
+4. A sellers' utility owes its own price for its missed sales, as in `missed_debts`. It can waive a part
+   only as far as the buyers' utilities have stated a miss too.
 
 Each statement is stored, and all of this is computed from the newest ones, so their order does not matter.
 """
@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from chaincode.api import Context, Int64Array, Record
 from chaincode.api.records import per_slot
-from chaincode.metering import firm_trades, keys, let_down, net_trades
+from chaincode.metering import firm_trades, keys, missed_debts, net_trades
 from chaincode.metering.arithmetic import within
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import NOTHING, Period, StateSums
@@ -118,7 +118,7 @@ def record(ctx: Context, period: Period, request: StateSums, *, first_slot: int)
             ctx.state.delete(key)
         else:
             ctx.state.put(key, stated)
-        let_down.change_debts(ctx, before, _debts(ctx, day))
+        missed_debts.change_debts(ctx, before, _debts(ctx, day))
 
 
 def _statements(ctx: Context, period: Period, request: StateSums) -> Iterator[Statement]:
@@ -129,7 +129,7 @@ def _statements(ctx: Context, period: Period, request: StateSums) -> Iterator[St
     firm_wh = net_trades.in_slots(ctx, period.organisation, period.starts())
     claimed_wh = per_slot(request.private_wh, period.slots) if request.private_wh else None
     pools = request.sums.stand_ins
-    rates = let_down.rates_nano_per_wh(ctx, period)
+    rates = missed_debts.rates_nano_per_wh(ctx, period)
     for slot, price in enumerate(prices_of(period)):
         private_wh = across.agreed_wh[slot] - firm_wh[slot]
         if claimed_wh is not None:
@@ -140,7 +140,7 @@ def _statements(ctx: Context, period: Period, request: StateSums) -> Iterator[St
         kept_wh = within(across.agreed_wh[slot] - across.missed_wh[slot], position_wh)
         missed_wh = within(across.missed_wh[slot], position_wh - kept_wh)
         by_partners_wh = across.let_down_wh[slot]
-        owed_nano = min(max(-missed_wh, 0) * rates[slot], let_down.MAX_NANO)
+        owed_nano = min(max(-missed_wh, 0) * rates[slot], missed_debts.MAX_NANO)
         void_wh = max(-within(missed_wh, by_partners_wh), 0)
         waived_nano = min(pools.waived_nano[slot], void_wh * price.spread, owed_nano) if pools else 0
         yield Statement(private_wh, missed_wh, by_partners_wh, owed_nano, waived_nano)
@@ -188,7 +188,7 @@ def _quarters(ctx: Context, day: int) -> list[_Quarter]:
 
 def _added(periods: Sequence[Sequence[Int64Array]]) -> list[Statement]:
     """Add up the statements of an organisation's periods that touch one day."""
-    rows = [let_down.added([rows[field] for rows in periods]) for field in range(len(Statement._fields))]
+    rows = [missed_debts.added([rows[field] for rows in periods]) for field in range(len(Statement._fields))]
     return list(map(Statement._make, zip(*rows, strict=True)))
 
 
@@ -225,7 +225,7 @@ def _matched_private_wh(statements: Mapping[str, Statement]) -> dict[str, int]:
     return matched_wh
 
 
-def _debts(ctx: Context, day: int) -> let_down.Debts:
+def _debts(ctx: Context, day: int) -> missed_debts.Debts:
     """Return the energy and the money that each sellers' organisation owes each buyers' for a day."""
     energy_wh, money_nano = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
     for quarter in _quarters(ctx, day):

@@ -5,7 +5,7 @@ has flowed, rounded towards zero. The parts therefore add up to the total, howev
 is spread in the same way.
 
 A home's earnings from sales are held in its account until its bill takes them, or until the market's `hold_s`
-has passed. Otherwise two homes could sell each other energy that never flows, and leave the bill to their
+has passed. Otherwise two homes could sell each other energy, never deliver it, and leave the bill to their
 utility. In a period that caps gains, the earnings are also held until the home is billed by a measured
 reading.
 """

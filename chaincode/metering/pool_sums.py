@@ -76,7 +76,7 @@ class _Side(NamedTuple):
 
     def undelivered(self, amount: int, short: Shortage) -> int:
         """Return the part of an amount for kept energy that falls on energy which the partners missed."""
-        return amount * max(self.sign * short.unmatched_wh, 0) // max(self.kept_wh, 1)
+        return amount * max(self.sign * short.missed_by_partners_wh, 0) // max(self.kept_wh, 1)
 
     def delivered_wh(self, short: Shortage) -> int:
         """Return the energy that the pool has delivered."""
@@ -155,8 +155,8 @@ def estimate_pools(pools: Pools, home: HomeSlot, *, billed_wh: int, short: Short
     old, new = (position_of(wh, trade, price) for wh in (billed_wh, home.metered_wh))
     pool = pools.terms_for(old.side)
     if not pool.covered_wh:
-        # The sums state no energy then, but this pool has missed what the other side's partners missed.
-        stated_wh = max(-old.side * short.unmatched_wh, 0)
+        # The sums state no energy then, but this pool's misses are the other side's "missed by partners".
+        stated_wh = max(-old.side * short.missed_by_partners_wh, 0)
         gain = old.margin + premium_of(old.margin, spread=spread_of(price))
         pool = pool._replace(missed_wh=stated_wh, spare_wh=old.spare_wh, gain_nano_per_kwh=gain)
     missed_wh = pool.missed_wh + new.missed_wh - old.missed_wh
@@ -265,7 +265,7 @@ def _settle(sides: tuple[_Side, _Side], short: Shortage, void_wh: int, spread: i
         unpooled_charges_pico += side.unpooled.missed_wh * spread - side.unpooled.missed_pico
 
     # 2. The failing pool pays the deficit, and at least the compensation that it has caused.
-    caused_wh = min(failing.missed_wh - other.missed_wh, max(other.sign * short.unmatched_wh, 0))
+    caused_wh = min(failing.missed_wh - other.missed_wh, max(other.sign * short.missed_by_partners_wh, 0))
     compensation_pico = other.pool.kept_pico * caused_wh // max(other.kept_wh, 1)
     own_part_pico = compensation_pico * uncovered_wh // max(failing.missed_wh, 1)
     charges_pico = max(deficit_pico - unpooled_charges_pico, own_part_pico)

@@ -72,8 +72,7 @@ def community_price(price: Prices, plan_nano_per_wh: int, *, drawn_wh: int, spar
 
     Where supply meets demand, a Wh is worth the session's dual variable. It is worth up to the utility's
     price as demand passes supply, and down to the feed-in price the other way round. The community price is
-    three parts of that and one part of the stated price, so that both sides always gain. Any value may be an
-    array; see `arithmetic`.
+    three parts of that and one part of the stated price, so both sides always gain. Values may be arrays.
     """
     matched_wh = lesser(drawn_wh, spare_wh)
     most_wh = greater(drawn_wh, spare_wh)

@@ -275,7 +275,7 @@ class AgreedSums(Record, frozen=True, kw_only=True):
 
     Fields
     ------
-    unmatched_wh : kept purchases that no kept sale supplies; negative: kept sales that no kept purchase takes
+    unmatched_wh : kept purchases that were missed by partners; negative: such sales
     kept_wh : all kept trades of that side
     missed_wh : all missed trades of the other side
     """
@@ -292,7 +292,7 @@ class AcrossSums(Record, frozen=True, kw_only=True):
     ------
     agreed_wh : the sum of its homes' trades
     missed_wh : the part of it that their meters do not show
-    let_down_wh : the part of it that other organisations have stated as missed
+    let_down_wh : the part of it that was missed by partners, as other organisations have stated
     """
 
     agreed_wh: Int64Array
@@ -382,7 +382,7 @@ class Sums(Record, frozen=True, kw_only=True):
     rounds : as many as the period's sharing has; none if the grid operator has computed the shares, or if the
         period is peer-to-peer
     shortfall_wh : the total demand of all homes, where the community price needs it
-    agreed : in a period by the meter, if some trades are unmatched
+    agreed : in a period by the meter, if partners have missed some trades
     across : in a period by the meter, if the homes' trades do not add up to zero
     joint : in a joint community, once the day is matched; so never in the first version of the sums
     stand_ins : if the period has `stand_ins`; `agreed` and `across` then count covered energy as kept

@@ -283,8 +283,8 @@ def _check_agreed(period: Period, agreed: AgreedSums) -> None:
     rows = (agreed.unmatched_wh, agreed.kept_wh, agreed.missed_wh)
     if any(len(row) != period.slots for row in rows):
         raise InvalidArgument(reason=f"each of the sums of trades has {period.slots} numbers")
-    for slot, (unmatched_wh, *both_sides) in enumerate(zip(*rows, strict=True)):
-        if abs(unmatched_wh) > min(both_sides):
+    for slot, (by_partners_wh, *both_sides) in enumerate(zip(*rows, strict=True)):
+        if abs(by_partners_wh) > min(both_sides):
             raise InvalidArgument(reason=f"in slot {slot} more is unmatched than was kept, or missed")
 
 

@@ -42,7 +42,7 @@ def sum_up(
     ----------
     deviations_wh : (N, T)
     parts : (N,), each home's fixed part; rounds by use ignore them
-    agreed : unmatched sales are shared too, after the homes' surplus
+    agreed : sales that partners have missed are shared too, after the homes' surplus
     """
     slots = list(zip(*deviations_wh, strict=True))
     surplus_wh = Int64Array(total(greater(-energy, 0) for energy in slot) for slot in slots)
@@ -61,14 +61,14 @@ def sum_up(
 
 
 def offers_wh(sums: Sums) -> Sequence[int]:
-    """Return the energy available for sharing in each slot: the homes' surplus plus unmatched sales."""
+    """Return the energy for sharing in each slot: the homes' surplus, and sales that partners missed."""
     if not sums.agreed:
         return sums.surplus_wh.values
     return [spare + max(-wh, 0) for spare, wh in zip(sums.surplus_wh, sums.agreed.unmatched_wh, strict=True)]
 
 
 def covered_nano_kwh(sums: Sums) -> list[int]:
-    """Return, per slot, how much unmatched traded energy other homes supplied or took instead."""
+    """Return, per slot, how much of the energy that partners missed other homes supplied or took instead."""
     given = _given(sums)
     return [abs(sold - taken) for sold, taken in zip(_sold(sums, given), given, strict=True)]
 
@@ -83,12 +83,12 @@ def _given(sums: Sums) -> list[int]:
 
 
 def _sold(sums: Sums, given: list[int]) -> list[int]:
-    """Return the surplus per slot that goes to neighbours, through sharing or to unmatched buyers."""
+    """Return the surplus per slot that goes to neighbours, by sharing or in place of missed sales."""
     if not sums.agreed or not sums.rounds:
         return given
     return [
-        min(taken + max(unmatched_wh, 0) * NANO_KWH_PER_WH, spare_wh * NANO_KWH_PER_WH)
-        for taken, unmatched_wh, spare_wh in zip(
+        min(taken + max(by_partners_wh, 0) * NANO_KWH_PER_WH, spare_wh * NANO_KWH_PER_WH)
+        for taken, by_partners_wh, spare_wh in zip(
             given, sums.agreed.unmatched_wh, sums.surplus_wh, strict=True
         )
     ]

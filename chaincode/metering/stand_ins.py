@@ -27,7 +27,7 @@ from chaincode.metering.by_meter import (
     Shortage,
     TradeItems,
     agreed_gain_nano,
-    flowed_nano_kwh,
+    delivered_nano_kwh,
     kept_wh,
     pro_rata,
 )
@@ -191,8 +191,8 @@ def itemise_pooled(
     kept = position.kept_wh * NANO_KWH_PER_WH
     stood_in = position.spare_wh * NANO_KWH_PER_WH * terms.covered_wh // greater(terms.spare_wh, 1)
     covered = position.missed_wh * NANO_KWH_PER_WH * terms.covered_wh // greater(terms.missed_wh, 1)
-    kept_delivered = abs(flowed_nano_kwh(side * kept, short))
-    stood_in_delivered = abs(flowed_nano_kwh(side * stood_in, short))
+    kept_delivered = abs(delivered_nano_kwh(side * kept, short))
+    stood_in_delivered = abs(delivered_nano_kwh(side * stood_in, short))
     delivered = kept_delivered + stood_in_delivered
 
     # 2. Price the delivered energy.

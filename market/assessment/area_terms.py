@@ -89,17 +89,17 @@ def trading_terms(
     lost_wh = np.maximum(buyers.missed_wh - buyers.spare_wh, sellers.missed_wh - sellers.spare_wh).clip(0)
     buyers_lost_wh = np.minimum(buyers.missed_wh, lost_wh)
     sellers_lost_wh = np.minimum(sellers.missed_wh, lost_wh)
-    unmatched_wh = sellers_lost_wh - buyers_lost_wh
+    by_partners_wh = sellers_lost_wh - buyers_lost_wh
     kept_wh = buyers.agreed_wh - np.minimum(buyers_lost_wh, sellers_lost_wh)
     spread = np.maximum(price.highest - price.surplus, 0) * WH_PER_KWH
     sellers_margin = ((book_nano_per_wh - price.surplus) * WH_PER_KWH).clip(0, spread)
     buyers_margin = spread - sellers_margin
     pools = Pools(
-        _pool_terms(buyers, buyers_lost_wh, (-unmatched_wh).clip(0), buyers_margin, sellers_margin),
-        _pool_terms(sellers, sellers_lost_wh, unmatched_wh.clip(0), sellers_margin, buyers_margin),
+        _pool_terms(buyers, buyers_lost_wh, (-by_partners_wh).clip(0), buyers_margin, sellers_margin),
+        _pool_terms(sellers, sellers_lost_wh, by_partners_wh.clip(0), sellers_margin, buyers_margin),
         at_usual_price=True,
     )
-    return AreaTerms(areas, period, SlotTerms(price, short=Shortage(unmatched_wh, kept_wh), pools=pools))
+    return AreaTerms(areas, period, SlotTerms(price, short=Shortage(by_partners_wh, kept_wh), pools=pools))
 
 
 def _pool(areas: Areas, metered_wh: Ints, traded_wh: Ints) -> _Pool:
@@ -118,10 +118,9 @@ def _pool_terms(
 ) -> PoolTerms:
     """Return a pool's terms. It pays the other pool's margin on `caused_wh`, and a premium for cover."""
     covered_wh = pool.missed_wh - lost_wh
-    premium = premium_of(margin, spread=margin + others_margin)
-    charges_pico = ExactArray(caused_wh) * ExactArray(others_margin) + ExactArray(covered_wh) * ExactArray(
-        premium
-    )
+    premium: Operand = premium_of(margin, spread=margin + others_margin)
+    compensation_pico = ExactArray(caused_wh) * ExactArray(others_margin)
+    charges_pico = compensation_pico + ExactArray(covered_wh) * ExactArray(premium)
     divisor: Operand = ExactArray(pool.missed_wh.clip(1))
     charge: Operand = to_numpy(divide_up(charges_pico, divisor), margin.shape)
     return PoolTerms(pool.missed_wh, pool.spare_wh, covered_wh, margin + premium, charge, usual_margin=margin)

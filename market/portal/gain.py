@@ -21,10 +21,10 @@ class LossCause(StrEnum):
     PENALTIES = "penalties"
 
 
-def trading_cause(gain_nano: float, unkept_nano: float) -> LossCause:
+def trading_cause(gain_nano: float, charge_nano: float) -> LossCause:
     """Tell whether trades have lost more by the charges for undelivered energy, or by their prices."""
-    lost_by_prices_nano = -gain_nano - unkept_nano
-    return LossCause.UNDELIVERED if unkept_nano > lost_by_prices_nano else LossCause.PRICES
+    lost_by_prices_nano = -gain_nano - charge_nano
+    return LossCause.UNDELIVERED if charge_nano > lost_by_prices_nano else LossCause.PRICES
 
 
 class Gain(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,7 +36,7 @@ class Gain(msgspec.Struct, frozen=True, kw_only=True):
     trading_nano : the part that trades have added to it; None without a trade whose price is known
     devices_nano : the estimated part, before VAT, that comes from steering devices for the community. None if
         the devices are not known; the total then compares only the bills with the tariff
-    unkept_nano : the charges for undelivered trades, which `trading_nano` includes; None if unknown
+    charge_nano : the charges for undelivered trades, which `trading_nano` includes; None if unknown
     wear_nano : the cost of extra battery wear, as far as it is known; `devices_nano` includes it
     earned_nano : the part, before VAT, that comes from services to the grid, less penalties
     neighbours : the energy from and to neighbours, with its prices; None for an agent at home
@@ -45,7 +45,7 @@ class Gain(msgspec.Struct, frozen=True, kw_only=True):
     total_nano: int
     trading_nano: int | None = None
     devices_nano: int | None = None
-    unkept_nano: int | None = None
+    charge_nano: int | None = msgspec.field(default=None, name="unkept_nano")
     wear_nano: int = 0
     earned_nano: int = 0
     neighbours: NeighbourEnergy | None = None
@@ -60,9 +60,9 @@ class Gain(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def cause_in_trading(self) -> LossCause:
         """The main cause of a loss by trading."""
-        if self.unkept_nano is None:
+        if self.charge_nano is None:
             return LossCause.TRADES
-        return trading_cause(self.trading_nano or 0, self.unkept_nano)
+        return trading_cause(self.trading_nano or 0, self.charge_nano)
 
     @property
     def cause_beside_trading(self) -> LossCause | None:
@@ -79,13 +79,13 @@ class Gain(msgspec.Struct, frozen=True, kw_only=True):
             return None
         trading = [day.trading_nano for day in days if day.trading_nano is not None]
         devices = [day.devices_nano for day in days if day.devices_nano is not None]
-        unkept = [day.unkept_nano for day in days if day.unkept_nano is not None]
+        charges = [day.charge_nano for day in days if day.charge_nano is not None]
         neighbours = [day.neighbours for day in days if day.neighbours is not None]
         return cls(
             total_nano=sum(day.total_nano for day in days),
             trading_nano=sum(trading) if trading else None,
             devices_nano=sum(devices) if devices else None,
-            unkept_nano=sum(unkept) if unkept else None,
+            charge_nano=sum(charges) if charges else None,
             wear_nano=sum(day.wear_nano for day in days),
             earned_nano=sum(day.earned_nano for day in days),
             neighbours=NeighbourEnergy.summed(neighbours) if neighbours else None,

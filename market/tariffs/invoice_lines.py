@@ -51,10 +51,10 @@ class Delivered:
     metered_wh : import less export, as the meter at the connection counts
     neighbours_wh : bought from neighbours (positive) or sold to them, by trades and sharing together
     neighbours_nano : what the home pays neighbours for that; negative: is paid
-    unkept_wh, unkept_nano : under rules 1, energy that it traded and did not use or deliver, and its loss
+    unkept_wh, unkept_nano : only under rules 1, the traded energy that it missed, and its loss on that
     places : which slot each is, counted from the first; None: they follow each other
-    not_flowed_nano : what trades that did not flow cost it, in periods that are billed by the meter
-    private_nano : reverses private trades that did not flow, which purses have paid for
+    charge_nano : what undelivered trades cost it, in periods that are billed by the meter
+    private_nano : reverses undelivered private trades, which purses have paid for
     private : the slots with private trades; their energy is in `neighbours_wh`, at no price
     compensation_nano : what it receives from the homes that missed their trades
     two_way_wh : what the meter counted both as import and as export, which `metered_wh` cancels. It is billed
@@ -70,7 +70,7 @@ class Delivered:
     unkept_wh: int = 0
     unkept_nano: int = 0
     places: Ints | None = None
-    not_flowed_nano: int = 0
+    charge_nano: int = 0
     private_nano: int = 0
     private: tuple[PrivateSlot, ...] = ()
     compensation_nano: int = 0
@@ -205,7 +205,7 @@ class Invoice:
     ----------
     charges : lines with VAT; they add up to `net_cents`
     income : lines without VAT, which add up to `income_cents`: what the home is paid for its energy
-        (negative), and for services to the grid, and money for trades that did not flow
+        (negative), and for services to the grid, and money for undelivered trades
     self_billed : whether the home owes VAT on what it has supplied, and this invoice bills that in its name
     income_vat_cents : that VAT, which the home is paid (negative)
     vat_treatment, income_treatment : the utility's and the home's, where one is chosen
@@ -440,9 +440,9 @@ def fixed_lines(fees: Sequence[Fixed], calendar: Calendar) -> Iterator[InvoiceLi
 
 
 def _money_lines(delivered: Delivered) -> list[InvoiceLine]:
-    """Return the lines of trades that did not flow: no energy was supplied, so they bear no fee or VAT."""
+    """Return the lines of undelivered trades: no energy was supplied, so they bear no fee or VAT."""
     amounts = {
-        MISSED_TRADES: delivered.not_flowed_nano,
+        MISSED_TRADES: delivered.charge_nano,
         COMPENSATION: -delivered.compensation_nano,
         "Private trades reversed": delivered.private_nano,
     }

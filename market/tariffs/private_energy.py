@@ -60,10 +60,10 @@ class Shortfall:
     Attributes
     ----------
     missed_wh : the private trades' share of all traded energy that the home's own meter does not show
-    unmatched_wh : the home's share of what all homes on the other side have missed, and no neighbour covered
+    unmatched_wh : missed by partners: its share of what the other side has missed, and no neighbour covered
     offset_wh : cancels out against the home's opposite trades in the same slots
     returned_nano : the agreed price that the bill refunds to a buyer, or takes back from a seller
-    loss_nano : what the home's unkept trades of all kinds cost in these slots, beyond their price
+    loss_nano : the charge for the home's undelivered trades of all kinds in these slots
     """
 
     is_purchase: bool
@@ -80,13 +80,13 @@ class Shortfall:
         if not short:
             return None
         missed_wh = sum(abs(each.missed_wh) for each in short)
-        unmatched_wh = sum(abs(each.unmatched_wh) for each in short)
+        by_partners_wh = sum(abs(each.unmatched_wh) for each in short)
         whole_wh = sum(abs(each.traded_wh - each.delivered_wh) for each in short)
         return cls(
             is_purchase=is_purchase,
             missed_wh=missed_wh,
-            unmatched_wh=unmatched_wh,
-            offset_wh=whole_wh - missed_wh - unmatched_wh,
+            unmatched_wh=by_partners_wh,
+            offset_wh=whole_wh - missed_wh - by_partners_wh,
             returned_nano=abs(sum(each.returned_nano for each in short)),
             loss_nano=sum(each.loss_nano for each in short),
         )

@@ -251,12 +251,12 @@ class Street(RuleBasedStateMachine):
     def neighbours_energy_was_counted_by_meters_on_both_sides(self):
         for metered_wh, _, _, slot in self.homes():
             for part in (
-                slot.flowed_nano_kwh,
+                slot.delivered_nano_kwh,
                 slot.shared_nano_kwh,
-                slot.flowed_nano_kwh + slot.shared_nano_kwh,
+                slot.delivered_nano_kwh + slot.shared_nano_kwh,
             ):
                 assert min(metered_wh, 0) * MICRO <= part <= max(metered_wh, 0) * MICRO
-        assert abs(sum(slot.flowed_nano_kwh + slot.shared_nano_kwh for slot in self.billed.slots)) <= HOMES
+        assert abs(sum(slot.delivered_nano_kwh + slot.shared_nano_kwh for slot in self.billed.slots)) <= HOMES
 
     @precondition(lambda self: self.billed)
     @invariant()
@@ -277,8 +277,8 @@ class Street(RuleBasedStateMachine):
     @invariant()
     def what_did_not_flow_is_never_a_gain(self):
         for home, slot in zip(self.billed.homes, self.billed.slots, strict=True):
-            assert slot.unkept_nano >= 0
-            if not slot.flowed_nano_kwh:
+            assert slot.charge_nano >= 0
+            if not slot.delivered_nano_kwh:
                 with_purses_nano = slot.total_nano + home.private_nano[0]
                 assert with_purses_nano >= slot.tariff_nano - slot.rebate_nano
 
@@ -289,8 +289,8 @@ class Street(RuleBasedStateMachine):
         due = 0
         for metered_wh, agreed_wh, _, slot in self.homes():
             # Where feed-in pays more than energy costs, only the cap stops gains from missed purchases.
-            due -= max(sell - (buy - fee), 0) * max(agreed_wh * MICRO - slot.flowed_nano_kwh, 0)
-            neighbours = slot.flowed_nano_kwh + slot.shared_nano_kwh
+            due -= max(sell - (buy - fee), 0) * max(agreed_wh * MICRO - slot.delivered_nano_kwh, 0)
+            neighbours = slot.delivered_nano_kwh + slot.shared_nano_kwh
             due += (metered_wh * MICRO - neighbours) * (buy if metered_wh > 0 else sell) + max(
                 neighbours, 0
             ) * fee

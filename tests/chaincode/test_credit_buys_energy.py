@@ -120,7 +120,7 @@ class Colluders(Street):
         for at, (metered_wh, gain_nano) in enumerate(zip(meters_wh, self.gains_nano, strict=True)):
             slot, private_wh = self.billed.slots[at], sorted((0, metered_wh, self.private_wh[at]))[1]
             spread, free = max(top - self.sell, 0), max(top if metered_wh > 0 else -self.sell, 0)
-            neighbours = abs(slot.flowed_nano_kwh + slot.shared_nano_kwh)
+            neighbours = abs(slot.delivered_nano_kwh + slot.shared_nano_kwh)
             assert gain_nano <= spread * neighbours // MICRO + free * abs(private_wh), "credit was cashed out"
             assert gain_nano <= max(spread, free) * abs(metered_wh), "credit was cashed out"
 

@@ -52,12 +52,12 @@ class Balances(NamedTuple):
         shared_wh = shared_part * np.minimum(drawn_wh, spare_wh)
         return self._replace(drawn_wh=drawn_wh, spare_wh=spare_wh, shared_wh=shared_wh)
 
-    def without_trades(self, flowed_wh: Ints, unmatched_wh: Ints) -> Self:
-        """Return the balances with traded energy that has flowed, and that of `AgreedSums` which has not."""
+    def without_trades(self, delivered_wh: Ints, by_partners_wh: Ints) -> Self:
+        """Return the balances with the traded energy that was delivered, and that which partners missed."""
         return self._replace(
-            drawn_wh=self.drawn_wh + flowed_wh + unmatched_wh.clip(min=0),
-            spare_wh=self.spare_wh + flowed_wh - unmatched_wh.clip(max=0),
-            shared_wh=self.shared_wh + flowed_wh,
+            drawn_wh=self.drawn_wh + delivered_wh + by_partners_wh.clip(min=0),
+            spare_wh=self.spare_wh + delivered_wh - by_partners_wh.clip(max=0),
+            shared_wh=self.shared_wh + delivered_wh,
         )
 
 
@@ -92,8 +92,8 @@ def forgone_rebate_nano(period: Period, sums: Sums, *, traded_wh: Ints, metered_
     changes the rebate on the rest of the home's energy.
     """
     billed = Balances.of(period, [sums])
-    unmatched_wh = np.array(sums.agreed.unmatched_wh.values) if sums.agreed else np.zeros_like(traded_wh)
-    untraded = billed.without_trades(np.abs(traded_wh), unmatched_wh)
+    by_partners_wh = np.array(sums.agreed.unmatched_wh.values) if sums.agreed else np.zeros_like(traded_wh)
+    untraded = billed.without_trades(np.abs(traded_wh), by_partners_wh)
     prices = np.array(prices_of(period), dtype=np.float64).T
     gained, saved = rebates(period, prices, billed)
     gained_without, saved_without = rebates(period, prices, untraded)

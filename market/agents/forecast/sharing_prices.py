@@ -276,7 +276,7 @@ def fair_prices(price: Prices, sharing: SharingEstimate | None) -> tuple[int, in
 def order_prices(price: Prices, sharing: SharingEstimate | None) -> tuple[int, int]:
     """Return the `fair_prices` at which an agent's sale and purchase gain across the range of an estimate.
 
-    The bill reverses energy that does not flow at the utility's price, so the rest has to pay for that loss.
+    The bill reverses undelivered energy at the utility's price, so the rest has to pay for that loss.
     """
     if sharing is None:
         return fair_prices(price, None)

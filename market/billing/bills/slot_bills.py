@@ -29,7 +29,7 @@ class SlotBills:
     """A home's energy and money, (T,) each; positive energy is drawn, positive money is paid.
 
     Money is without VAT, fixed charges and peak charges. In a period that was opened under rules 1, a trade
-    counts whether or not it has flowed, and the fee on a session's energy is left to the invoice.
+    counts whether or not it was delivered, and the fee on a session's energy is left to the invoice.
 
     Attributes
     ----------
@@ -37,21 +37,20 @@ class SlotBills:
     tariff_nano : the utility's price of the metered energy
     rebate_nano : what shared energy saves or earns beside that; never negative
     agreed_nano : the price of `agreed_wh`, without the fee
-    unkept_nano : what trades that did not flow cost; never negative
-    private_nano : reverses private trades that did not flow
+    unkept_nano : the charge for undelivered trades; never negative
+    private_nano : reverses undelivered private trades
     paid_nano, cost_nano : what trades have paid before delivery, and what the ledger's bill adds
-    declared_wh, purses_nano : private trades whether or not they flowed, and what purses have paid for them
-    missed_wh, unmatched_wh : the parts of `declared_wh` that did not flow because of the home's own meter,
-        and because the other side fell short
+    declared_wh, purses_nano : the agreed private trades, and what purses have paid for them
+    missed_wh, unmatched_wh : the parts of `declared_wh` missed by the home, and missed by partners
     has_private_price : 1 where `purses_nano` is known, else 0
     joint_wh, joint_nano_per_wh : the part of `shared_wh` that is with other utilities' homes, and its mean
         price without the fee
-    traded_wh : firm trades with neighbours, whether or not they flowed. The delivered energy `agreed_wh` is
+    traded_wh : the agreed firm trades with neighbours. The delivered energy `agreed_wh` is
         `traded_wh - own_missed_wh + covered_wh - let_down_wh`
     own_missed_wh, replaced_wh : the part of them that the home's meter does not show, and the part of that
         for which neighbours stood in
     covered_wh : the further energy with which the home stood in for neighbours
-    let_down_wh : the energy that the home kept or covered, but for which the other side failed
+    let_down_wh : the energy that the home kept or covered, but that was missed by partners
     pool_charge_nano, compensation_nano : where neighbours stand in, the part of `unkept_nano` that is for
         firm trades, and what the home gets for `let_down_wh`; never negative
     """

@@ -298,7 +298,7 @@ def delivered_of(
         neighbours_wh=slots.neighbours_wh,
         neighbours_nano=price_nano,
         places=(starts - starts[0]) // slot_s,
-        not_flowed_nano=int(slots.charge_nano.sum()),
+        charge_nano=int(slots.charge_nano.sum()),
         private_nano=int(slots.returned_nano.sum()),
         private=slots.private_slots(starts),
         compensation_nano=int(slots.compensation_nano.sum()),
@@ -306,9 +306,9 @@ def delivered_of(
     agreed = slots.delivered_wh
     beyond = slots.metered_wh - agreed
     # A smaller amount is rounding within one Wh.
-    unkept = ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)
-    unkept_wh = np.where(unkept, np.minimum(np.abs(agreed), np.abs(beyond)), 0)
-    delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, unkept_wh), missing * by_meter)
+    is_missed = ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)
+    missed_wh = np.where(is_missed, np.minimum(np.abs(agreed), np.abs(beyond)), 0)
+    delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, missed_wh), missing * by_meter)
     return delivered, on_trades
 
 
@@ -330,13 +330,13 @@ def _with_parts_of_wh(delivered: Delivered, missing_nano: Ints) -> Delivered:
     return replace(delivered, neighbours_nano=paid_nano)
 
 
-def _with_losses(plain: Delivered, missing_nano: Ints, unkept_wh: Ints) -> Delivered:
-    """Book money that the energy does not explain as a loss on unkept trades, or on neighbours' energy.
+def _with_losses(plain: Delivered, missing_nano: Ints, missed_wh: Ints) -> Delivered:
+    """Book money that the energy does not explain as a loss on missed trades, or on neighbours' energy.
 
-    Under rules 1 a trade that is not kept earns nothing, so it may cost more than its energy. The rest comes
-    from parts of a Wh.
+    Under rules 1 a missed trade earns nothing, so it may cost more than its energy. The rest comes from
+    parts of a Wh.
     """
-    lost_nano = int(missing_nano[unkept_wh > 0].sum())
+    lost_nano = int(missing_nano[missed_wh > 0].sum())
     is_told = lost_nano >= NANO_PER_CENT
     rest_nano = int(missing_nano.sum()) - (lost_nano if is_told else 0)
     paid_nano = plain.neighbours_nano.copy()
@@ -345,7 +345,7 @@ def _with_losses(plain: Delivered, missing_nano: Ints, unkept_wh: Ints) -> Deliv
     return replace(
         plain,
         neighbours_nano=paid_nano,
-        unkept_wh=int(unkept_wh.sum()) if is_told else 0,
+        unkept_wh=int(missed_wh.sum()) if is_told else 0,
         unkept_nano=lost_nano if is_told else 0,
     )
 

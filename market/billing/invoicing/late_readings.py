@@ -129,7 +129,7 @@ def _take_back_gain(month: HomeMonth, shown: Parts, prices: SlotPrices) -> tuple
         returned_nano[places] += loss_nano + new.compensation_nano - traded.compensation_nano
         delivered = replace(
             delivered,
-            not_flowed_nano=billed.not_flowed_nano + int(loss_nano.sum()),
+            charge_nano=billed.charge_nano + int(loss_nano.sum()),
             compensation_nano=-int(new.compensation_nano.sum()),
         )
         traded = new

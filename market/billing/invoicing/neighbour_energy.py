@@ -64,7 +64,7 @@ class NeighbourEnergy(Record, frozen=True, kw_only=True):
         return cls(
             bought=_flow(delivered, prices, rates.bought, side=1),
             sold=_flow(delivered, prices, rates.supplied, side=-1),
-            adjustment_nano=delivered.not_flowed_nano - delivered.compensation_nano,
+            adjustment_nano=delivered.charge_nano - delivered.compensation_nano,
         )
 
     @classmethod

@@ -19,7 +19,7 @@ class BilledTrading(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    traded_wh, delivered_wh : the homes' sales, or their purchases if those are larger, and what has flowed
+    traded_wh, delivered_wh : the homes' sales, or their purchases if those are larger, and the delivered part
     gain_nano : what the homes have paid less than their tariff, before VAT
     saved_nano : that gain, less the estimated cost of running devices for the community
     """
@@ -75,7 +75,7 @@ def _billed(portal: Portal, day: date) -> BilledTrading | None:
     if totals is None or totals.trades is None or sums is None:
         return None
     trades = totals.trades
-    # Energy flows if a home has kept its trade or a neighbour has stood in, unless the other side has failed.
+    # Energy is delivered if a home has kept its trade or a neighbour has stood in, unless partners missed it.
     delivered_wh = trades.kept_wh
     if sums.stand_ins:
         pool = sums.stand_ins.buyers if trades.side == BUYERS else sums.stand_ins.sellers

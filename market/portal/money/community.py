@@ -135,7 +135,7 @@ def used_by_neighbours_wh(sums: Sums) -> int:
     used_nano_kwh = sum(sum(each.given_nano_kwh) for each in sums.rounds)
     if sums.agreed:
         slots = zip(covered_nano_kwh(sums), sums.agreed.unmatched_wh, strict=True)
-        used_nano_kwh += sum(covered for covered, unmatched_wh in slots if unmatched_wh > 0)
+        used_nano_kwh += sum(covered for covered, by_partners_wh in slots if by_partners_wh > 0)
     to_others_wh = sum(max(-wh, 0) for wh in sums.joint.energy_wh) if sums.joint else 0
     return used_nano_kwh // NANO_KWH_PER_WH + to_others_wh
 

@@ -54,15 +54,15 @@ class TradeKind(StrEnum):
     PRIVATE = "private"
     """A private trade with one neighbour. It was paid from a purse, so the bill charges only the fee."""
     UTILITY = "utility"
-    UNKEPT = "unkept"
-    """Money only: the cost of trades that were not delivered."""
+    CHARGED = "unkept"
+    """Money only: the charge for trades that were not delivered. JSON and CSV keep the released word."""
     COMPENSATED = "compensated"
     """Money only: what the home gets from those that missed their trades."""
     REVERSED = "reversed"
     """Money only: the refund of private trades that were not delivered."""
 
 
-ADJUSTING: Final = (TradeKind.UNKEPT, TradeKind.COMPENSATED)
+ADJUSTING: Final = (TradeKind.CHARGED, TradeKind.COMPENSATED)
 """The kinds that pages show together, as the trade adjustment."""
 
 
@@ -534,14 +534,14 @@ def _ways(slots: ItemisedBills, *, by_meter: bool) -> dict[TradeKind, tuple[Ints
         TradeKind.PRIVATE: (slots.private_delivered_wh, slots.private_delivered_wh * fee),
         TradeKind.SHARED: (slots.shared_wh, shared_nano),
         TradeKind.UTILITY: (slots.utility_wh, nothing),
-        TradeKind.UNKEPT: (nothing, slots.charge_nano),
+        TradeKind.CHARGED: (nothing, slots.charge_nano),
         TradeKind.COMPENSATED: (nothing, -slots.compensation_nano),
         TradeKind.REVERSED: (nothing, slots.returned_nano),
     }
     rest_nano = slots.total_nano - sum(nano for _, nano in ways.values())
-    for way in (TradeKind.UTILITY, TradeKind.SHARED, TradeKind.AGREED, TradeKind.PRIVATE, TradeKind.UNKEPT):
+    for way in (TradeKind.UTILITY, TradeKind.SHARED, TradeKind.AGREED, TradeKind.PRIVATE, TradeKind.CHARGED):
         energy_wh, nano = ways[way]  # the first kind with energy takes the rounding remainder
-        taken_nano = rest_nano * ((energy_wh != 0) | (way is TradeKind.UNKEPT))
+        taken_nano = rest_nano * ((energy_wh != 0) | (way is TradeKind.CHARGED))
         ways[way], rest_nano = (energy_wh, nano + taken_nano), rest_nano - taken_nano
     return ways
 

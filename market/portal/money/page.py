@@ -392,7 +392,7 @@ def line_name(line: BillLine) -> str:
         (TradeKind.AGREED, False): gettext("to neighbours, traded"),
         (TradeKind.SHARED, False): gettext("to neighbours, shared"),
         (TradeKind.UTILITY, False): gettext("to your utility"),
-        (TradeKind.UNKEPT, False): gettext("Trade adjustment: charge"),
+        (TradeKind.CHARGED, False): gettext("Trade adjustment: charge"),
         (TradeKind.COMPENSATED, False): gettext("Trade adjustment: compensation"),
         (TradeKind.REVERSED, False): gettext(
             "Price returned for private energy that was not delivered or used"

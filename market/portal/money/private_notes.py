@@ -37,7 +37,7 @@ def shortfall_reasons(shortfall: Shortfall) -> list[str]:
             "Your home drew less than it had bought for that time in all its trades together, so "
             "%(energy)s of it do not count."
         )
-        unmatched = gettext(
+        by_partners = gettext(
             "Sellers fed in less than they had sold for that time. All buyers share that shortage in "
             "proportion, whoever their seller is, and your share is %(energy)s."
         )
@@ -46,12 +46,12 @@ def shortfall_reasons(shortfall: Shortfall) -> list[str]:
             "Your home fed in less than it had sold for that time in all its trades together, so "
             "%(energy)s of it do not count."
         )
-        unmatched = gettext(
+        by_partners = gettext(
             "Buyers drew less than they had bought for that time. All sellers share the unused energy in "
             "proportion, whoever their buyer is, and your share is %(energy)s."
         )
     offset = gettext("Your other trades at that time cancel out %(energy)s of it.")
-    reasons = {missed: shortfall.missed_wh, unmatched: shortfall.unmatched_wh, offset: shortfall.offset_wh}
+    reasons = {missed: shortfall.missed_wh, by_partners: shortfall.unmatched_wh, offset: shortfall.offset_wh}
     return [reason % {"energy": _energy(energy_wh)} for reason, energy_wh in reasons.items() if energy_wh]
 
 

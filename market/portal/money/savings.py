@@ -48,7 +48,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     earned_nano : by services to the grid, less penalties; what devices cost for them is in `devices_nano`
     vat_nano : the VAT that the home saves besides
     trading_gain_nano : what trades have gained against not trading; a part of the rebate and `trades_nano`
-    unkept_nano, wear_nano : the costs of undelivered trades and of extra battery wear, included above
+    charge_nano, wear_nano : the costs of undelivered trades and of extra battery wear, included above
     neighbours : the energy from and to neighbours, with its prices
     """
 
@@ -59,7 +59,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     earned_nano: int = 0
     vat_nano: int = 0
     trading_gain_nano: int = 0
-    unkept_nano: int = 0
+    charge_nano: int = msgspec.field(default=0, name="unkept_nano")
     wear_nano: int = 0
     neighbours: NeighbourEnergy = NeighbourEnergy()
 
@@ -69,7 +69,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
             total_nano=self.saved_nano + self.vat_nano,
             trading_nano=self.trading_gain_nano,
             devices_nano=self.devices_nano,
-            unkept_nano=self.unkept_nano,
+            charge_nano=self.charge_nano,
             wear_nano=self.wear_nano,
             earned_nano=self.earned_nano,
             neighbours=self.neighbours,
@@ -239,7 +239,7 @@ def _saved_on(
         steering_nano(household, readings, starts, *prices) if household.is_hosted else 0
         for prices in ((buy, sell), rates.gross(buy, sell))
     )
-    # Purses, the return of their price, and unkept trades bear no VAT.
+    # Purses, the return of their price, and charges bear no VAT.
     taxed_nano = by_slot_nano + net_purses_nano(slots) + slots.charge_nano - slots.compensation_nano
     energy_vat_nano = rates.on(taxed_nano, slots.metered_wh)
     return SavedDay(
@@ -250,7 +250,7 @@ def _saved_on(
         devices_nano=devices_nano,
         vat_nano=energy_vat_nano + devices_gross_nano - devices_nano,
         trading_gain_nano=sum(gains_by_trading_nano(basis.period, basis.sums, slots).values()),
-        unkept_nano=int(slots.charge_nano.sum()),
+        charge_nano=int(slots.charge_nano.sum()),
         wear_nano=extra_wear_nano(household, readings, starts),
         neighbours=_neighbour_energy(found, starts, rates),
     )

@@ -37,5 +37,5 @@ def adjustment_of(totals: TradeTotals | None, charge_nano: int, compensation_nan
 def bill_adjustment(bill: DayBill) -> Adjustment | None:
     """Return the details of a day's bill."""
     paid_nano = {line.way: line.amount_nano for line in bill.lines}
-    charge_nano = paid_nano.get(TradeKind.UNKEPT, 0)
+    charge_nano = paid_nano.get(TradeKind.CHARGED, 0)
     return adjustment_of(bill.trades, charge_nano, -paid_nano.get(TradeKind.COMPENSATED, 0))

@@ -20,7 +20,7 @@ class PrivatePart(msgspec.Struct, frozen=True):
 
     traded_wh: int
     delivered_wh: int
-    unkept_nano: int
+    charge_nano: int = msgspec.field(name="unkept_nano")
 
 
 class TradingResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,7 +30,7 @@ class TradingResult(msgspec.Struct, frozen=True, kw_only=True):
     ------
     traded_wh, delivered_wh : what it has bought (positive) or sold, and the part that the bill counts
     paid_nano : what that has cost in the end, from its account and its purses; negative: has earned
-    unkept_nano : the part of `paid_nano` that the bill charges for energy that was not delivered
+    charge_nano : the part of `paid_nano` that the bill charges for energy that was not delivered
     gain_nano : the estimated gain against not trading; negative: a loss
     compensation_nano : what it gets from the homes that missed their trades; `paid_nano` is net of this
     private : set if private trades were settled apart from firm ones, because neighbours stand in for those
@@ -39,7 +39,7 @@ class TradingResult(msgspec.Struct, frozen=True, kw_only=True):
     traded_wh: int
     delivered_wh: int
     paid_nano: int
-    unkept_nano: int
+    charge_nano: int = msgspec.field(name="unkept_nano")
     gain_nano: int
     compensation_nano: int = 0
     private: PrivatePart | None = None
@@ -95,7 +95,7 @@ def results_with_vat(
     """Return the result of each slot of `gains_by_trading_nano`; `firm_wh` are the day's firm trades."""
     delivered_wh = slots.delivered_wh
     invoiced_nano = slots.delivered_nano + slots.fee_nano_per_wh * np.maximum(delivered_wh, 0)
-    # Purses, the return of their price, and unkept trades bear no VAT.
+    # Purses, the return of their price, and charges bear no VAT.
     untaxed_nano = net_purses_nano(slots) + slots.charge_nano - slots.compensation_nano
     results = {}
     for start_s, gain_nano in gains_nano.items():
@@ -106,7 +106,7 @@ def results_with_vat(
             traded_wh=firm_wh[place] + int(slots.private_agreed_wh[place]),
             delivered_wh=int(delivered_wh[place]),
             paid_nano=round((1 + rate) * int(invoiced_nano[place])) + untaxed,
-            unkept_nano=int(slots.charge_nano[place]),
+            charge_nano=int(slots.charge_nano[place]),
             gain_nano=gain_nano + round(rate * (gain_nano + untaxed)),
             compensation_nano=int(slots.compensation_nano[place]),
             private=private_part(slots, place),
@@ -119,7 +119,7 @@ def private_part(slots: ItemisedBills, place: int) -> PrivatePart | None:
     of_pool = slots.covered_wh, slots.stood_in_wh, slots.pool_charge_nano, slots.compensation_nano
     if not slots.private_agreed_wh[place] or not any(row[place] for row in of_pool):
         return None
-    unkept_nano = slots.charge_nano[place] - slots.pool_charge_nano[place]
+    charge_nano = slots.charge_nano[place] - slots.pool_charge_nano[place]
     return PrivatePart(
-        int(slots.private_agreed_wh[place]), int(slots.private_delivered_wh[place]), int(unkept_nano)
+        int(slots.private_agreed_wh[place]), int(slots.private_delivered_wh[place]), int(charge_nano)
     )

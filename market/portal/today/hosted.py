@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from chaincode.metering.by_meter import kept_wh
 from chaincode.metering.records import Trades
 from market.agents.month_peak import month_peak
 from market.households.household import Household
@@ -76,7 +77,7 @@ def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int
 
     sun_w, load_w, net_w = map(watts, (reading.sun_wh, reading.load_wh, reading.net_wh))
     # What a home has promised and does not send comes from the grid, so the two may flow against each other.
-    traded_w = _kept(traded_wh, reading.net_wh[last]) * 3600 // slot_s
+    traded_w = kept_wh(reading.net_wh[last], traded_wh) * 3600 // slot_s
     return PowerNow(
         from_s=slot.start,
         until_s=heard_s,
@@ -90,8 +91,3 @@ def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int
         grid_w=net_w - traded_w,
         expected_shared_w=expected_shared_w(portal, household.home, at_s=slot.start, grid_w=net_w - traded_w),
     )
-
-
-def _kept(traded_wh: int, net_wh: int) -> int:
-    """Return the part of a trade that flowed through the meter."""
-    return max(min(traded_wh, net_wh), 0) if net_wh > 0 else min(max(traded_wh, net_wh), 0)

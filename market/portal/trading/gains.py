@@ -170,7 +170,7 @@ def gain_against(
     is_private: bool,
     cost_nano: int = 0,
 ) -> TradeGain:
-    """Return the gain of energy that flows at a price without the grid fee, less a cost without VAT."""
+    """Return the gain of energy delivered at a price without the grid fee, less a cost without VAT."""
     least, expected, most = sharing.gain_nano_per_wh(price_nano_per_wh, buys=buys)
     real_least, real_expected, _ = real_gain_nano_per_wh(
         sharing, price_nano_per_wh, buys=buys, is_private=is_private

@@ -12,23 +12,23 @@ from market.portal.money.trading_result import PrivatePart, TradingResult
 class Outcome(NamedTuple):
     """What a bill makes of a trade: the energy that it counts, the final amount and the gain, with VAT.
 
-    `unkept_nano` is the part of the amount that is for undelivered energy, less any compensation.
+    `charge_nano` is the part of the amount that is for undelivered energy, less any compensation.
     """
 
     delivered_wh: float
     paid_nano: float
     gain_nano: float
-    unkept_nano: float = 0
+    charge_nano: float = 0
 
     @property
     def cause(self) -> LossCause:
         """The main cause of a loss."""
-        return trading_cause(self.gain_nano, self.unkept_nano)
+        return trading_cause(self.gain_nano, self.charge_nano)
 
     @property
     def energy_nano(self) -> float:
         """The amount for the delivered energy, without the trade's part of the trade adjustment."""
-        return self.paid_nano - self.unkept_nano
+        return self.paid_nano - self.charge_nano
 
     @property
     def prices_nano_per_wh(self) -> tuple[int, int] | None:
@@ -106,25 +106,25 @@ def with_outcomes(lines: Sequence[TradeLine], results: Mapping[int, TradingResul
 
 def _share(result: TradingResult, line: TradeLine) -> Outcome | None:
     """Return a trade's part of a slot. Trades that are settled together share the result in proportion."""
-    traded_wh, delivered_wh, unkept_nano = _settled_with(result, line)
+    traded_wh, delivered_wh, charge_nano = _settled_with(result, line)
     slots = len(line.traded_s)
     share = line.energy_wh / slots / traded_wh if traded_wh else 0
     if line.agreed_nano is None or not 0 < share <= 1:
         return None
-    paid_nano = line.agreed_nano / slots * delivered_wh / traded_wh + share * unkept_nano
+    paid_nano = line.agreed_nano / slots * delivered_wh / traded_wh + share * charge_nano
     untraded_nano = float(result.paid_nano + result.gain_nano)
     if result.delivered_wh:
         untraded_nano *= delivered_wh / result.delivered_wh
-    return Outcome(share * delivered_wh, paid_nano, share * untraded_nano - paid_nano, share * unkept_nano)
+    return Outcome(share * delivered_wh, paid_nano, share * untraded_nano - paid_nano, share * charge_nano)
 
 
 def _settled_with(result: TradingResult, line: TradeLine) -> tuple[int, int, int]:
     """Return the traded Wh, delivered Wh and net charge of all trades that are settled with a line."""
     private = result.private or PrivatePart(0, 0, 0)
     if result.private and line.kind in ("private", "declared"):
-        return private.traded_wh, private.delivered_wh, private.unkept_nano
-    unkept_nano = result.unkept_nano - result.compensation_nano - private.unkept_nano
-    return result.traded_wh - private.traded_wh, result.delivered_wh - private.delivered_wh, unkept_nano
+        return private.traded_wh, private.delivered_wh, private.charge_nano
+    charge_nano = result.charge_nano - result.compensation_nano - private.charge_nano
+    return result.traded_wh - private.traded_wh, result.delivered_wh - private.delivered_wh, charge_nano
 
 
 def _rest(result: TradingResult, taken: Sequence[Outcome | None]) -> Outcome | None:
@@ -136,5 +136,5 @@ def _rest(result: TradingResult, taken: Sequence[Outcome | None]) -> Outcome | N
         result.delivered_wh - others.delivered_wh,
         result.paid_nano - others.paid_nano,
         result.gain_nano - others.gain_nano,
-        result.unkept_nano - result.compensation_nano - others.unkept_nano,
+        result.charge_nano - result.compensation_nano - others.charge_nano,
     )

@@ -97,7 +97,7 @@ def largest_amount_nano(days: list[tuple[date, list[TradeLine]]], figures: OwnTr
 def day_adjustment(figures: OwnTrades, day: date) -> Adjustment | None:
     """Return a day's trade adjustment; None if it is not billed yet, or was billed as agreed."""
     results = figures.results.get(day, {}).values()
-    charge_nano = sum(result.unkept_nano for result in results)
+    charge_nano = sum(result.charge_nano for result in results)
     compensation_nano = sum(result.compensation_nano for result in results)
     return adjustment_of(figures.energy.get(day), charge_nano, compensation_nano)
 

@@ -116,7 +116,7 @@ def _describe(trading: TradingSettings, period: Period) -> str:
     if period.stand_ins:
         sharing += "; neighbours stand in for missed trades"
     if not period.by_meter:
-        return "bills follow rules 1: a trade counts as energy even if it does not flow"
+        return "bills follow rules 1: a trade counts as energy even if it is not delivered"
     if trading.coordination == "none":
         return f"bills follow the meter, and {sharing}"
     sessions = "only plan" if plans_only(trading, period) else "make firm trades"

@@ -27,7 +27,7 @@ class Pool:
 
 
 class Outcome(NamedTuple):
-    """What a home gains on delivered energy, gets for being let down, and pays for missing its trade."""
+    """What a home gains on delivered energy, gets if its partners miss, and pays for missing its trade."""
 
     gain: Fraction = Fraction(0)
     compensation: Fraction = Fraction(0)

@@ -60,7 +60,7 @@ def test_a_buyer_pays_the_trade_price_only_for_what_another_utilitys_seller_deli
 def test_a_seller_earns_nothing_by_a_buyer_that_draws_nothing(valley):
     state(valley, SOUTH, [500, 0, 0, 0], [500] * 4)
     _, [slot] = state(valley, UTILITY, [-2_000], [-2_000])
-    assert slot.flowed_nano_kwh == -500 * 10**6
+    assert slot.delivered_nano_kwh == -500 * 10**6
 
 
 def test_a_corrected_reading_reverses_a_missed_delivery(valley):
@@ -94,7 +94,7 @@ def test_a_sellers_charge_reaches_the_other_utility_only_for_a_buyer_that_was_ha
     for _ in range(2):  # the second time, each knows what the other has missed
         _, [seller] = state(world, UTILITY, [0], [-2_000])
         _, [buyer] = state(world, SOUTH, [drawn_wh], [2_000])
-    assert seller.unkept_nano == buyer.trade_gain_nano == drawn_wh * (SHORTFALL - PRICE)
-    assert buyer.unkept_nano == 0
+    assert seller.charge_nano == buyer.trade_gain_nano == drawn_wh * (SHORTFALL - PRICE)
+    assert buyer.charge_nano == 0
     [debt] = world.evaluate(caller("north.audit", "auditor"), "accounts:list_debts", {}, Page[Debt]).items
     assert debt.amount_nano == 2_000 * (passed_on_price - MarketRules().exchange_nano_per_wh)

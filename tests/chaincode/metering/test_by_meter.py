@@ -65,8 +65,8 @@ def test_a_kept_trade_has_its_price_and_no_rebate():
 
 def test_a_seller_that_does_not_deliver_pays_for_it_and_its_buyer_pays_the_tariff():
     seller, buyer = settled(period_of(), home("a", 0, -2_000), home("b", 2_000, 2_000))
-    assert (seller.total_nano, seller.unkept_nano) == (2_000 * (TOP - PRICE),) * 2
-    assert (buyer.total_nano, buyer.flowed_nano_kwh) == (2_000 * BUY, 0)
+    assert (seller.total_nano, seller.charge_nano) == (2_000 * (TOP - PRICE),) * 2
+    assert (buyer.total_nano, buyer.delivered_nano_kwh) == (2_000 * BUY, 0)
 
 
 def test_a_buyer_that_draws_nothing_pays_the_difference_and_its_seller_gets_the_feed_in_price():
@@ -108,7 +108,7 @@ def test_a_private_trade_pays_the_fee_on_delivered_energy_and_the_remainder_is_r
         period_of(), home("a", 1_000, private_wh=[1_000]), home("b", -600, private_wh=[-1_000])
     )
     assert (buyer.total_nano, buyer.private_nano) == (600 * FEE + 400 * (BUY - EVEN), -400 * EVEN)
-    assert (seller.total_nano, seller.unkept_nano) == (400 * TOP, 400 * (TOP - EVEN))
+    assert (seller.total_nano, seller.charge_nano) == (400 * TOP, 400 * (TOP - EVEN))
 
 
 @pytest.mark.parametrize(

@@ -106,8 +106,8 @@ class Valley(World):
                     missed_wh[home.party_id] = missed // 10**6
         return missed_wh
 
-    def lie(self, name, agreed_wh, missed_wh, let_down_wh, *, waived_nano=0):
-        rows = (Int64Array([wh]) for wh in (agreed_wh, missed_wh, let_down_wh))
+    def lie(self, name, agreed_wh, missed_wh, by_partners_wh, *, waived_nano=0):
+        rows = (Int64Array([wh]) for wh in (agreed_wh, missed_wh, by_partners_wh))
         across = AcrossSums(**dict(zip(AcrossSums.__struct_fields__, rows, strict=True)))
         sums = sums_of(self.periods[name], self.homes_of("north", {"north.h00": 0}))
         pools = replace(sums.stand_ins, waived_nano=Int64Array([waived_nano]))

@@ -205,7 +205,7 @@ def test_joint_sharing_never_raises_a_bill_or_shares_more_than_a_home_has(seed):
         assert min(saved) >= 0
         assert 0 <= joint.rebate_nano[slot] - sum(saved) < len(homes)
         for home, bill in zip(homes, new, strict=True):
-            assert abs(bill.shared_nano_kwh + bill.flowed_nano_kwh) <= abs(home.metered_wh[slot]) * 10**6
+            assert abs(bill.shared_nano_kwh + bill.delivered_nano_kwh) <= abs(home.metered_wh[slot]) * 10**6
 
 
 def random_meters(draw, homes, slots):

@@ -27,7 +27,7 @@ def test_a_sale_that_is_missed_at_both_ends_is_waived_only_in_a_pool(firm_wh, pr
     assert list(sums.stand_ins.waived_nano) == [waived_nano]
 
 
-def test_a_charge_is_never_negative_if_the_side_that_misses_most_is_also_let_down_elsewhere():
+def test_a_charge_is_never_negative_if_the_side_that_misses_most_also_has_partners_who_miss_elsewhere():
     homes = [home("ann", -100, -100, 30, private_wh=[-100]), home("bob", 50, 100, 20)]
     sums = sums_of(PERIOD, homes, BUYERS_ELSEWHERE_MISSED)
     assert list(sums.stand_ins.sellers.charge_nano_per_kwh) == [0]
@@ -55,7 +55,7 @@ def test_in_an_array_of_homes_one_without_a_trade_has_no_margin():
 
 
 def terms_of(ann_wh, bob_wh, sold_wh):
-    """Return a slot's terms. Three homes have each bought 100 Wh from one seller, and the third draws none."""
+    """Return a slot's terms. Three homes have each bought 100 Wh from Dan, and Cat draws nothing."""
     buyers = [home("ann", ann_wh, 100, 18), home("bob", bob_wh, 100, 18), home("cat", 0, 100, 18)]
     sums = sums_of(PERIOD, [*buyers, home("dan", -sold_wh, -300, 18)])
     return Billing(PERIOD, sums).terms[0]

@@ -5,12 +5,12 @@ import pytest
 
 from chaincode.api import Int64Array
 from chaincode.metering.billing import costs
-from chaincode.metering.by_meter import HomeSlot, Shortage, flowed_nano_kwh, sum_up_agreed
+from chaincode.metering.by_meter import HomeSlot, Shortage, TradeItems, delivered_nano_kwh, sum_up_agreed
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.prices import Prices
 from chaincode.metering.records import AcrossSums, GainCap, Rule
 from chaincode.metering.sharing import NANO_KWH_PER_WH, share_terms, sum_up
-from chaincode.metering.slot_bill import SlotTerms, itemise
+from chaincode.metering.slot_bill import SlotBill, SlotTerms, itemise
 from chaincode.metering.stand_ins import Pools, PoolTerms, floor_nano, position_of
 from market.billing.bills.exact_array import ExactArray
 
@@ -27,7 +27,7 @@ def capped_gain_nano(metered_wh, firm_wh, private_wh=0, *, margin=0, terms=PLAIN
 
 
 def test_under_a_cap_only_the_delivered_part_of_a_firm_trade_gains_the_spread():
-    terms = PLAIN._replace(short=Shortage(unmatched_wh=40, kept_wh=100, missed_wh=40))
+    terms = PLAIN._replace(short=Shortage(missed_by_partners_wh=40, kept_wh=100, missed_wh=40))
     assert capped_gain_nano(100, 100, terms=terms) == 60 * 20
 
 
@@ -95,9 +95,11 @@ def test_under_rules_1_only_the_part_of_a_trade_that_was_not_kept_is_reversed(de
 
 
 def test_in_an_array_of_slots_one_without_a_shortage_delivers_all_that_was_kept():
-    unmatched_wh, kept_wh = ExactArray(np.array([40, 0])), ExactArray(np.array([100, 0]))
-    flowed = flowed_nano_kwh(ExactArray(np.array([100, 100])), Shortage(unmatched_wh, kept_wh, unmatched_wh))
-    assert flowed.to_numpy().tolist() == [60, 100]
+    by_partners_wh, kept_wh = ExactArray(np.array([40, 0])), ExactArray(np.array([100, 0]))
+    delivered = delivered_nano_kwh(
+        ExactArray(np.array([100, 100])), Shortage(by_partners_wh, kept_wh, by_partners_wh)
+    )
+    assert delivered.to_numpy().tolist() == [60, 100]
 
 
 @pytest.mark.parametrize(("deviation_wh", "cost_nano"), [(50, 20 * 20 + 30 * 40), (-50, -20 * 20 - 30 * 5)])
@@ -113,7 +115,7 @@ def test_under_rules_1_shared_energy_earns_no_rebate_on_the_part_of_a_trade_that
 )
 def test_a_cap_leaves_the_reversal_of_an_ordinary_private_trade_alone(metered_wh, private):
     home = HomeSlot(metered_wh, private=private)
-    terms = PLAIN._replace(short=Shortage(unmatched_wh=100, kept_wh=100, missed_wh=100))
+    terms = PLAIN._replace(short=Shortage(missed_by_partners_wh=100, kept_wh=100, missed_wh=100))
     assert itemise(home, terms, GainCap()) == itemise(home, terms)
 
 
@@ -135,3 +137,9 @@ def test_a_shortage_of_sales_counts_only_the_sales_that_were_missed(
     )
     agreed = sum_up_agreed([[wh] for wh in metered_wh], [[100], [-sold_wh]], across)
     assert list(agreed.missed_wh) == [missed_wh]
+
+
+def test_a_bill_still_has_the_released_names_of_its_delivered_energy_and_its_charge():
+    bill = SlotBill(tariff_nano=0, pooled=TradeItems(agreed_wh=3, missed_wh=1, charge_nano=7))
+    assert bill.flowed_nano_kwh == 2_000_000
+    assert bill.unkept_nano == 7

@@ -1,4 +1,4 @@
-"""Neighbours stand in for missed trades, and the homes that missed compensate those that were let down."""
+"""Neighbours stand in for missed trades, and the homes that missed compensate their partners."""
 
 import pytest
 from hypothesis import given, settings

@@ -6,10 +6,10 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.governance.records import MarketRules
-from chaincode.metering import counted_misses, let_down, net_trades
+from chaincode.metering import counted_misses, missed_debts, net_trades
 from chaincode.metering.billing import counted_as_missed, sums_of
 from chaincode.metering.counted_misses import Statement, _Position
-from chaincode.metering.let_down import MAX_NANO, LetDownDay
+from chaincode.metering.missed_debts import MAX_NANO, LetDownDay
 from chaincode.metering.records import AcrossSums, StateSums
 from chaincode.testing import MemoryLedger
 from tests.chaincode.metering.support import TOP, home, period_of
@@ -148,13 +148,13 @@ def test_sums_tell_which_missed_sales_or_purchases_of_others_they_have_counted(
 def test_before_rules_8_missed_sales_their_price_and_unserved_purchases_are_never_negative(
     ctx, across_wh, waived_nano, stored
 ):
-    let_down.settle_let_down(ctx, period_with(), sums_with(*across_wh, waived_nano=waived_nano))
-    [(_, day)] = ctx.state.range(LetDownDay, let_down.KIND)
+    missed_debts.record_debts(ctx, period_with(), sums_with(*across_wh, waived_nano=waived_nano))
+    [(_, day)] = ctx.state.range(LetDownDay, missed_debts.KIND)
     assert (sum(day.sales_wh), sum(day.sales_nano), sum(day.purchases_wh)) == stored
 
 
 def test_a_utility_whose_price_is_below_the_members_price_owes_nothing_for_a_missed_sale(ctx):
-    assert let_down.rates_nano_per_wh(ctx, period_with(shortfall_nano_per_wh=Int64Array([50_000]))) == [0]
+    assert missed_debts.rates_nano_per_wh(ctx, period_with(shortfall_nano_per_wh=Int64Array([50_000]))) == [0]
 
 
 def test_a_private_sale_without_a_partner_does_not_make_a_kept_purchase_missed():

@@ -239,7 +239,7 @@ async def check_money(markets, meters):
         statements = market.records.statements(start_s(CORRECTED), start_s(CORRECTED) + 1)
         assert [check.wrong for check in await audit(market.utility, statements)] == [[]] * len(own)
         # The week has tested what it should, in both utilities.
-        for field in ("flowed_wh", "missed_wh", "let_down_wh"):
+        for field in ("delivered_wh", "missed_wh", "missed_by_partners_wh"):
             assert sum(getattr(each, field) for slots in own.values() for each in slots) > 2_000, field
         assert (await bill_of(market, "home0", CORRECTED)).version > 1
 

@@ -149,7 +149,7 @@ def owed_by_east(valley):
     return cents(debt.amount_nano)
 
 
-def test_the_buyer_pays_its_own_utilitys_fee_once_and_only_on_energy_that_has_flowed(valley):
+def test_the_buyer_pays_its_own_utilitys_fee_once_and_only_on_delivered_energy(valley):
     paid = [cents(valley.run(paid_nano(each))) for each in (valley.east, valley.north)]
     assert paid == [BUYER_PAYS, SELLER_PAYS]
     assert owed_by_east(valley) == sum(DEBT.values())

@@ -13,7 +13,7 @@ from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from tests.market.billing.metered_day import EVENING, NOON, billed_day
 
-NOT_FLOWED = "Agreed but not delivered or used"
+UNDELIVERED = "Agreed but not delivered or used"
 PEAK = "peak:\n  - {name: Capacity, per_kw_month: 3.37, energy_from: utility}\n"
 
 
@@ -42,8 +42,8 @@ def lines(month):
 
 def test_meters_that_show_zero_have_no_energy_and_no_vat(tariff):
     seller, buyer = months(tariff, {NOON: (0, -10_000)}, {NOON: (0, 10_000)}, price=130_000)
-    assert lines(seller) == [(NOT_FLOWED, 0, 65)]  # 24 cents less the fee of 4.5 and the 13 that it earned
-    assert lines(buyer) == [(NOT_FLOWED, 0, 60)]  # 13 cents less the feed-in price of 7
+    assert lines(seller) == [(UNDELIVERED, 0, 65)]  # 24 cents less the fee of 4.5 and the 13 that it earned
+    assert lines(buyer) == [(UNDELIVERED, 0, 60)]  # 13 cents less the feed-in price of 7
     assert seller.invoice.total_cents == 65
     assert buyer.invoice.total_cents == 60
 
@@ -106,7 +106,7 @@ def test_an_invoice_has_what_the_meter_has_counted(tariff, hours, price, shares)
         )
         assert sum(line.quantity for line in invoice.income) * 1_000 == int(given_wh.sum())
         assert all(line.quantity <= Decimal(int(drawn_wh.sum())) / 1_000 for line in invoice.charges)
-        assert all(line.cents >= 0 for line in invoice.income if line.name == NOT_FLOWED)
+        assert all(line.cents >= 0 for line in invoice.income if line.name == UNDELIVERED)
         assert month.wrong == ()
     assert np.abs(sum(month.delivered.neighbours_wh for month in found)).max() <= len(found)
     exact = [

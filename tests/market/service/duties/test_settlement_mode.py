@@ -74,7 +74,8 @@ def test_a_town_of_release_861bf0a_changes_over_with_the_next_day_that_opens_and
     stored = open_town(Path("town"), Path("data"), days=12, tariff="data/tariff.yaml", most_homes=3)
     asyncio.run(replay(replace(stored, days=5), speed=0, on_duty=lambda *_: None))
     assert (
-        "does not flow; from 2024-07-10 on bills follow the meter" in ask("market status town")["settlement"]
+        "is not delivered; from 2024-07-10 on bills follow the meter"
+        in ask("market status town")["settlement"]
     )
     assert asyncio.run(replay(stored, speed=0, on_duty=lambda *_: None)).billed == 12
     town = Town(Path("town"))

@@ -22,6 +22,7 @@ from chaincode.metering.prices import prices_of
 from chaincode.metering.records import NOTHING, Period, Sums
 
 KIND = "let_down"
+"""Stored keys begin with this earlier word for "missed by partners"."""
 
 KEPT_DAYS = 366
 """How many days the records are kept, which is longer than any period plus its time for corrections."""
@@ -41,7 +42,7 @@ class LetDownDay(Record, frozen=True, kw_only=True):
     Fields
     ------
     sales_wh, sales_nano : what its homes have sold to others and not delivered, and what it owes for that
-    purchases_wh : what they have bought, and others have not delivered
+    purchases_wh : what they have bought, and was missed by partners
     """
 
     organisation: str
@@ -50,7 +51,7 @@ class LetDownDay(Record, frozen=True, kw_only=True):
     purchases_wh: Int64Array
 
 
-def settle_let_down(ctx: Context, period: Period, sums: Sums) -> None:
+def record_debts(ctx: Context, period: Period, sums: Sums) -> None:
     """Store the undelivered trades that a period's sums report, and adjust debts between organisations."""
     for day, stated in _by_day(ctx, period, sums):
         key = api_keys.join(KIND, api_keys.number(day), period.organisation, str(period.slot_start_s))
