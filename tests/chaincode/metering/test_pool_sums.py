@@ -11,7 +11,7 @@ from chaincode.metering.by_meter import HomeSlot
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import Missed
-from chaincode.metering.stand_ins import SELLERS, PoolTerms, position_of
+from chaincode.metering.stand_ins import SELLERS, PoolTerms, cover_wh, position_of
 from market.billing.bills.exact_array import ExactArray
 from tests.chaincode.metering.support import home, period_of
 
@@ -86,3 +86,21 @@ def test_an_estimated_pool_covers_as_the_sums_of_the_changed_reading_do(
     assert estimated.missed_wh == exact.missed_wh
     assert estimated.spare_wh == exact.spare_wh
     assert estimated.gain_nano_per_kwh == exact.gain_nano_per_kwh
+
+
+def test_an_estimate_does_not_set_the_sellers_misses_off_against_a_buyers_own():
+    billed = terms_of(100, 100, sold_wh=100)
+    ann = HomeSlot(60, Trade(100, 100 * 18))
+    pools = pool_sums.estimate_pools(billed.pools, ann, billed_wh=100, short=billed.short, price=billed.price)
+    assert pools.buyers.missed_wh == 40
+
+
+def test_no_side_covers_more_than_it_has_missed():
+    assert cover_wh([10, 20], spare_wh=[50, 50]) == [10, 20]
+
+
+def test_a_pool_does_not_stand_in_for_a_private_trade():
+    pool = [home("ann", 90, 100, 18), home("bob", 200, 100, 18), home("cat", 100, 100, 18)]
+    others = [home("dan", 0, private_wh=[50]), home("eve", -350, -350, 18)]
+    sums = sums_of(PERIOD, [*pool, *others])
+    assert list(sums.stand_ins.buyers.covered_wh) == [10]
