@@ -39,7 +39,7 @@ from market.office.approvals.service import GuardedDocumentDesk
 from market.office.bank.service import BankService
 from market.office.customers.lookup import CUSTOMERS, customers_of
 from market.office.homes.moves import Move, move
-from market.office.invoice_runs import late_corrections as late
+from market.office.invoice_runs import late_invoicing as late
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.plan import price_late_corrections
 from market.read_model.database import ViewDatabase

@@ -33,7 +33,7 @@ QUICK = (
     "tests/market/billing/bills/",
     "tests/market/billing/invoicing/test_corrections.py",
     "tests/market/billing/invoicing/test_home_month.py",
-    "tests/market/billing/invoicing/test_late_changes.py",
+    "tests/market/billing/invoicing/test_late_amounts.py",
     "tests/market/billing/invoicing/test_late_readings.py",
     "tests/market/billing/invoicing/test_metered_invoices.py",
     "tests/market/billing/invoicing/test_off_ledger_days.py",

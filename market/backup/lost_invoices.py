@@ -30,7 +30,7 @@ from market.billing.letters.outbox import MAIL, doubt_unsent
 from market.billing.letters.reminders import REMINDERS
 from market.local_time import local_time
 from market.office.homes.lost_homes import misnamed_homes
-from market.office.invoice_runs import late_decisions
+from market.office.invoice_runs import late_decision_backup
 from market.office.invoice_runs.after_restore import end_credit_requests, of_lost_homes
 from market.office.invoice_runs.report import last_run
 from market.town.agenda import INCOMPLETE, WAITS, Duty, agenda
@@ -105,7 +105,7 @@ def resume(
             problem += "; to use --copy, restore again into a new folder, without --last-invoice"
         raise BackupError(problem)
     found = [] if copy is None else _invoices_in(copy, town, after=own)
-    decisions = [] if copy is None else late_decisions.read_decisions(copy)
+    decisions = [] if copy is None else late_decision_backup.read_decisions(copy)
     known = max([own, *(each.number for each in found)])
     most_lost = count_lost(town, last_printed, found) if last_printed else 0
     if last_invoice is None:
@@ -132,7 +132,7 @@ def resume(
         named = (homes - entered) | erased | {each.home for each in found}
         unknown_meters = _take_terms_and_weights(town, copy, named)
     with closing(town.records()) as records:  # before the merge, after which no invoice counts as new
-        decided_homes = late_decisions.restore_decisions(town, records, decisions, found)
+        decided_homes = late_decision_backup.restore_decisions(town, records, decisions, found)
         ended_requests = end_credit_requests(records, found, has_lost=last_invoice > known)
     doubt_waiting(folder, copy)
     if copy is not None:
@@ -175,7 +175,7 @@ def resume(
         credits_cents=credits_cents,
         next_printed=next_printed(town, last_invoice + 1, restored_on.year),
         decided_homes=tuple(decided_homes),
-        lacks_decisions=copy is None or not late_decisions.has_decisions(copy),
+        lacks_decisions=copy is None or not late_decision_backup.has_decisions(copy),
         ended_requests=tuple(ended_requests),
         unknown_meters=tuple(unknown_meters),
     )

@@ -29,8 +29,8 @@ from market.billing.index import stamp_of
 from market.billing.invoicing import numbering, terms
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.letters.reminders import read_reminder
-from market.office.invoice_runs.late_corrections import read_late_corrections
-from market.office.invoice_runs.late_decisions import read_decisions
+from market.office.invoice_runs.late_decision_backup import read_decisions
+from market.office.invoice_runs.late_invoicing import read_late_corrections
 from market.office.invoice_runs.report import last_run
 from market.tariffs.stored_prices import Stage, StoredPrices
 from market.town.folder import Town

@@ -10,7 +10,7 @@ from chaincode.accounts.errors import InsufficientFunds
 from chaincode.metering.errors import NothingDue
 from chaincode.metering.records import HomePeriod
 from market.billing.bills.key import BillingError, make_period
-from market.office.invoice_runs.late_corrections import mark_again, mark_outdated
+from market.office.invoice_runs.late_invoicing import mark_again, mark_outdated
 from market.office.invoice_runs.report import invoiced_through
 from market.office.invoice_runs.waiting_days import LOOK_S, waiting_days
 from market.service.duties.bills import TOO_LATE, bill_day, bills_on_ledger

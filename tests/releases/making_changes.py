@@ -10,7 +10,7 @@ from identity.certificates import Authority
 from market.households.household import Household
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.customers.lookup import customers_of
-from market.office.invoice_runs.late_corrections import choose, decision_on, matching, preview_of
+from market.office.invoice_runs.late_invoicing import choose, decision_on, matching, preview_of
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.plan import price_late_corrections
 from market.office.invoice_runs.run import write_run

@@ -35,7 +35,7 @@ from market.billing.invoicing.fixed_prices import with_fixed_prices
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
 from market.billing.invoicing.joining import join_months
-from market.billing.invoicing.late_changes import (
+from market.billing.invoicing.late_amounts import (
     LateCorrection,
     LateMonth,
     LateState,

@@ -11,7 +11,7 @@ from market.billing.customers import Customer
 from market.billing.invoicing.corrected_prices import CorrectedPrices
 from market.billing.invoicing.corrections import InvoicedMonth
 from market.billing.invoicing.home_month import HomeMonth, bill_month
-from market.billing.invoicing.late_changes import LateMonth
+from market.billing.invoicing.late_amounts import LateMonth
 from market.billing.invoicing.late_prices import with_late_prices
 from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from market.billing.invoicing.late_changes import LateCorrection
+from market.billing.invoicing.late_amounts import LateCorrection
 from market.billing.invoicing.months import days_of, name_days
 from market.office.today import market_today
 from market.town.folder import Town
@@ -42,7 +42,7 @@ def late_corrections(
 ) -> None:
     """List, confirm or settle the corrections of days that the ledger has closed."""
     from market.office.approvals.service import GuardedDocumentDesk  # loads slowly
-    from market.office.invoice_runs import late_corrections as late
+    from market.office.invoice_runs import late_invoicing as late
     from market.office.invoice_runs.run import list_late_corrections
 
     if confirm and settled:

@@ -19,7 +19,7 @@ from market.office.approval_requests.payout_evidence import payouts_preview
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.bank.service import BankService
 from market.office.changes.change_log import author_of
-from market.office.invoice_runs.late_corrections import decide
+from market.office.invoice_runs.late_invoicing import decide
 from market.office.invoice_runs.single_documents import DocumentService
 from market.office.prices.correction_effect import CorrectionEffect
 from market.office.prices.price_corrections import CorrectionPlan

@@ -51,7 +51,7 @@ from market.office.cells import BadCells, Cells
 from market.office.changes.change_log import author_of
 from market.office.customers.lookup import payout_limit_of
 from market.office.customers.second_person import payout_approvers
-from market.office.invoice_runs.late_corrections import HAS_CHANGED
+from market.office.invoice_runs.late_invoicing import HAS_CHANGED
 from market.office.invoice_runs.single_documents import DocumentService
 from market.office.prices.correction_effect import correction_effect
 from market.office.prices.price_corrections import CorrectionPlan, plan_correction, save_correction

@@ -15,7 +15,7 @@ from market.office.customers.lookup import customers_in_file
 from market.office.invoice_runs.progress import mark_preview_outdated
 from market.office.today import market_now_s
 from market.town.folder import Town
-from market.town.late_changes import closed_days, mark_late_move
+from market.town.late_marking import closed_days, mark_late_move
 from market.town.periods import HomesEdit, PeriodChange, named, own_meters, with_days
 from market.town.readings.inbox import take_again
 from market.town.records import Records

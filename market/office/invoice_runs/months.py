@@ -27,8 +27,8 @@ from market.endpoint import LedgerClient
 from market.households.household import Household
 from market.local_time import Ints
 from market.office.customers.lookup import homes_customers
-from market.office.invoice_runs.late_corrections import NO_READINGS as NO_READINGS
-from market.office.invoice_runs.late_corrections import marked_homes, outdated_bills, read_late_corrections
+from market.office.invoice_runs.late_invoicing import NO_READINGS as NO_READINGS
+from market.office.invoice_runs.late_invoicing import marked_homes, outdated_bills, read_late_corrections
 from market.tariffs.errors import NoPrice
 from market.tariffs.stored_prices import DayPrices, Stage, StoredPrices
 from market.tariffs.tariff import Tariff

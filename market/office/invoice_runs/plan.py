@@ -22,7 +22,7 @@ from market.billing.customers import Customers
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer, MonthOfInvoices, NewInvoice
-from market.billing.invoicing.late_changes import NOT_INVOICED, LateCorrection, LateState
+from market.billing.invoicing.late_amounts import NOT_INVOICED, LateCorrection, LateState
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import days_of, months_later, name_days
 from market.billing.invoicing.numbering import LOST, last_lost
@@ -33,7 +33,7 @@ from market.billing.pdf.particulars import missing_particulars
 from market.office.invoice_runs import after_restore
 from market.office.invoice_runs.erased_homes import billed_to_erased
 from market.office.invoice_runs.former_homes import report_former_homes
-from market.office.invoice_runs.late_corrections import read_late_months, waiting_warnings
+from market.office.invoice_runs.late_invoicing import read_late_months, waiting_warnings
 from market.office.invoice_runs.months import (
     InvoiceRunContext,
     MorePrices,

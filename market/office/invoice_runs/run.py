@@ -19,7 +19,7 @@ from market.billing.bank.reserves import reserve_for_run
 from market.billing.customers import Customers
 from market.billing.index import comparing_once
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.late_changes import LateCorrection
+from market.billing.invoicing.late_amounts import LateCorrection
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import note_written, require_resumed, writing

@@ -11,7 +11,7 @@ from chaincode.metering.records import Missed, PeriodRef
 from market.billing.bills.key import CORRECT_S
 from market.billing.invoicing.months import name_days
 from market.holds.declarations import PrivateTrade
-from market.office.invoice_runs.late_corrections import add_late_correction, mark_outdated, unmark
+from market.office.invoice_runs.late_invoicing import add_late_correction, mark_outdated, unmark
 from market.office.invoice_runs.report import note_change
 from market.service.duties.archive import archive_days
 from market.service.duties.bills import MARGIN_S, TOO_LATE, bill_day, bills_on_ledger

@@ -9,7 +9,7 @@ from chaincode.api import versions
 from market.billing.bills.key import BillingError
 from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS
-from market.office.invoice_runs.late_corrections import waiting_warnings
+from market.office.invoice_runs.late_invoicing import waiting_warnings
 from market.office.invoice_runs.report import LAST_RUN, unfinished_run
 from market.office.invoice_runs.tariff_entry import read_next
 from market.read_model.views import Views

@@ -30,7 +30,7 @@ from market.households.readings import Reading, Source
 from market.local_time import Ints
 from market.tariffs.errors import TariffError
 from market.town.folder import SETTINGS, Town
-from market.town.late_changes import importing
+from market.town.late_marking import importing
 from market.town.periods import (
     CORRECTION,
     METERS,

@@ -22,7 +22,7 @@ from market.town.records.change_log import ChangeLog
 from market.town.records.changes import Transaction, note_changed_homes, put_homes, read_homes_version
 from market.town.records.community_days import CommunityRecords
 from market.town.records.journal import JournalRecords
-from market.town.records.late_corrections import LateRecords
+from market.town.records.late_correction_table import LateRecords
 from market.town.records.plans import PlanRecords
 from market.town.records.points import PointRecords, erase_values
 from market.town.records.tables import customers, households, metadata, split_statements, statements

@@ -11,12 +11,12 @@ from sqlalchemy import Connection, Table, bindparam, delete, func, select, union
 
 from market.agents.bounds import decode_household
 from market.billing.customers import Customer
-from market.billing.invoicing.late_changes import LateCorrection
+from market.billing.invoicing.late_amounts import LateCorrection
 from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.town.records.change_log import ChangeLog
-from market.town.records.late_corrections import put_corrections, read_month
+from market.town.records.late_correction_table import put_corrections, read_month
 from market.town.records.points import MeteringPoint, put_points
 from market.town.records.tables import (
     customers,

@@ -23,7 +23,7 @@ from market.office.approval_requests.previews import Preview
 from market.office.approval_requests.store import store_request, waiting_requests
 from market.office.changes.change_log import SERVICE
 from market.office.homes.moves import Move, move
-from market.office.invoice_runs.late_decisions import DECISIONS, LOST_CHANGES, store_decisions
+from market.office.invoice_runs.late_decision_backup import DECISIONS, LOST_CHANGES, store_decisions
 from market.office.invoice_runs.single_documents import DocumentService
 from market.town.clock import ReplayClock
 from market.town.folder import Town

@@ -6,7 +6,7 @@ from datetime import date
 import pytest
 from msgspec.structs import replace
 
-from market.billing.invoicing.late_changes import LateAmounts, LateCorrection
+from market.billing.invoicing.late_amounts import LateAmounts, LateCorrection
 from market.portal.people.accounts import Role
 from market.service.health.checks import town_checks
 from tests.market.portal.bank_office import open_office, require_approval, run

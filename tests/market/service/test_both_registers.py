@@ -16,7 +16,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bills.proof import BillProof, check_proof
 from market.billing.invoicing.documents import invoices_of, read_issued
 from market.office.changes.change_log import command_user
-from market.office.invoice_runs.late_corrections import add_late_correction
+from market.office.invoice_runs.late_invoicing import add_late_correction
 from market.office.invoice_runs.run import write_run
 from market.office.prices.price_corrections import billed_prices, plan_correction, save_correction
 from market.office.prices.tariff_preview import _recent_bills

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.changes.change_log import command_user
-from market.office.invoice_runs.late_corrections import decision_on, preview_of
+from market.office.invoice_runs.late_invoicing import decision_on, preview_of
 from market.office.invoice_runs.months import NOT_FINAL, NOT_SHARED, InvoiceRunContext
 from market.office.invoice_runs.run import preview_run, write_run
 from market.office.invoice_runs.tariff_entry import note_opened

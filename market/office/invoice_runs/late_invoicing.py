@@ -4,7 +4,7 @@ A change that arrived in time, but missed the deadline because the service was d
 returns the bill of each home whose readings have changed, and bills that home's day by the tariff.
 
 Any other late change waits, as a `LateCorrection` in the records, until a clerk confirms its amount or marks
-it as settled. `market.billing.invoicing.late_changes` computes that amount. In both cases the other homes
+it as settled. `market.billing.invoicing.late_amounts` computes that amount. In both cases the other homes
 keep their bills.
 """
 
@@ -21,7 +21,7 @@ from market import inventory
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.key import BillingError
 from market.billing.bills.statement import Statement
-from market.billing.invoicing.late_changes import LateAmounts, LateCorrection, LateMonth, LateState
+from market.billing.invoicing.late_amounts import LateAmounts, LateCorrection, LateMonth, LateState
 from market.billing.invoicing.months import name_days
 from market.billing.invoicing.numbering import require_resumed
 from market.billing.invoicing.off_ledger_days import TariffDay
@@ -29,10 +29,10 @@ from market.households.readings import Reading
 from market.office.approval_requests.actions import ConfirmedCorrections, LateDecision, SettledCorrections
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.changes.change_log import log_action
-from market.office.invoice_runs.late_decisions import LOST_CHANGES, store_decisions
+from market.office.invoice_runs.late_decision_backup import LOST_CHANGES, store_decisions
 from market.office.invoice_runs.report import ask_for_run
 from market.town.folder import Town
-from market.town.late_changes import mark_late
+from market.town.late_marking import mark_late
 from market.town.readings.day_readings import readings_of
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject

@@ -1,4 +1,4 @@
-"""Mark the homes and days that change after the ledger's deadline; `late_corrections` invoices them."""
+"""Mark the homes and days that change after the ledger's deadline; `late_invoicing` invoices them."""
 
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping
@@ -7,7 +7,7 @@ from datetime import date, timedelta
 
 from msgspec.structs import replace
 
-from market.billing.invoicing.late_changes import LateCorrection, LateState
+from market.billing.invoicing.late_amounts import LateCorrection, LateState
 from market.billing.invoicing.meter_weights import Weights, read_weights, weights_in, with_next_tenants
 from market.billing.invoicing.months import days_of
 from market.town.folder import Town

@@ -7,7 +7,7 @@ import msgspec
 from msgspec.structs import replace
 from sqlalchemy import ColumnElement, Connection, select
 
-from market.billing.invoicing.late_changes import LateCorrection, LateState
+from market.billing.invoicing.late_amounts import LateCorrection, LateState
 from market.town.records.part import RecordsPart
 from market.town.records.tables import late_corrections, put_rows
 

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.invoicing.issuer import Issuer
-from market.billing.invoicing.late_changes import (
+from market.billing.invoicing.late_amounts import (
     NOT_INVOICED,
     SETTLED,
     LateAmounts,

@@ -19,7 +19,7 @@ from identity import files
 from market import inventory
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.late_changes import LateCorrection, LateState, RestoredDecision
+from market.billing.invoicing.late_amounts import LateCorrection, LateState, RestoredDecision
 from market.billing.invoicing.meter_weights import read_weights, weights_in, with_next_tenants
 from market.billing.invoicing.numbering import INVOICES_FOLDER, last_number, state_format
 from market.office.invoice_runs.report import ask_for_run
