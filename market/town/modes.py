@@ -29,7 +29,7 @@ from market.town.records import Records
 from market.town.settings import OFFICIAL_TARIFF, MarketSettings
 
 MONTHS: Final = 3
-"""Number of past months that may still get corrections; the ledger accepts them for 60 days."""
+"""Number of past months that may still get corrections, within `CORRECTION_DAYS`."""
 
 
 class MarketFolder(Protocol):

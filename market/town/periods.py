@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from market.billing.bills.correction_deadline import CORRECTION_DAYS
 from market.data.curves.quality import Quality
 from market.data.meter_ids import ByMeter
 from market.households.household import Household, MeterPeriod
@@ -25,8 +26,8 @@ from market.town.refusals import MeterTaken as MeterTaken
 from market.town.refusals import NameTaken as NameTaken
 from market.units import WH_PER_KWH
 
-LATE_DAYS: Final = 58
-"""Number of past days whose bills a change can correct; the ledger takes 60, but billing is next morning."""
+LATE_DAYS: Final = CORRECTION_DAYS - 2
+"""Number of past days whose bills a change can correct; it is billed only on the next morning."""
 
 FOR_EVER_S: Final = 2**40
 

@@ -16,6 +16,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.api import Int64Array
 from chaincode.metering.records import MAX_HOMES, MAX_ROUNDS, MAX_SLOTS, OpenPeriod, Part, Rule, Sharing
+from market.billing.bills.correction_deadline import CORRECT_S
 from market.local_time import Ints, day_start_s, local_time
 from market.tariffs.charges import HIGHEST_CENTS, Percent, percent_of, require_percent
 from market.tariffs.earlier_values import require_rising
@@ -30,8 +31,8 @@ from wattloom.yaml_form import read_form
 NANO_PER_WH_OF_CENT = 10_000
 """A cent per kWh in nano per Wh."""
 
-WAIT_S, CORRECT_S = 3 * DAY_S, 60 * DAY_S
-"""Seconds after a period: how long payment waits for bills, and how long bills may be corrected."""
+WAIT_S = 3 * DAY_S
+"""How long after a period payment waits for its bills, s."""
 
 
 class BillingError(WattloomError):

@@ -17,7 +17,7 @@ from chaincode.metering.records import Quality as Vouching
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import BilledPeriod, read_billed, read_trades_of
-from market.billing.bills.key import CORRECT_S
+from market.billing.bills.correction_deadline import CORRECT_S
 from market.billing.bills.services import read_served
 from market.billing.invoicing.meter_weights import Weights, read_weights, weights_in, with_next_tenants
 from market.billing.invoicing.months import Month, days_of, months_later, name_days

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 
 from chaincode.metering.records import Missed, PeriodRef
-from market.billing.bills.key import CORRECT_S
+from market.billing.bills.correction_deadline import CORRECT_S
 from market.billing.invoicing.months import name_days
 from market.holds.declarations import PrivateTrade
 from market.office.invoice_runs.late_invoicing import add_late_correction, mark_outdated, unmark
@@ -162,7 +162,7 @@ async def _estimate_silent_meters(morning: Morning) -> None:
 
 async def _delete_unassigned_readings(morning: Morning) -> None:
     """Delete the readings that are kept by meter and not by home, once they are too old for any bill."""
-    before_s = morning.event.at_s - (LATE_DAYS + 2) * DAY_S
+    before_s = morning.event.at_s - CORRECT_S
     # A clerk who corrects a late move before confirming it needs the readings that it has set aside.
     waiting = {day for each in morning.market.records.open_corrections() for day in each.days}
     waiting_s = [morning.market.slots_of(day).start for day in waiting]

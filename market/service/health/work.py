@@ -6,6 +6,7 @@ from datetime import date, timedelta
 from typing import Final, NamedTuple
 
 from chaincode.api import versions
+from market.billing.bills.correction_deadline import CORRECT_S, CORRECTION_DAYS
 from market.billing.bills.key import BillingError
 from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS
@@ -34,9 +35,6 @@ from market.town.records import Records
 from market.town.records.journal import Entry
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part, State
-
-OPEN_DAYS: Final = 60
-"""Number of days for which the ledger accepts a day's bills."""
 
 BILLING_S: Final = 3_600
 """Delay after which bills count as overdue even if the journal has no entry for their duty, s."""
@@ -77,7 +75,8 @@ READINGS: Final = CheckDefinition(
 BILLS: Final = CheckDefinition(
     Part.MARKET,
     "bills",
-    "The homes without a bill: their invoice is held back. After 60 days the day has no sharing.",
+    "The homes without a bill: their invoice is held back. "
+    f"After {CORRECTION_DAYS} days the day has no sharing.",
     "Deliver missing readings, and see the journal for refusals. A completed day is billed within an hour.",
 )
 INVOICES: Final = CheckDefinition(
@@ -144,7 +143,7 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
     ]
     failed += [
         each
-        for each in records.entries(WAITS, from_s=since_s - OPEN_DAYS * DAY_S)
+        for each in records.entries(WAITS, from_s=since_s - CORRECT_S)
         if each.note != UNDER_WAY
         and not each.note.startswith((NEXT_SESSION_WAITS, JOINT_SESSION_WAITS))
         and (each.duty is not Duty.SESSION or calendar.day(each.subject_s) not in awaited)
@@ -244,7 +243,7 @@ def check_days(
 ) -> Iterator[Check]:
     """Yield the checks for days that were not opened, for missing readings, and for missing bills."""
     settings, today = moment.town.settings, moment.today
-    first = today - timedelta(days=OPEN_DAYS - 1)
+    first = today - timedelta(days=CORRECTION_DAYS - 1)
     end = today + timedelta(days=2)
     totals = views.totals(settings.slots_of(first).start, settings.slots_of(end).start)
     billed = {moment.day(each.slot_start_s): each.billed_homes for each in totals}
@@ -299,7 +298,10 @@ def _opened(closed: Sequence[date], today: date) -> Check:
         return DAYS.ok("the market is open tomorrow, and has missed no day")
     if closed[-1] > today:
         return DAYS.failing(f"the market is not open on {some_of(closed)}")
-    remedy = f"Invoices bill their readings by the tariff. This warning ends {OPEN_DAYS} days after the last."
+    remedy = (
+        "Invoices bill their readings by the tariff. "
+        f"This warning ends {CORRECTION_DAYS} days after the last."
+    )
     return DAYS.warning(f"the market was closed on {some_of(closed)}", remedy=remedy)
 
 

@@ -11,6 +11,7 @@ from market.portal import community_words
 from market.portal.language import PORTAL
 from market.portal.refusals import LONGEST_LINE, VALUE, translate_message
 from market.service.health.moment import some_of
+from market.service.health.work import BILLS
 from market.translation import read_entries
 
 ROOT = Path(__file__).parents[3]
@@ -236,3 +237,7 @@ def test_clauses_and_places_are_translated_and_values_and_unknown_clauses_stay(e
 def test_a_line_beyond_the_limit_stays_as_it_is_and_the_next_is_translated():
     long = "x" * LONGEST_LINE + " is not a number"
     assert translate_message(f"{long}\nis blank", "de") == f"{long}\nist leer"
+
+
+def test_the_deadline_for_corrections_has_its_german():
+    assert "Nach 60 Tagen" in translate_message(BILLS.affects, "de")
