@@ -73,7 +73,7 @@ def price_cautions(tariff: Tariff, today: Sequence[Outcome], known: Sequence[Cau
     prices = tariff.prices_at(calendar)
     energy_wh = shareable_wh(today)
     unpaid_wh = energy_wh[prices.utility <= prices.neighbours + prices.feed_in].sum()
-    is_known = any(caution.finding.startswith("sharing can") for caution in known)
+    is_known = any(caution.denies_gain for caution in known)
     if unpaid_wh > UNPAID_SHARE * energy_wh.sum() and not is_known:
         yield cannot_pay(f" for {100 * unpaid_wh / energy_wh.sum():.0f} % of the energy that could be shared")
 

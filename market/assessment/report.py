@@ -27,7 +27,7 @@ from market.assessment.figures import AreaFigures, CaseFigures, figures_of, rank
 from market.assessment.files import MeterFiles, Readings, read_months
 from market.assessment.prices import MeanPrices, mean_prices
 from market.assessment.readings import MeterReadings
-from market.assessment.simulation import TODAY
+from market.assessment.simulation import BATTERIES_ALONE, TODAY
 from market.assessment.workers import Workers
 from market.data.findings import FileWarning
 from market.data.large.checking import MAX_WARNINGS
@@ -262,7 +262,7 @@ def write_report(assessment: Assessment, page: Path) -> None:
         plot.__name__: as_svg(draw_figure(assessment.cases, plot, panel_inches=SMALL_PANEL_INCHES))
         for plot in (plots.savings_by_home, plots.savings_by_month, plots.mean_day, plots.daily_peaks)
     }
-    html = render_page(TEMPLATE, report=assessment, pictures=pictures)
+    html = render_page(TEMPLATE, report=assessment, pictures=pictures, batteries_alone=BATTERIES_ALONE)
     page.write_text(html, encoding="utf-8")
     indent = 2 if assessment.homes <= MAX_INDENTED_HOMES else -1
     as_json = msgspec.json.format(msgspec.json.encode(assessment), indent=indent)

@@ -23,7 +23,13 @@ from market.data.standards.edifact import decoder_for, signs_of
 from market.data.standards.green_button import record_green_button
 from market.data.standards.mscons import Mscons, first_date_s
 from market.data.standards.nem12 import Nem12, is_nem12
-from market.data.standards.other_formats import READABLE, START_BYTES, name_by_header, name_by_start
+from market.data.standards.other_formats import (
+    FAULTY_EDIFACT,
+    READABLE,
+    START_BYTES,
+    name_by_header,
+    name_by_start,
+)
 from market.data.tables.moments import Moment
 from market.data.tables.sources import FilePart, Intake, Member, member_parts, parts_of
 from market.data.tables.table import (
@@ -32,6 +38,7 @@ from market.data.tables.table import (
     DataError,
     NoReadings,
     Opener,
+    UnreadEdifact,
     lines_of,
     opener,
     reading,
@@ -179,7 +186,7 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart], member: Membe
     for reason in reasons:
         if (
             reason.part.lower().endswith((".csv", ".xml", ".gz", ".json"))
-            or "EDIFACT" in reason.problem
+            or isinstance(reason, UnreadEdifact)
             or REPORTS.named in reason.part
         ):
             findings.warn(f"{reason.part} does not count: {reason.problem}", WarningKind.NOT_COUNTED)
@@ -259,7 +266,8 @@ def _record_part(recording: Recording, part: FilePart, named: PartName, readers:
         is_described = recording.meanings or recording.given.layouts
         if name := name_by_start(text) or ("" if is_described else name_by_header(start)):
             problem = f"is {name}, which is not read"
-            raise NoReadings(file=recording.file, part=part.name, problem=problem, remedy=READABLE)
+            error = UnreadEdifact if name == FAULTY_EDIFACT else NoReadings
+            raise error(file=recording.file, part=part.name, problem=problem, remedy=READABLE)
     if isinstance(part.content, NoReadings):
         raise part.content
     content: Iterator[Block] | str | None = part.content

@@ -62,6 +62,7 @@ class Broker:
         self._requested: dict[int | None, str] = {}
         self._refused: set[str] = set()
         self._problem = "does not answer; check host, port and `security`"
+        self._is_login_refused = False
         self._was_tried = threading.Event()
         # With the same ID, a reconnect ends the old session, whose will would later overwrite our "online".
         self._client = client = Client(CallbackAPIVersion.VERSION2, f"wattloom{secrets.token_hex(7)}")
@@ -173,6 +174,7 @@ class Broker:
     def _on_connect(
         self, client: Client, _data: object, _flags: object, reason: ReasonCode, _: object
     ) -> None:
+        self._is_login_refused = reason.is_failure
         if reason.is_failure:
             self._problem = f"refuses the login ({reason}); check `user` and {self.settings.password_file}"
         else:
@@ -194,6 +196,7 @@ class Broker:
             self._refused.discard(level)
 
     def _on_connect_fail(self, _client: Client, _data: object) -> None:
+        self._is_login_refused = False
         error = sys.exception()  # paho calls this while it handles the error, and does not pass it
         if isinstance(error, ssl.SSLCertVerificationError):
             self._problem = f"has a certificate that is not trusted ({error.verify_message}); check `ca`"
@@ -203,7 +206,7 @@ class Broker:
         self._was_tried.set()
 
     def _on_disconnect(self, *_: object) -> None:
-        if not self._problem.startswith("refuses"):
+        if not self._is_login_refused:
             self._problem = "has closed the connection; check `security`, and that it runs"
         self._was_tried.set()
 

@@ -26,9 +26,11 @@ class Caution(NamedTuple):
 
     finding: str
     remedy: str = ""
+    denies_gain: bool = False
+    """Whether it says that sharing saves little or nothing."""
 
     def __str__(self) -> str:
-        return "; ".join(filter(None, self))
+        return "; ".join(filter(None, (self.finding, self.remedy)))
 
 
 def current_cautions(tariff: Tariff, name_or_file: str = "") -> list[str]:
@@ -62,6 +64,7 @@ def cannot_pay(when: str = "") -> Caution:
         "least the utility's price",
         "check the price under feed_in, and write energy_from: utility on each charge that shared energy "
         "does not pay",
+        denies_gain=True,
     )
 
 
@@ -123,6 +126,7 @@ def _margin_cautions(tariff: Tariff, days: Sequence[int]) -> Iterator[Caution]:
             "sharing can save little or nothing, because energy from neighbours also pays the utility's "
             "price of energy",
             f"write energy_from: utility on {name!r}, unless the market bills by the official split",
+            denies_gain=True,
         )
     elif tariff.spot is None:  # otherwise only the real prices can tell
         margins = {

@@ -69,7 +69,12 @@ def _require_grid_prices(tariff: Tariff) -> None:
 
 def doubts(tariff: Tariff) -> list[str]:
     """Return warnings, each with a remedy, for entries that may be intended but are often mistakes."""
-    found = [*_added_windows(tariff), *_whole_currency(tariff), *_never_due(tariff), *_spot_doubts(tariff)]
+    found = [
+        *_added_windows(tariff),
+        *whole_currency_doubts(tariff),
+        *_never_due(tariff),
+        *_spot_doubts(tariff),
+    ]
     return [*found, *no_prices(tariff)]
 
 
@@ -167,7 +172,8 @@ def _added_windows(tariff: Tariff) -> Iterator[str]:
                 )
 
 
-def _whole_currency(tariff: Tariff) -> Iterator[str]:
+def whole_currency_doubts(tariff: Tariff) -> Iterator[str]:
+    """Yield a warning if the prices of energy look like whole units of the currency."""
     prices = [charge.cents_per_kwh for charge in tariff.charges if charge.part is ChargePart.ENERGY]
     if tariff.spot is None and 0 < (highest := max(prices)) < 1:
         yield (

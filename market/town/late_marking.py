@@ -97,6 +97,7 @@ def mark_late(
                 is_move_in=old.is_move_in or (home, month) in move_ins,
                 amounts=None,
                 problem="",
+                is_never_invoiced=False,
                 keeps_gain=old.keeps_gain and home not in with_new_readings,
             )
             corrections.append(new)

@@ -286,7 +286,8 @@ def answered(*, unanswered: str = "nothing was done") -> Iterator[None]:
     try:
         yield
     except Refused as refused:
-        unknown_number = refused.code == "NOT_FOUND" and "governance:proposal/" in str(refused)
+        key = str(refused.details.get("key", ""))
+        unknown_number = refused.code == "NOT_FOUND" and key.startswith("governance:proposal/")
         remedy = "; `wattloom network proposals` lists their numbers" if unknown_number else ""
         if refused.code == "CERTIFICATE_EXPIRED":
             fail(

@@ -72,6 +72,7 @@ class LateCorrection(msgspec.Struct, frozen=True, kw_only=True):
     needs_clerk : whether a clerk must decide even if the month has no new readings of a day on the ledger
     is_move_in : whether the home had no day in the month before
     amounts : what the correction adds; None until it is computed, or while `problem` prevents that
+    is_never_invoiced : whether the `problem` is that no run invoices this month
     settled : the sum of the amounts that clerks have settled in another way
     decisions : how often a clerk has confirmed or settled it
     keeps_gain : whether release 0.9.0 has priced it, which left the home all of its sharing and trades
@@ -86,6 +87,7 @@ class LateCorrection(msgspec.Struct, frozen=True, kw_only=True):
     is_move_in: bool = False
     amounts: LateAmounts | None = None
     problem: str = ""
+    is_never_invoiced: bool = False
     settled: LateAmounts = LateAmounts()
     decisions: int = 0
     keeps_gain: bool = False
@@ -106,7 +108,7 @@ class LateCorrection(msgspec.Struct, frozen=True, kw_only=True):
         """Whether a clerk may settle it by hand. A run would invoice an unknown amount once more."""
         if not self.problem:
             return self.can_be_confirmed
-        return self.amounts is not None or self.problem == NOT_INVOICED
+        return self.amounts is not None or self.is_never_invoiced
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,7 +157,7 @@ def _review(
     *,
     is_due: bool,
 ) -> LateCorrection:
-    correction = late.correction
+    correction = change(late.correction, is_never_invoiced=False)
     now = price(late)
     if late.problem or (isinstance(now, list) and now):
         problem = late.problem or (now[0] if isinstance(now, list) else "")
@@ -172,10 +174,10 @@ def _review(
         amounts = amounts.plus(without.invoice, -1)
     if amounts == LateAmounts():
         return done
-    problem = NOT_INVOICED if is_first_invoice and is_due and not late.is_routine else ""
-    if correction.state is LateState.CONFIRMED and correction.amounts == amounts and not problem:
-        return done
-    return change(correction, state=LateState.WAITING, amounts=amounts, problem=problem)
+    waiting = change(correction, state=LateState.WAITING, amounts=amounts, problem="")
+    if is_first_invoice and is_due and not late.is_routine:
+        return change(waiting, problem=NOT_INVOICED, is_never_invoiced=True)
+    return done if correction.state is LateState.CONFIRMED and correction.amounts == amounts else waiting
 
 
 def _is_on_ledger(correction: LateCorrection, before: InvoicedMonth | None, now: HomeMonth) -> bool:

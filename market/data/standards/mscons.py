@@ -15,7 +15,7 @@ from market.data.columns import Channel
 from market.data.curves.recording import Recording
 from market.data.standards.edifact import AGAIN, MAX_SEGMENT, Segment, parse_segment, segment_texts, signs_of
 from market.data.standards.flows import MEANINGS, record_flows
-from market.data.standards.mscons_meters import EdifactMessage, RegisterCurve, join_curves, register_of
+from market.data.standards.mscons_meters import OBIS, EdifactMessage, RegisterCurve, join_curves, register_of
 from market.data.standards.mscons_values import (
     END,
     LENGTH,
@@ -30,7 +30,7 @@ from market.data.standards.mscons_values import (
     read_values,
 )
 from market.data.standards.other_formats import edifact_name
-from market.data.tables.table import DataError, NoReadings
+from market.data.tables.table import DataError, NoReadings, UnreadEdifact
 
 NAME = "MSCONS"
 METERING_POINT = "172"
@@ -71,7 +71,8 @@ class Mscons:
             problem = (
                 f"is {edifact_name(next(iter(kinds)))}, which is not read" if kinds else "has no message"
             )
-            raise NoReadings(file=recording.file, part=recording.part, problem=problem, remedy=LOAD_CURVES)
+            error = UnreadEdifact if kinds else NoReadings
+            raise error(file=recording.file, part=recording.part, problem=problem, remedy=LOAD_CURVES)
 
     def _take(self, message: EdifactMessage, item: "_Item") -> None:
         if message.kind != NAME or message.function == CANCELLATION:
@@ -84,7 +85,7 @@ class Mscons:
             return
         if isinstance(register, str):
             self._ignore(subject, register)
-            if register.startswith("no OBIS"):
+            if not OBIS.match(item.product):
                 self._findings.warn(f"{subject} of {item.meter} does not count: {register}", home=item.meter)
             return
         try:

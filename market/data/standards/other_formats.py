@@ -19,6 +19,7 @@ EDIFACT_MESSAGES = {
     "UTILMD": "master data",
     "UTILTS": "time series or formulas",
 }
+FAULTY_EDIFACT = "EDIFACT with other text or a faulty header before its first message"
 BY_START = {
     r"%PDF-": "a PDF document",
     r"\x89PNG|\xff\xd8\xff|GIF8[79]a": "a picture",
@@ -34,7 +35,7 @@ BY_START = {
     r"\s*/[A-Za-z]{3}\d.*\s+\d-\d:\d+\.\d+\.\d+\(": "a meter's P1 telegram (DSMR)",
     r"(?ms)(?=.*(^|\{4:)\s?:20:).*^:34F:": "an interim bank statement (MT942)",
     r"(?m)((?s:.*)(^|\{4:))?[ \t]*:20:.*\s+:2[15]:": "a bank statement (MT940)",
-    r"(?s).*UNH\+\w+\+[A-Z]{6}:\w+:": "EDIFACT with other text or a faulty header before its first message",
+    r"(?s).*UNH\+\w+\+[A-Z]{6}:\w+:": FAULTY_EDIFACT,
 }
 BY_HEADER = {
     "a file of the Czech EDC (energy sharing)": (r"\bIN-[0-9]{18}\b", r"\bOUT-[0-9]{18}\b"),

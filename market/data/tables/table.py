@@ -5,6 +5,7 @@ Plain or gzipped; UTF-8, UTF-16 or Windows-1252; cells separated by commas, semi
 DataError
 ├── NotMeasured  the file may be correct, but lacks the requested days, homes or slots
 ├── NoReadings   the file, or a sheet of it, is no table of times and values
+│   └── UnreadEdifact
 ├── TooLarge     the file exceeds the limits of a reader that holds it in memory
 └── Unclear      the file may be correct, but only a person can say what it means
 """
@@ -100,6 +101,10 @@ class Unclear(DataError):
 
 class NoReadings(DataError):
     """The file, or a sheet of it, is no table of times and values."""
+
+
+class UnreadEdifact(NoReadings):
+    """The file is EDIFACT, but has no load curve that can be read."""
 
 
 class TooLarge(DataError):

@@ -134,7 +134,7 @@ def _restored(old: LateCorrection, decision: Decision, *, is_invoiced: bool) -> 
         amounts=None,
         restored=restored,
     )
-    return replace(waiting, problem=LOST_CHANGES if waiting.lacks_changes else "")
+    return replace(waiting, problem=LOST_CHANGES if waiting.lacks_changes else "", is_never_invoiced=False)
 
 
 def apply_restored_decisions(town: Town, records: Records) -> None:

@@ -261,9 +261,8 @@ class _Planner:
             ):  # its payers have corrections of their own
                 new = replace(old, state=LateState.DONE)
             else:
-                new = self._issuer.reviewed.get(
-                    (home, old.month), replace(old, problem=late.problem or NOT_INVOICED)
-                )
+                left = replace(old, problem=late.problem or NOT_INVOICED, is_never_invoiced=not late.problem)
+                new = self._issuer.reviewed.get((home, old.month), left)
             self._plan.late.append((old, new))
 
     async def _read_month(

@@ -21,7 +21,7 @@ from market.portal.console.members import read_members
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.read_model.blocks import NOT_KEPT, Reader
-from market.service.health.files import key_ends_s
+from market.service.health.files import gateway_root_ends_s, meter_root_ends_s, officer_ends_s
 from market.service.health.ledger import BLOCKS as DOWN_AFTER
 from market.service.health.ledger import ask_gateway
 from network.client import Client, ClientError, LedgerBlock, Refused, list_all
@@ -118,7 +118,7 @@ def network() -> PageResponse[NetworkPage]:
     checks = [each for each in portal.health.checks() if each.part is Part.LEDGER or each.name == "disk"]
     chain = None
     problem = ""
-    ends_s = key_ends_s(portal.town)
+    ends_s = officer_ends_s(portal.town)
     with read_ledger() as reader:
         with ThreadPoolExecutor(len(reader.addresses)) as pool:
             gateways = list(
@@ -126,7 +126,6 @@ def network() -> PageResponse[NetworkPage]:
             )
         names = remember_nodes(portal.town, {each.address: each.node for each in gateways})
         gateways = [replace(each, node=names.get(each.address, "")) for each in gateways]
-        ends_s |= {f"the TLS certificate of {each.address}": each.certificate_ends_s for each in gateways}
         newest = max(gateways, key=lambda each: each.height)
         try:
             if newest.answers:
@@ -138,8 +137,9 @@ def network() -> PageResponse[NetworkPage]:
                 problem = gettext("No gateway answers.")
         except ClientError as error:
             problem = unanswered(error)
+    certificates = _certificates(ends_s, gateways)
     figures = NetworkPage(
-        chain=chain, problem=problem, checks=checks, gateways=gateways, certificates=_certificates(ends_s)
+        chain=chain, problem=problem, checks=checks, gateways=gateways, certificates=certificates
     )
     return show("network.html", figures)
 
@@ -228,21 +228,20 @@ def _last_blocks(client: Client, height: int) -> Iterator[LedgerBlock]:
         yield from client.blocks(height, to_height=height)
 
 
-def _certificates(ends_s: dict[str, int]) -> list[Certificate]:
+def _certificates(on_ledger: dict[str, int], gateways: list[GatewayRow]) -> list[Certificate]:
     portal = the_portal()
     real_s = time.time()
     ledger_s = min(real_s, portal.now_s()) if portal.town.is_simulated else real_s
-    left_days = {  # TLS goes by the real clock, even in a simulation
-        name: (end_s - (real_s if name.startswith("the TLS ") else ledger_s)) / DAY_S
-        for name, end_s in ends_s.items()
-        if end_s
-    }
-
-    def state(name: str) -> State:
-        is_gateways = name.startswith("the TLS certificate")  # all others last ten years
-        return state_by_days_left(left_days[name], RENEW_DAYS if is_gateways else NOTICE_DAYS)
-
-    return [
-        Certificate(name=name, ends_s=ends_s[name], days_left=floor(days), state=state(name))
-        for name, days in sorted(left_days.items(), key=lambda each: each[1])
-    ]
+    of_gateways = {f"the TLS certificate of {each.address}": each.certificate_ends_s for each in gateways}
+    groups = (  # TLS goes by the real clock, even in a simulation
+        (on_ledger, ledger_s, NOTICE_DAYS),
+        (meter_root_ends_s(portal.town) | gateway_root_ends_s(portal.town), real_s, NOTICE_DAYS),
+        (of_gateways, real_s, RENEW_DAYS),  # all others last ten years
+    )
+    found = []
+    for ends_s, now_s, warn_days in groups:
+        for name in filter(ends_s.get, ends_s):
+            days = (ends_s[name] - now_s) / DAY_S
+            state = state_by_days_left(days, warn_days)
+            found.append(Certificate(name=name, ends_s=ends_s[name], days_left=floor(days), state=state))
+    return sorted(found, key=lambda each: each.days_left)

@@ -36,7 +36,7 @@ from market.portal.language import gettext
 from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.office.price_words import TEMPLATE_GLOBALS, as_typed, faults_of, form_cells
 from market.tariffs.errors import TariffError
-from market.tariffs.mistakes import doubts, ends_soon
+from market.tariffs.mistakes import doubts, ends_soon, whole_currency_doubts
 from market.tariffs.price_lines import VAT, PriceKey, prices_of
 from market.tariffs.tariff import Tariff
 from market.town.countries import EXAMPLE_PRICES
@@ -149,9 +149,8 @@ def _preview(plan: PricePlan) -> str:
     page = _page()
     loses_comments = "text" not in request.form and not page.is_example and has_comments(page.text)
     tiny = list(tiny_prices(plan.tariff, plan.key, page.first_free or date.min))
-    warnings = [
-        each for each in doubts(plan.tariff) if not (tiny and each.startswith("energy costs at most"))
-    ]
+    repeated = set(whole_currency_doubts(plan.tariff) if tiny else ())
+    warnings = [each for each in doubts(plan.tariff) if each not in repeated]
     warnings += ends_soon(plan.tariff, the_portal().today())
     return _again(faults={}, plan=plan, warnings=warnings, planned_tiny=tiny, loses_comments=loses_comments)
 

@@ -193,8 +193,8 @@ def _warns_at_s(town: Town, spot: Spot, today: date) -> int:
 def _keys(moment: CheckMoment) -> Check:
     town = moment.town
     now_s = min(moment.market_s, moment.now_s) if town.is_simulated else moment.now_s
-    own_ends_s = key_ends_s(town)
-    roots = {name: own_ends_s.pop(name) for name in list(own_ends_s) if name.startswith("the TLS root in")}
+    own_ends_s = officer_ends_s(town) | meter_root_ends_s(town)
+    roots = gateway_root_ends_s(town)
     groups = (
         (ISSUED_KEYS if town.has_issuing_authority() else KEYS, own_ends_s, now_s, NOTICE_DAYS),
         (GATEWAY_ROOT if town.settings.ledger.gateways else KEYS, roots, now_s, NOTICE_DAYS),
@@ -249,16 +249,25 @@ def check_home_keys(town: Town, homes: Sequence[Household]) -> Check | None:
     return HOME_KEYS.ok("they can be read again")
 
 
-def key_ends_s(town: Town) -> dict[str, int]:
-    """Return the expiry of each officer's certificate and of the TLS roots, in Unix seconds."""
+def officer_ends_s(town: Town) -> dict[str, int]:
+    """Return the expiry of each officer's certificate, in Unix seconds."""
     chains = {f"the certificate of keys/{name}": town.member(name).chain for name in OFFICERS}
-    ends_s = {name: min(map(_ends_s, chain)) for name, chain in chains.items()}
-    if has_identity_service(town):
-        [root] = load_pem(MarketIdentityFolder(town).tls_path / "tls-ca.pem")
-        ends_s["the TLS root of the meters' service"] = _ends_s(root)
+    return {name: min(map(_ends_s, chain)) for name, chain in chains.items()}
+
+
+def meter_root_ends_s(town: Town) -> dict[str, int]:
+    """Return the expiry of the TLS root of the meters' service, if the market has one."""
+    if not has_identity_service(town):
+        return {}
+    [root] = load_pem(MarketIdentityFolder(town).tls_path / "tls-ca.pem")
+    return {"the TLS root of the meters' service": _ends_s(root)}
+
+
+def gateway_root_ends_s(town: Town) -> dict[str, int]:
+    """Return the expiry of the gateways' newest TLS root."""
     ledger = town.settings.ledger
     roots = town.path / ledger.gateway_ca if ledger.gateways else town.ledger().tls_path / "tls-ca.pem"
-    return ends_s | {f"the TLS root in {roots.name}": max(map(_ends_s, load_pem(roots)))}  # old ones may stay
+    return {f"the TLS root in {roots.name}": max(map(_ends_s, load_pem(roots)))}  # old ones may stay
 
 
 def _ends_s(certificate: bytes) -> int:

@@ -69,6 +69,8 @@ def _select(connection: Connection, *conditions: ColumnElement[bool]) -> list[La
 
 def _decode(row: bytes) -> LateCorrection:
     fields = msgspec.json.decode(row)
+    # Release 0.9.0 stored only this sentence.
+    fields.setdefault("is_never_invoiced", fields["problem"].startswith("the market does not invoice this"))
     correction = msgspec.convert(fields, LateCorrection)
     if "keeps_gain" in fields:
         return correction

@@ -243,7 +243,13 @@ def test_only_a_known_waiting_amount_can_be_decided():
     assert not confirmed(WHOLE).can_be_settled
     assert not replace(WAITING, problem="no readings").can_be_settled
     assert confirmed(WHOLE, problem="no readings").can_be_settled
-    assert replace(WAITING, problem=NOT_INVOICED).can_be_settled
+    assert replace(WAITING, problem="in any words", is_never_invoiced=True).can_be_settled
+
+
+def test_another_problem_ends_the_permission_to_settle_an_unknown_amount():
+    never_invoiced = replace(WAITING, problem=NOT_INVOICED, is_never_invoiced=True)
+    late = LateMonth(never_invoiced, {}, "no readings", is_routine=False)
+    assert not review(late, None, lambda _: [], is_due=True).can_be_settled
 
 
 def test_a_restored_correction_lacks_its_changes_until_one_is_entered():

@@ -8,7 +8,7 @@ from fractions import Fraction
 import pytest
 
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.late_amounts import NOT_INVOICED, LateCorrection
+from market.billing.invoicing.late_amounts import LateCorrection
 from market.billing.invoicing.meter_weights import MeterWeights, add_weights
 from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Language, Wording
@@ -201,6 +201,6 @@ async def test_a_difference_from_before_the_upgrade_waits_until_somebody_looks_f
 
 def test_an_unknown_amount_can_be_settled_only_if_no_run_will_invoice_it():
     lacks_readings = LateCorrection(home="ann", month=JUNE, problem="2024-06-03: readings are missing")
-    never_invoiced = LateCorrection(home="bob", month=JUNE, problem=NOT_INVOICED)
+    never_invoiced = LateCorrection(home="bob", month=JUNE, problem="in any words", is_never_invoiced=True)
     assert choose([lacks_readings, never_invoiced], is_settled=True) == [never_invoiced]
     assert choose([lacks_readings, never_invoiced], is_settled=False) == []
