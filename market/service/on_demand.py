@@ -13,12 +13,12 @@ from market.billing.bills.key import BillingError, make_period
 from market.office.invoice_runs.late_invoicing import mark_again, mark_outdated
 from market.office.invoice_runs.report import invoiced_through
 from market.office.invoice_runs.waiting_days import LOOK_S, waiting_days
-from market.service.duties.bills import TOO_LATE, bill_day, bills_on_ledger
+from market.service.duties.bills import bill_day, bills_on_ledger
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.opening import open_own_account
 from market.service.duties.registration import gather
 from market.service.market import Market
-from market.town.agenda import DONE, INCOMPLETE, DutyResult
+from market.town.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
 from market.town.on_demand import ASKED, BillingRound, is_asked, keep_rounds, read_rounds
 from network.client import ClientError, Refused
 from wattloom.errors import WattloomError
@@ -79,12 +79,12 @@ async def _bill(market: Market, notes: list[str]) -> None:
     for day in days:
         start_s = market.slots_of(day).start
         if (await bills_on_ledger(market, day)).keys() - known:  # the others would share its energy anew
-            result = DutyResult(ERASED, INCOMPLETE)
+            result = DutyResult(ERASED, INCOMPLETE, NoteKind.DAY_CLOSED)
         else:
             result = await bill_day(market, start_s, ())
         if result.status != DONE:
             notes.append(f"{day}: {result.note}")
-        if result.note in (ERASED, TOO_LATE):  # imports mark nothing in a market without a journal
+        if result.kind is NoteKind.DAY_CLOSED:  # imports mark nothing in a market without a journal
             await asyncio.to_thread(mark_again, town, records, day)
             await asyncio.to_thread(mark_outdated, town, records, day)
         records.settle_day(start_s, due[start_s])

@@ -19,7 +19,7 @@ from market.service.duties.spot_prices import PricesAwaited, await_prices, set_p
 from market.service.duties.text_results import result_of, returning_text
 from market.service.market import Market
 from market.service.payments import count_payments
-from market.town.agenda import TOO_LATE, UNDER_WAY, WAITS, Duty, DutyResult, Event, agenda, events_of
+from market.town.agenda import WAITS, Duty, DutyResult, Event, NoteKind, agenda, events_of
 from market.town.clock import LiveClock
 from market.town.ledger import extend_certificate
 from market.town.outages import note_outage
@@ -40,6 +40,7 @@ MAX_LAG_S, LOOK_AGAIN_S, LOOKS = 30, 0.25, 80
 `LOOK_AGAIN_S`, up to `LOOKS` times.
 """
 
+TOO_LATE: Final = "it was too late"
 SKIPPED: Final = f"skipped: {TOO_LATE}"
 
 AGENDA: Final = Task(
@@ -149,8 +150,11 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             await keep_up(market)
             await gather(market, market.day(event.subject_s))
             result = result_of(await DUTIES[event.duty](market, event))
-        except (PricesAwaited, SessionAwaited) as awaited:
-            market.records.note(event, WAITS, str(awaited))
+        except PricesAwaited as awaited:
+            market.records.note(event, WAITS, str(awaited), NoteKind.AWAITS_PRICES)
+            return str(awaited)
+        except SessionAwaited as awaited:
+            market.records.note(event, WAITS, str(awaited), NoteKind.AWAITS_SESSION, awaited.left_out)
             return str(awaited)
         except Exception as error:  # noqa: BLE001 - a flaw in one duty must not end the market
             check_stop()  # a clean-up that fails hides the cancellation
@@ -167,18 +171,22 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             await market.clock.wait_until(again_s)
             pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
         else:
-            market.records.note(event, result.status, result.note)
+            market.records.note(event, result.status, result.note, result.kind, result.detail)
             return result.note
-    reason = reason or _earlier_failure(market, event)
+    return _skip(market, event, reason)
+
+
+def _skip(market: Market, event: Event, reason: str) -> str:
+    """Record that an event has missed its deadline, with its last failure or what it has waited for."""
+    has_failed = bool(reason)
+    detail = ""
+    if not reason and (entry := market.records.entry_of(event)) and entry.outcome == WAITS:
+        kind, detail = market.records.kind_of(entry)
+        has_failed = kind is NoteKind.OTHER
+        reason = "" if kind is NoteKind.UNDER_WAY else entry.note
     note = f"{TOO_LATE}; before that: {reason}" if reason else TOO_LATE
-    market.records.note(event, "skipped", note)
+    market.records.note(event, "skipped", note, NoteKind.OTHER if has_failed else NoteKind.ONLY_LATE, detail)
     return f"skipped: {note}"
-
-
-def _earlier_failure(market: Market, event: Event) -> str:
-    """Return the journal's reason why an event is waiting for a retry, or "" if it has not failed."""
-    entry = market.records.entry_of(event)
-    return entry.note if entry is not None and entry.outcome == WAITS and entry.note != UNDER_WAY else ""
 
 
 async def _await_ledger(market: Market, event: Event) -> None:
@@ -200,7 +208,7 @@ async def _session_duty(market: Market, event: Event) -> DutyResult:
     notes = await open_days(market)
     notes += await await_prices(market, market.day(event.subject_s))
     agreed = await agree_on_day(market, event)
-    return DutyResult.join(map(DutyResult, [agreed, *await check_limits(market, event.at_s), *notes]))
+    return DutyResult.join([agreed, *map(DutyResult, [*await check_limits(market, event.at_s), *notes])])
 
 
 async def _slot_duty(market: Market, event: Event) -> DutyResult:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
-from enum import IntEnum
+from enum import IntEnum, StrEnum
 from typing import Final, Literal
 
 from market.local_time import day_start_s, local_time
@@ -55,32 +55,45 @@ WAITS: Final = "waits"
 UNDER_WAY: Final = "are being written"
 """The note of invoices that a live service has begun. Their status is `WAITS`, so a restart resumes them."""
 
-TOO_LATE: Final = "it was too late"
-"""The note for a duty that is skipped because its deadline has passed. The duty's last error may be appended.
-"""
 
-SESSION_WAITS: Final = "the session waits until"
-"""Text in the journal's note that marks a session as waiting, for example for spot prices, and not as failed.
-"""
+class NoteKind(StrEnum):
+    """What a duty's note reports. The journal stores it, and code decides by it, never by the note's text."""
 
-SESSION_TOO_DEAR: Final = "no session: the members allow no price above"
-"""Text in the journal's note, before the price, if the ledger has refused a session's price cap."""
-
-NEXT_SESSION_WAITS: Final = f"{SESSION_WAITS} the failed one has ended"
-
-JOINT_SESSION_WAITS: Final = f"{SESSION_WAITS} the joint session opens"
+    OTHER = ""
+    UNDER_WAY = "under way"
+    AWAITS_SESSION = "awaits session"
+    AWAITS_PRICES = "awaits prices"
+    ONLY_LATE = "only late"
+    """The duty was skipped at its deadline, but had not failed."""
+    PRICE_CAP = "price cap"
+    """The ledger has refused a session's price cap. The detail is the highest price that it allows."""
+    HOMES_LEFT_OUT = "homes left out"
+    MISSED_JOINT_SESSION = "missed joint"
+    NO_CUSTOMERS = "no customers"
+    DAY_CLOSED = "day closed"
+    """The day's bills can no longer be changed, so invoices must correct it."""
 
 
 @dataclass(frozen=True, slots=True)
 class DutyResult:
-    """The result of a duty or of one of its steps: a note for people, and a status."""
+    """The result of a duty or of one of its steps: a note for people, and a status.
+
+    `detail` is what a health check needs of the note, such as the part that names the homes left out.
+    """
 
     note: str = ""
     status: Status = DONE
+    kind: NoteKind = NoteKind.OTHER
+    detail: str = ""
+
+    @classmethod
+    def fault(cls, note: str, kind: NoteKind = NoteKind.HOMES_LEFT_OUT) -> "DutyResult":
+        """Return a note on who was left out of a session, which the health check repeats."""
+        return cls(note, kind=kind, detail=note)
 
     @classmethod
     def join(cls, results: Iterable["DutyResult"]) -> "DutyResult":
-        """Return the notes that are not empty, joined by semicolons, with the worst status."""
+        """Return the notes that are not empty, joined by semicolons, with the worst status and first kind."""
         parts = list(results)
         statuses = {each.status for each in parts}
         worst: Status = DONE
@@ -88,7 +101,9 @@ class DutyResult:
             worst = WAITS
         elif INCOMPLETE in statuses:
             worst = INCOMPLETE
-        return cls("; ".join(each.note for each in parts if each.note), worst)
+        kind = next((each.kind for each in parts if each.kind), NoteKind.OTHER)
+        detail = "; ".join(each.detail for each in parts if each.detail)
+        return cls("; ".join(each.note for each in parts if each.note), worst, kind, detail)
 
 
 AHEAD: Final = 7

@@ -219,7 +219,7 @@ async def _invoice_at_once(run: DemoRun) -> None:
     event = Event(run.from_s, Duty.INVOICES, month_s, run.from_s)
     for market in markets:
         result = result_of(await write_invoices(market, event))
-        market.records.note(event, result.status, result.note)
+        market.records.note(event, result.status, result.note, result.kind, result.detail)
     _announce_invoices(markets, event)
 
 

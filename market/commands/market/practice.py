@@ -9,7 +9,7 @@ from typing import Annotated, Final
 import typer
 
 from market.commands.market.portal import ADDRESS, Address, portal_beside
-from market.town.agenda import Duty
+from market.town.agenda import Duty, NoteKind
 from market.town.folder import SETTINGS, Town
 from wattloom.processes import run_until_stopped, until_stopped
 from wattloom.terminal import show_progress, tell, warn
@@ -84,7 +84,7 @@ def advance(
     typer.echo(f"it is {day:%A, %d %B %Y}, 09:00")
     with closing(found.town.records()) as records:
         for duty, name in ((Duty.BILL, "last bills"), (Duty.INVOICES, "last invoices")):
-            if (entry := records.last_of(duty)) is not None and not entry.note.startswith("no invoices"):
+            if (entry := records.last_of(duty)) and records.kind_of(entry)[0] is not NoteKind.NO_CUSTOMERS:
                 typer.echo(f"{name}: {entry.note}")
     for sentence in sentences:
         typer.echo(sentence)

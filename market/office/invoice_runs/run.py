@@ -232,7 +232,8 @@ def note_run(records: Records, result: DutyResult) -> None:
     """Record the result of an extra run in the journal entry of the last monthly duty."""
     entry = records.last_of(Duty.INVOICES)
     if entry is not None and entry.outcome in (DONE, INCOMPLETE):  # one that waits is tried again
-        records.note(Event(entry.at_s, entry.duty, entry.subject_s, entry.at_s), result.status, result.note)
+        event = Event(entry.at_s, entry.duty, entry.subject_s, entry.at_s)
+        records.note(event, result.status, result.note, result.kind)
 
 
 def _files_of_cut_run(town: Town) -> list[str]:

@@ -33,7 +33,7 @@ from market.service.duties.registration import admit_late
 from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
-from market.town.agenda import DONE, INCOMPLETE, DutyResult
+from market.town.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
 from market.town.key_faults import UNREADABLE_KEY
 from market.town.periods import LATE_DAYS
 from market.town.readings.day_readings import readings_of
@@ -122,7 +122,7 @@ async def _period_to_bill(market: Market, day: date) -> Period | DutyResult:
     except Refused as refusal:
         if refusal.code != Archived.code:
             raise
-        return DutyResult(TOO_LATE, INCOMPLETE)
+        return DutyResult(TOO_LATE, INCOMPLETE, NoteKind.DAY_CLOSED)
     if (period := period or await open_late(market, day)) is None:
         has_begun = day >= min(market.town.tariffs.first_days(), default=date.max)
         note = "no bills: the market was not open on that day"
@@ -132,7 +132,7 @@ async def _period_to_bill(market: Market, day: date) -> Period | DutyResult:
             else DutyResult(note)
         )
     if market.clock.seconds() + MARGIN_S > await closes_s(market, period):
-        return DutyResult(TOO_LATE, INCOMPLETE)
+        return DutyResult(TOO_LATE, INCOMPLETE, NoteKind.DAY_CLOSED)
     if period.provisional and day in market.town.spot_prices.waiting_days():
         raise PricesAwaited("its spot prices are not set")  # a bill would make the fallback price final
     return period

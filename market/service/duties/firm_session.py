@@ -1,7 +1,7 @@
 """Agree on a day's firm trades. If a home makes the session fail, the others try again without it."""
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -19,9 +19,8 @@ from market.agents.plan.session import HostedHome, HostedSession, read_bills
 from market.coordination.questions import NotConverged
 from market.homes.home import Community, Home
 from market.service.health.moment import some_of
-from market.service.health.work import FELL_OUT, KEPT_OUT
 from market.service.market import Market
-from market.town.agenda import NEXT_SESSION_WAITS
+from market.town.agenda import DutyResult
 from market.town.records.plans import SessionFault
 from market.transactive.sessions import SessionCoordinator
 from market.transactive.waiting import ENDED
@@ -37,11 +36,14 @@ MAX_ATTEMPTS: Final = 3
 """Maximum number of sessions for one day."""
 
 TOO_FEW: Final = "no session: fewer than two homes trade"
-AT_FAULT: Final = f"{FELL_OUT} by withdrawing, or because the hosted agent could not act for them"
+AT_FAULT: Final = "fell out by withdrawing, or because the hosted agent could not act for them"
 
 
 class SessionAwaited(WattloomError):
     """A session cannot begin yet: a failed one still locks its homes' money, or a joint one opens later."""
+
+    left_out = ""
+    """The part of the message that names the homes which made the session fail."""
 
 
 @dataclass(slots=True)
@@ -61,7 +63,7 @@ async def trade_firmly(
     homes: list[Home],
     left_out: dict[str, str],
     mandates: Mapping[str, Mandate],
-) -> str:
+) -> DutyResult:
     """Let hosted homes agree on a day's trades. Return a journal note that names any homes at fault.
 
     Raises
@@ -79,17 +81,17 @@ async def trade_firmly(
         if note is not None:
             break
     bound = await _bound(day, homes)
-    causes: dict[str, Collection[str]] = {
-        AT_FAULT: _faults(market, start_s),
-        "bound by their trades in a failed session": bound,
-        f"{KEPT_OUT} after repeated faults": barred,
-        "left out by their own price limits": day.limited,
-    }
-    named = (f"{why}: {some_of(sorted(names))}" for why, names in causes.items() if names)
+    causes = (
+        (DutyResult.fault, AT_FAULT, set(_faults(market, start_s))),
+        (DutyResult, "bound by their trades in a failed session", bound),
+        (DutyResult.fault, "kept out after repeated faults", barred),
+        (DutyResult, "left out by their own price limits", day.limited),
+    )
+    named = (result(f"{why}: {some_of(sorted(names))}") for result, why, names in causes if names)
     failed = "every session has failed" if bound else "no trades: every session has failed"
     if note and bound:
         note = note.replace("no session", "no further session")
-    return "; ".join([note or failed, *named])
+    return DutyResult.join([DutyResult(note or failed), *named])
 
 
 async def require_ended(market: Market, day_start_s: int) -> None:
@@ -99,7 +101,10 @@ async def require_ended(market: Market, day_start_s: int) -> None:
     session_id = market.town.session_of(market.day(day_start_s), max(at_fault.values()))
     view = await SessionCoordinator(market.member("coordinator")).read(session_id)
     if view.progress.phase not in ENDED:
-        raise SessionAwaited(f"{NEXT_SESSION_WAITS}; {AT_FAULT}: {some_of(sorted(at_fault))}")
+        left_out = f"{AT_FAULT}: {some_of(sorted(at_fault))}"
+        awaited = SessionAwaited(f"the session waits until the failed one has ended; {left_out}")
+        awaited.left_out = left_out
+        raise awaited
 
 
 def _faults(market: Market, day_start_s: int) -> dict[str, int]:

@@ -29,9 +29,8 @@ from market.office.partners.charter_words import spot_session_time
 from market.office.partners.charters import CharterError, require_same_units
 from market.service.duties.firm_session import SessionAwaited
 from market.service.duties.masked_session import answer_for_hosted, describe, first_terms, passing_deadlines
-from market.service.health.work import MISSED
 from market.service.market import Market
-from market.town.agenda import JOINT_SESSION_WAITS
+from market.town.agenda import DutyResult, NoteKind
 from market.transactive.hosted_plan import Beginning, begin_joint
 from market.transactive.sessions import circle_seats, enter_joint, read_joint
 from market.transactive.waiting import read_circle, until_ended
@@ -40,6 +39,17 @@ from network.client import ClientError, Refused, whole
 
 class PlansAlone(Exception):
     """A member of a joint community does not take part in the joint session of a day."""
+
+    def result(self) -> DutyResult:
+        """Return the note for the journal."""
+        return DutyResult(str(self))
+
+
+class _Missed(PlansAlone):
+    """The member should have taken part, so the health check warns."""
+
+    def result(self) -> DutyResult:
+        return DutyResult.fault(f"did not join the joint session, {self}", NoteKind.MISSED_JOINT_SESSION)
 
 
 async def community_to_plan_with(market: Market, period: Period) -> Community | None:
@@ -62,7 +72,9 @@ async def community_to_plan_with(market: Market, period: Period) -> Community | 
         return None
     opens_s = period.slot_start_s - community.charter.planning.lead_s
     if opens_s >= market.settings.calendar.start_of(int(market.clock.seconds())) + period.slot_s:
-        raise SessionAwaited(f"{JOINT_SESSION_WAITS} at {_time_of_day(market, opens_s)}")
+        raise SessionAwaited(
+            f"the session waits until the joint session opens at {_time_of_day(market, opens_s)}"
+        )
     if opens_s > market.clock.seconds():
         await market.clock.wait_until(opens_s)
     return community
@@ -75,7 +87,7 @@ async def plan_jointly(
     hosted: Sequence[Home],
     at_home: Sequence[str],
     failed: dict[str, str],
-) -> str:
+) -> DutyResult:
     """Let the utility's homes plan a day with those of the other members; return a note for the journal.
 
     `failed` gets each hosted home whose solve fails on the way, with the reason.
@@ -108,14 +120,15 @@ async def plan_jointly(
         if many is not None:
             await answer_for_hosted(market, session_id, many, start)
     await until_ended(coordinator, session_id, pass_deadline=passing_deadlines(market))
-    notes = await _describe(market, session_id)
+    results = await _describe(market, session_id)
+    notes = []
     if at_home and not in_circles:
         notes += [
             "agents at home only follow the price, because a joint session needs mask_in_circles = true"
         ]
     elif count > len(homes):
         notes += [f"the joint session has no room for {count - len(homes)} homes: they only follow the price"]
-    return "; ".join(notes)
+    return DutyResult.join([*results, *map(DutyResult, notes)])
 
 
 async def _require_can_enter(market: Market, period: Period, community: Community, homes: list[str]) -> None:
@@ -124,13 +137,13 @@ async def _require_can_enter(market: Market, period: Period, community: Communit
     try:
         require_same_units(market.town, community.charter)
     except CharterError as error:
-        raise PlansAlone(f"{MISSED}, because {error}") from error
+        raise _Missed(f"because {error}") from error
     if not homes:
         raise PlansAlone("no home can take part in the joint session")
     if market.clock.seconds() > window.closes_s:
         opens, closes = (_time_of_day(market, each) for each in (window.opens_s, window.closes_s))
         advice = _advice(market, market.day(period.slot_start_s), opens)
-        raise PlansAlone(f"{MISSED}, which was open from {opens} to {closes}{advice}")
+        raise _Missed(f"which was open from {opens} to {closes}{advice}")
     slots = market.slots_of(market.day(period.slot_start_s))
     limits = await read_limits(market.utility, market.settings.organisation, slots)
     if congestion.among([each.limits for each in limits.groups], homes):
@@ -160,7 +173,7 @@ async def _enter(market: Market, start: Beginning, homes: list[str], agents: lis
     except Refused as refusal:
         if refusal.code != CannotEnter.code:
             raise
-        raise PlansAlone(f"{MISSED}, because {refusal.details['reason']}") from refusal
+        raise _Missed(f"because {refusal.details['reason']}") from refusal
 
 
 async def pause_live_balance(market: Market, days: Iterable[date]) -> None:
@@ -193,7 +206,7 @@ async def _joint_slots_without_limits(market: Market, day: date) -> list[range]:
     ]
 
 
-async def _describe(market: Market, session_id: str) -> list[str]:
+async def _describe(market: Market, session_id: str) -> list[DutyResult]:
     """Return notes on the session's result, on the other utilities, and on the utility's own participants."""
     coordinator = market.member("coordinator")
     own = market.settings.organisation
@@ -207,10 +220,10 @@ async def _describe(market: Market, session_id: str) -> list[str]:
     if view.progress.phase is Phase.VOID:
         return [result, *notes]
     planning = {organisation_of(each.party_id) for each in seats if each.fate is Fate.COUNTED}
-    result += f" in the joint session of {' and '.join(sorted(planning))}"
+    note = f"{result.note} in the joint session of {' and '.join(sorted(planning))}"
     if missing := [each for each in joint.members if each not in planning]:
-        result += f", without {' and '.join(missing)}"
-    return [result, *notes]
+        note += f", without {' and '.join(missing)}"
+    return [DutyResult(note), *notes]
 
 
 def _is_agent_among_too_few(seat: CircleSeat, host: str) -> bool:

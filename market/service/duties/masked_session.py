@@ -29,8 +29,8 @@ from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
 from market.service.health.moment import some_of
-from market.service.health.work import ABSENT, FELL_OUT, KEPT_OUT
 from market.service.market import Market
+from market.town.agenda import DutyResult
 from market.town.records import Records
 from market.transactive.hosted_plan import Beginning, begin
 from market.transactive.participant import Participant
@@ -46,12 +46,12 @@ TIMEOUT_S: Final = 20.0
 """Real time that agents in other processes get for a step before a replay's clock jumps past it, s."""
 
 _FATES: Final = {
-    Fate.SILENT: f"{FELL_OUT}, because no answer came in time",
-    Fate.BESIDE_SILENT: f"{FELL_OUT} through no fault of their own, in a circle with a silent agent",
-    Fate.IMPOSSIBLE_SUM: f"{FELL_OUT} with an impossible sum of their circle, by whose fault is not known",
-    Fate.KEPT_OUT: f"{KEPT_OUT} after repeated faults",
+    Fate.SILENT: "fell out, because no answer came in time",
+    Fate.BESIDE_SILENT: "fell out through no fault of their own, in a circle with a silent agent",
+    Fate.IMPOSSIBLE_SUM: "fell out with an impossible sum of their circle, by whose fault is not known",
+    Fate.KEPT_OUT: "kept out after repeated faults",
     Fate.WAITING: "wait for the rest of their circle, or for three newcomers",
-    Fate.ABSENT: ABSENT,
+    Fate.ABSENT: "did not join",
 }
 
 
@@ -72,7 +72,7 @@ async def plan_day(
     hosted: Sequence[Home],
     at_home: Sequence[str],
     failed: dict[str, str] | None = None,
-) -> str:
+) -> DutyResult:
     """Let hosted homes plan a day with the homes that have their own agent; return a note for the journal.
 
     `failed` gets each hosted home whose solve fails on the way, with the reason.
@@ -128,12 +128,13 @@ async def plan_day(
             await answer_for_hosted(market, session_id, many, start)
     view = await until_ended(coordinator, session_id, pass_deadline=passing_deadlines(market))
     seats = await circle_seats(coordinator, session_id) if in_circles else []
-    notes = describe(view, seats, shares=not is_peer_to_peer(period))
+    results = describe(view, seats, shares=not is_peer_to_peer(period))
+    notes = []
     if left_out:
         notes += [f"a session takes {most} agents at home: {len(left_out)} more only follow the price"]
     if beyond:
         notes += [f"a session takes {MAX_MASKED_HOMES} homes: {len(beyond)} more only follow the price"]
-    return "; ".join(notes)
+    return DutyResult.join([*results, *map(DutyResult, notes)])
 
 
 async def first_terms(market: Market, period: Period, *, homes: int) -> Terms:
@@ -177,7 +178,7 @@ def start_prices(period: Period, before: Period | None) -> FloatArray:
     return np.asarray(start * WH_PER_KWH / NANO)
 
 
-def describe(view: MaskedView, seats: Sequence[CircleSeat] = (), *, shares: bool = True) -> list[str]:
+def describe(view: MaskedView, seats: Sequence[CircleSeat] = (), *, shares: bool = True) -> list[DutyResult]:
     """Return notes on a session that has ended: first its result, and then who was left out."""
     progress, masking, host = view.progress, view.masking, view.session.coordinator
     counted = [each.party_id for each in seats if each.fate is Fate.COUNTED]
@@ -208,9 +209,12 @@ def describe(view: MaskedView, seats: Sequence[CircleSeat] = (), *, shares: bool
         ]
     if masking.too_few_agents and all(each.fate is not Fate.WAITING for each in seats):
         notes += [f"fewer than {MIN_AGENTS} agents at home have joined: they only follow the price"]
+    results = list(map(DutyResult, notes))
     for fate, words in _FATES.items():
         if named := [each.party_id for each in seats if each.fate is fate]:
-            notes += [f"{words}: {some_of(named)}"]
+            note = f"{words}: {some_of(named)}"
+            results.append(DutyResult(note) if fate is Fate.WAITING else DutyResult.fault(note))
     if named := [each.party_id for each in seats if each.kept_out_until_s and each.round]:
-        notes += [f"{KEPT_OUT} from now on for a week, after repeated faults: {some_of(named)}"]
-    return notes
+        note = f"kept out from now on for a week, after repeated faults: {some_of(named)}"
+        results.append(DutyResult.fault(note))
+    return results

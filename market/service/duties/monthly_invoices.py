@@ -12,7 +12,7 @@ from market.office.invoice_runs.report import invoiced_through, last_change, las
 from market.office.invoice_runs.run import note_run, write_run
 from market.service.duties.text_results import as_text
 from market.service.market import Market
-from market.town.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, DutyResult, Event
+from market.town.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, DutyResult, Event, NoteKind
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -29,10 +29,11 @@ async def write_invoices(market: Market, event: Event) -> str:
 async def _start_or_write(market: Market, event: Event) -> DutyResult:
     if market.invoicing is None or not _has_customers(market):
         return await _write(market, market.day(event.subject_s))
-    waiting = market.records.entries(WAITS, from_s=event.at_s)
-    before = (each.note for each in waiting if (each.at_s, each.duty) == (event.at_s, event.duty))
+    waiting = market.records.entries(WAITS, from_s=event.at_s, without=[NoteKind.UNDER_WAY])
+    failures = [each.note for each in waiting if each.at_s == event.at_s and each.duty is event.duty]
     market.invoicing.begin(partial(_write_and_note, market, event))
-    return DutyResult(next(before, UNDER_WAY), WAITS)  # a failure's note stays until a run succeeds
+    # A failure's note stays until a run succeeds.
+    return DutyResult(failures[0], WAITS) if failures else DutyResult(UNDER_WAY, WAITS, NoteKind.UNDER_WAY)
 
 
 async def _write_and_note(market: Market, event: Event) -> None:
@@ -41,7 +42,7 @@ async def _write_and_note(market: Market, event: Event) -> None:
     except (WattloomError, OSError) as error:
         log.warning("duty fails", duty="invoices", reason=str(error))
         result = DutyResult(str(error), WAITS)
-    market.records.note(event, result.status, result.note)
+    market.records.note(event, result.status, result.note, result.kind)
 
 
 async def write_held_back(market: Market, bills: Event) -> None:
@@ -89,7 +90,7 @@ async def _write(market: Market, through: date, *, due_on: date = date.max) -> D
     invoices are reported, because its journal entry was lost.
     """
     if not _has_customers(market):
-        return DutyResult(f"no invoices: there is no {CUSTOMERS}")
+        return DutyResult(f"no invoices: there is no {CUSTOMERS}", kind=NoteKind.NO_CUSTOMERS)
     now_s = int(market.clock.seconds())  # not the duty's time: payment terms run from the real date
     earlier = last_run(market.town)
     if market.invoicing is None:

@@ -23,7 +23,7 @@ from market.service.duties.private_trades import days_to_bill_again, declared_tr
 from market.service.duties.savings import estimate_savings
 from market.service.duties.spot_prices import PricesAwaited, fetch_late_prices, set_prices
 from market.service.market import Market
-from market.town.agenda import INCOMPLETE, Duty, DutyResult, Event
+from market.town.agenda import INCOMPLETE, Duty, DutyResult, Event, NoteKind
 from market.town.periods import LATE_DAYS
 from market.town.readings.estimates import estimate_day, estimated_on
 from market.town.readings.inbox import import_inbox
@@ -194,7 +194,7 @@ async def bill_days(morning: Morning, starts_s: Collection[int]) -> list[DutyRes
             continue  # a file has the first hours of a day that is not over
         try:
             result = await bill_day(market, start_s, morning.private_trades)
-            if result.note == TOO_LATE:
+            if result.kind is NoteKind.DAY_CLOSED:
                 result = await asyncio.to_thread(_leave_to_invoices, morning, day)
         except Refused as refusal:
             log.warning("bills refused", day=str(day), reason=str(refusal))
@@ -210,7 +210,7 @@ async def bill_days(morning: Morning, starts_s: Collection[int]) -> list[DutyRes
                 market.records.settle_day(start_s, due[start_s])
         if start_s == yesterday_s:
             results.append(result)
-        elif result.note in closed:
+        elif result.kind is NoteKind.DAY_CLOSED:
             closed[result.note].append(day)
         else:
             results.append(DutyResult(f"{day}: {result.note}", result.status))
@@ -228,7 +228,7 @@ def _leave_to_invoices(morning: Morning, day: date) -> DutyResult:
         add_late_correction(market.town, day)
         unmark(market.records, day)  # after a long stop, the import takes such readings for late ones
     mark_outdated(market.town, market.records, day, after_stop=after_stop)
-    return DutyResult(CLOSED_DURING_STOP if after_stop else TOO_LATE, INCOMPLETE)
+    return DutyResult(CLOSED_DURING_STOP if after_stop else TOO_LATE, INCOMPLETE, NoteKind.DAY_CLOSED)
 
 
 def _was_in_time(morning: Morning, day: date) -> bool:

@@ -28,7 +28,7 @@ from market.service.duties.masked_session import plan_day
 from market.service.duties.settlement_mode import plans_only
 from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
-from market.town.agenda import SESSION_TOO_DEAR, Event
+from market.town.agenda import DutyResult, Event, NoteKind
 from market.town.key_faults import UNREADABLE_KEY
 from market.units import WH_PER_KWH
 from network.client import Refused
@@ -36,37 +36,42 @@ from wattloom.logs import log
 
 ASKED_AT_ONCE: Final = 1_000
 
-NOTHING_KNOWN: Final = "no session: nothing is known of the homes yet"
+NOTHING_KNOWN: Final = DutyResult("no session: nothing is known of the homes yet")
 
 
-async def agree_on_day(market: Market, event: Event) -> str:
+async def agree_on_day(market: Market, event: Event) -> DutyResult:
     """Let homes plan or trade the next day; return a note for the journal, which names the homes left out."""
     left_out: dict[str, str] = {}
     without_key: dict[str, str] = {}
     try:
-        notes = [await _agree(market, event, left_out, without_key)]
+        results = [await _agree(market, event, left_out, without_key)]
     except Refused as refusal:
-        notes = [_refused_by_vote(refusal)]
+        results = [_refused_by_vote(refusal)]
     for home, reason in (left_out | without_key).items():
         log.warning("home stays out of the session", party_id=market.town.party(home), reason=reason)
     for cause, homes in (("no plan is found", left_out), (UNREADABLE_KEY, without_key)):
-        notes += [f"left out, because {cause}: {some_of(sorted(homes))}"] if homes else []
-    return "; ".join(notes)
+        results += [DutyResult(f"left out, because {cause}: {some_of(sorted(homes))}")] if homes else []
+    return DutyResult.join(results)
 
 
-def _refused_by_vote(refusal: Refused) -> str:
+def _refused_by_vote(refusal: Refused) -> DutyResult:
     """Return the note for a session that the members' rules forbid; raise refusals that a retry may cure."""
     if refusal.code == PriceCapTooHigh.code:
-        return f"{SESSION_TOO_DEAR} {refusal.details['highest_nano_per_wh']} nano per Wh"
-    if refusal.code == GateClosed.code and refusal.details["gate_closure_s"]:
-        return f"no session: the members' gate closes {refusal.details['gate_closure_s']} s before the day"
+        highest = str(refusal.details["highest_nano_per_wh"])
+        note = f"no session: the members allow no price above {highest} nano per Wh"
+        return DutyResult(note, kind=NoteKind.PRICE_CAP, detail=highest)
+    if refusal.code == GateClosed.code and (closure_s := refusal.details["gate_closure_s"]):
+        return DutyResult(f"no session: the members' gate closes {closure_s} s before the day")
     raise refusal
 
 
-async def _agree(market: Market, event: Event, left_out: dict[str, str], without_key: dict[str, str]) -> str:
+async def _agree(
+    market: Market, event: Event, left_out: dict[str, str], without_key: dict[str, str]
+) -> DutyResult:
     if market.settings.trading.coordination == "none":
         shares = market.settings.trading.kind == "sharing"
-        return f"no session: neighbours {'share after delivery' if shares else 'trade in the order book'}"
+        instead = "share after delivery" if shares else "trade in the order book"
+        return DutyResult(f"no session: neighbours {instead}")
     day = market.day(event.subject_s)
     slots = market.slots_of(day)
     period = await market.period(day)
@@ -79,7 +84,7 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
         await require_ended(market, slots.start)
     willing = [each for each in market.homes if each.is_hosted and _takes_part(each, day, period)]
     if not metered and len(willing) > (most := min(MAX_HOMES, MAX_NUMBERS[Form.EXCHANGE] // len(slots))):
-        return (
+        return DutyResult(
             f"no session: firm trades are for at most {most} homes, and {len(willing)} would trade; "
             "neighbours share after delivery. Metered settlement under rules 2 takes more"
         )
@@ -99,7 +104,9 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
     homes = [each for each in homes if each.home_id not in left_out]
     if metered:
         return await _plan(market, period, community, homes, at_home, left_out)
-    return TOO_FEW if len(homes) < 2 else await trade_firmly(market, period, homes, left_out, mandates)
+    if len(homes) < 2:
+        return DutyResult(TOO_FEW)
+    return await trade_firmly(market, period, homes, left_out, mandates)
 
 
 def _takes_part(home: Household, day: date, period: Period) -> bool:
@@ -146,18 +153,17 @@ async def _plan(
     hosted: Sequence[Home],
     at_home: Sequence[str],
     failed: dict[str, str],
-) -> str:
+) -> DutyResult:
     """Plan in the community's joint session if that is possible, and otherwise in the utility's own."""
-    notes = []
+    results = []
     if community is not None:
         try:
             return await plan_jointly(market, period, community, hosted, at_home, failed)
         except PlansAlone as reason:
-            notes.append(str(reason))
+            results.append(reason.result())
     is_too_few = len(hosted) + len(at_home) < 2
-    return "; ".join(
-        [TOO_FEW if is_too_few else await plan_day(market, period, hosted, at_home, failed), *notes]
-    )
+    own = DutyResult(TOO_FEW) if is_too_few else await plan_day(market, period, hosted, at_home, failed)
+    return DutyResult.join([own, *results])
 
 
 async def _unsolvable(executor: Executor, homes: Sequence[Home], *, metered: bool) -> dict[str, str]:

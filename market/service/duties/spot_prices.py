@@ -22,7 +22,7 @@ from market.tariffs.sealed import digest_of
 from market.tariffs.spot import QUARTER_S, IfMissing, Spot, block_means
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff
-from market.town.agenda import SESSION_WAITS, moment_s
+from market.town.agenda import moment_s
 from market.town.exchange_prices import ExchangeQuery, ask_late, days_to_correct
 from market.town.proofs import sealed_tariff
 from network.client import Refused
@@ -183,7 +183,7 @@ async def _find(
                     ) from error
             market.spot_asked = now_s, reason
     if now_s < until_s:
-        raise PricesAwaited(f"{reason}; {SESSION_WAITS} {spot.wait_until}")
+        raise PricesAwaited(f"{reason}; the session waits until {spot.wait_until}")
     prices = _substitute(market, spot, day, opening)
     return prices, [f"{day} goes by {BILLED_BY[prices.origin]}: {reason}"]
 

@@ -12,7 +12,7 @@ from chaincode.governance.messages import PageRequest, Parameters, Proposal, Set
 from chaincode.governance.parameters import values_of
 from market.service.health.moment import CheckMoment
 from market.tariffs.tariff import Tariff, TariffError
-from market.town.agenda import AHEAD, SESSION_TOO_DEAR, Duty, moment_s
+from market.town.agenda import AHEAD, Duty, NoteKind, moment_s
 from market.town.order_books import read_book
 from network.client import Client, Refused, list_all
 from network.consortium.parameter_risks import (
@@ -81,12 +81,13 @@ def _price_conflicts(moment: CheckMoment, highest: int) -> Iterator[Conflict]:
         dearest = max(_dearest_price(tariff, moment.market_s) for tariff in tariffs)
     except TariffError:  # another check reports it
         return
-    session = None if moment.records is None else moment.records.last_of(Duty.SESSION)
+    records = moment.records
+    session = None if records is None else records.last_of(Duty.SESSION)
     if dearest > highest:
         yield Conflict(
             names, f"the tariff has a price of {dearest}, so the ledger refuses days and bills with it"
         )
-    elif session is not None and f"{SESSION_TOO_DEAR} {highest} " in session.note:
+    elif records and session and records.kind_of(session) == (NoteKind.PRICE_CAP, str(highest)):
         yield Conflict(names, "energy can be worth more to the homes, so they cannot plan together")
 
 

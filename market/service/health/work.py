@@ -15,18 +15,7 @@ from market.office.invoice_runs.report import LAST_RUN, unfinished_run
 from market.office.invoice_runs.tariff_entry import read_next
 from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
-from market.town.agenda import (
-    BILL_WITHIN,
-    INCOMPLETE,
-    JOINT_SESSION_WAITS,
-    NEXT_SESSION_WAITS,
-    SESSION_WAITS,
-    TOO_LATE,
-    UNDER_WAY,
-    WAITS,
-    Duty,
-    moment_s,
-)
+from market.town.agenda import BILL_WITHIN, INCOMPLETE, UNDER_WAY, WAITS, Duty, NoteKind, moment_s
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.readings.incomplete_days import completed_days, load_incomplete_days
@@ -111,12 +100,6 @@ JOINT_SESSION: Final = CheckDefinition(
     "Compare the charter with your settings and your tariff. `wattloom market charters` shows its terms.",
 )
 
-FELL_OUT, KEPT_OUT, ABSENT = "fell out", "kept out", "did not join"
-"""Prefixes of the parts of a session's journal note that name the agents which were left out."""
-
-MISSED: Final = f"{ABSENT} the joint session"
-"""Prefix of the part of that note which says that the whole utility was left out."""
-
 
 class FailingDuty(NamedTuple):
     """A failing duty, the number of its failed events, when the first was due, and the last reason."""
@@ -133,20 +116,15 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
     calendar = town.settings.calendar
     since_s = 0 if newest is None else newest.at_s - 2 * DAY_S
     awaited = town.spot_prices.waiting_days()
-    failed = [
-        each
-        for each in records.entries("skipped", from_s=since_s - int(BILL_WITHIN.total_seconds()))
-        if each.note != TOO_LATE
-        and SESSION_WAITS not in each.note
-        # Billing duties are given up long after their scheduled time.
-        and (each.at_s >= since_s or each.duty in (Duty.BILL, Duty.INVOICES))
-    ]
+    first_due_s = since_s - int(BILL_WITHIN.total_seconds())
+    skipped = records.entries("skipped", from_s=first_due_s, without=[NoteKind.ONLY_LATE])
+    # Billing duties are given up long after their scheduled time.
+    failed = [each for each in skipped if each.at_s >= since_s or each.duty in (Duty.BILL, Duty.INVOICES)]
+    no_failures = NoteKind.UNDER_WAY, NoteKind.AWAITS_SESSION
     failed += [
         each
-        for each in records.entries(WAITS, from_s=since_s - CORRECT_S)
-        if each.note != UNDER_WAY
-        and not each.note.startswith((NEXT_SESSION_WAITS, JOINT_SESSION_WAITS))
-        and (each.duty is not Duty.SESSION or calendar.day(each.subject_s) not in awaited)
+        for each in records.entries(WAITS, from_s=since_s - CORRECT_S, without=no_failures)
+        if each.duty is not Duty.SESSION or calendar.day(each.subject_s) not in awaited
     ]
     by_duty = {duty: sorted(each for each in failed if each.duty is duty) for duty in Duty}
     return [FailingDuty(duty, len(own), own[0].at_s, own[-1].note) for duty, own in by_duty.items() if own]
@@ -158,18 +136,16 @@ def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
         return
     yield _duties(moment, moment.last, failing_duties(moment.town, records))
     if (entry := records.last_of(Duty.SESSION)) is not None:
-        faults = [each for each in entry.note.split("; ") if each.startswith((FELL_OUT, KEPT_OUT, ABSENT))]
-        if faults:
-            concern = JOINT_SESSION if all(fault.startswith(MISSED) for fault in faults) else SESSION
-            yield concern.warning(
-                f"for {moment.day(entry.subject_s)}: {'; '.join(faults)}", since_s=entry.at_s
-            )
+        kind, faults = records.kind_of(entry)
+        if faults and kind is not NoteKind.PRICE_CAP:
+            concern = JOINT_SESSION if kind is NoteKind.MISSED_JOINT_SESSION else SESSION
+            yield concern.warning(f"for {moment.day(entry.subject_s)}: {faults}", since_s=entry.at_s)
     if (entry := records.last_of(Duty.INVOICES)) is not None:
         if entry.outcome == INCOMPLETE:
             yield INVOICES.failing(f"some are held back: {entry.note}", since_s=entry.at_s)
         elif entry.outcome == "done":
             yield INVOICES.ok(entry.note)
-        elif entry.note == UNDER_WAY:
+        elif records.kind_of(entry)[0] is NoteKind.UNDER_WAY:
             yield _under_way(moment, entry)
         else:
             yield INVOICES.failing(f"are not written: {entry.note}", since_s=entry.at_s)

@@ -1,10 +1,11 @@
 """The journal: the result of each event of the service's agenda."""
 
-from typing import Final, NamedTuple
+from collections.abc import Collection
+from typing import Any, Final, NamedTuple
 
-from sqlalchemy import select
+from sqlalchemy import Executable, Row, select
 
-from market.town.agenda import DONE, INCOMPLETE, Duty, Event
+from market.town.agenda import DONE, INCOMPLETE, Duty, Event, NoteKind
 from market.town.records.part import RecordsPart
 from market.town.records.tables import journal
 
@@ -26,41 +27,39 @@ class JournalRecords(RecordsPart):
 
     def last_entry(self) -> Entry | None:
         """Return the newest entry of the journal."""
-        row = next(iter(self._database.rows(_LAST_ENTRY)), None)
-        return None if row is None else Entry(row.at_s, Duty(row.duty), row.subject_s, row.outcome, row.note)
+        return self._first(_LAST_ENTRY)
 
     def journal(self, most: int, *, without: Duty) -> list[Entry]:
         """Return the newest entries, newest first, leaving out those of one duty."""
-        newest = select(journal).where(journal.c.duty != int(without))
-        newest = newest.order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(most)
-        with self._database.reading() as connection:
-            return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(newest)]
+        return self._entries(_LAST_ENTRY.where(journal.c.duty != int(without)).limit(most))
 
     def last_of(self, duty: Duty) -> Entry | None:
         """Return the newest entry of one duty."""
-        row = next(iter(self._database.rows(_LAST_ENTRY.where(journal.c.duty == int(duty)))), None)
-        return None if row is None else Entry(row.at_s, duty, row.subject_s, row.outcome, row.note)
+        return self._first(_LAST_ENTRY.where(journal.c.duty == int(duty)))
 
     def last_performed(self, duty: Duty) -> Entry | None:
         """Return the newest entry of one duty that was neither skipped nor left waiting."""
-        asked = _LAST_ENTRY.where(journal.c.duty == int(duty), journal.c.outcome.in_((DONE, INCOMPLETE)))
-        row = next(iter(self._database.rows(asked)), None)
-        return None if row is None else Entry(row.at_s, duty, row.subject_s, row.outcome, row.note)
+        is_performed = journal.c.outcome.in_((DONE, INCOMPLETE))
+        return self._first(_LAST_ENTRY.where(journal.c.duty == int(duty), is_performed))
 
     def entry_of(self, event: Event) -> Entry | None:
         """Return an event's entry, if it has one."""
-        own = select(journal).where(journal.c.at_s == event.at_s, journal.c.duty == int(event.duty))
-        row = next(iter(self._database.rows(own)), None)
-        return None if row is None else Entry(row.at_s, event.duty, row.subject_s, row.outcome, row.note)
+        return self._first(_row_of(event))
 
-    def entries(self, outcome: str, *, from_s: int = 0) -> list[Entry]:
-        """Return the journal's entries of one outcome, the oldest first."""
+    def kind_of(self, event: Event | Entry) -> tuple[NoteKind, str]:
+        """Return the kind and the detail of an event's note, as its `DutyResult` had them."""
+        row = next(iter(self._database.rows(_row_of(event))), None)
+        return (NoteKind.OTHER, "") if row is None else (NoteKind(row.kind), row.detail)
+
+    def entries(self, outcome: str, *, from_s: int = 0, without: Collection[NoteKind] = ()) -> list[Entry]:
+        """Return the journal's entries of one outcome, the oldest first, leaving out some kinds."""
         found = select(journal).where(journal.c.outcome == outcome, journal.c.at_s >= from_s)
-        found = found.order_by(*journal.primary_key)
-        with self._database.reading() as connection:
-            return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(found)]
+        found = found.where(journal.c.kind.not_in([kind.value for kind in without]))
+        return self._entries(found.order_by(*journal.primary_key))
 
-    def note(self, event: Event, outcome: str, note: str = "") -> None:
+    def note(
+        self, event: Event, outcome: str, note: str = "", kind: NoteKind = NoteKind.OTHER, detail: str = ""
+    ) -> None:
         """Write an event's result to the journal, replacing an earlier one.
 
         A long note is truncated, and characters that a database would refuse become `?`. The write must not
@@ -71,6 +70,27 @@ class JournalRecords(RecordsPart):
             "duty": int(event.duty),
             "subject_s": event.subject_s,
             "outcome": outcome,
-            "note": note[:1000].encode(errors="replace").decode().replace("\0", "?"),
+            "note": _storable(note),
+            "kind": kind.value,
+            "detail": _storable(detail),
         }
         self._put(journal, [row])
+
+    def _entries(self, asked: Executable) -> list[Entry]:
+        with self._database.reading() as connection:
+            return list(map(_entry, connection.execute(asked)))
+
+    def _first(self, asked: Executable) -> Entry | None:
+        return next(map(_entry, self._database.rows(asked)), None)
+
+
+def _entry(row: Row[Any]) -> Entry:
+    return Entry(row.at_s, Duty(row.duty), row.subject_s, row.outcome, row.note)
+
+
+def _row_of(event: Event | Entry) -> Executable:
+    return select(journal).where(journal.c.at_s == event.at_s, journal.c.duty == int(event.duty))
+
+
+def _storable(text: str) -> str:
+    return text[:1000].encode(errors="replace").decode().replace("\0", "?")

@@ -164,6 +164,8 @@ journal = Table(
     Column("subject_s", BigInteger, nullable=False),
     Column("outcome", String(16), nullable=False),
     Column("note", String(1000), nullable=False),
+    Column("kind", String(16), nullable=False, server_default=""),
+    Column("detail", String(1000), nullable=False, server_default=""),
 )
 change_log = Table(
     "change_log",

@@ -8,7 +8,7 @@ from chaincode.metering.records import PeriodRef
 from market.billing.bills.settlement import make_statements
 from market.service.health.work import failing_duties
 from market.service.run import DUTIES, run
-from market.town.agenda import Duty, events_of
+from market.town.agenda import Duty, NoteKind, events_of
 from market.town.folder import SIMULATED
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
 from tests.releases.shell import attempt
@@ -79,8 +79,8 @@ async def test_status_shows_a_duty_that_fails_in_its_slots_until_it_is_done(tmp_
         await run(market, until_s=until_s + 3_600)
         assert attempt("market status", market.town.path).exit_code == 0
         event = events_of(market.settings, OPENS)[0]
-        for reason, exit_code in (("it was too late", 0), ("RESULT_TOO_LARGE", 1)):
-            market.records.note(event, "skipped", reason)
+        for kind, exit_code in ((NoteKind.ONLY_LATE, 0), (NoteKind.OTHER, 1)):
+            market.records.note(event, "skipped", "in any words", kind)
             assert attempt("market status", market.town.path).exit_code == exit_code
 
 
@@ -147,7 +147,7 @@ async def test_a_new_home_with_a_damaged_key_holds_up_no_other_and_is_billed_onc
 async def test_a_duty_that_has_waited_until_it_is_skipped_keeps_its_cause(tmp_path, duty, cause, is_failing):
     async with opened(make_town(tmp_path / "town")) as market:
         event = next(each for each in events_of(market.settings, FIRST) if each.duty is duty)
-        market.records.note(event, "waits", cause)
+        market.records.note(event, "waits", cause, NoteKind.OTHER if is_failing else NoteKind.AWAITS_PRICES)
         await market.clock.wait_until(event.latest_s + 1)
         later_s = event.latest_s + 3_600
         await run(market, until_s=later_s, only=lambda each: each.at_s >= later_s)

@@ -59,7 +59,7 @@ async def test_those_that_are_left_find_their_optimum_and_the_journal_blames_no_
     best = solve_central([home for each in left for home in groups[each].homes])
     assert np.linalg.norm(plans_kwh.sum(axis=0)) < 0.1 < 1 < np.abs(plans_kwh).max()
     assert np.median(np.abs(plans[left[0]].prices_per_kwh - best.price_per_kwh)) < 0.001
-    assert describe(view, seats)[2:] == [
+    assert [each.detail for each in describe(view, seats)[2:]] == [
         f"fell out, because no answer came in time: {silent}",
         f"fell out through no fault of their own, in a circle with a silent agent: {', '.join(beside)}",
         f"fell out with an impossible sum of their circle, by whose fault is not known: {', '.join(spoiled)}",
@@ -90,7 +90,9 @@ async def test_agents_whose_circle_is_not_whole_send_nothing_and_say_why():
     plans = await faulty_agents.hold(street, session_id, groups, noisy_from={}, silent_from={})
     assert [each.standing for each in plans.values()] == [Standing.WAITING] * 3 + [Standing.PLANNED]
     client = MemoryClient(street, HOST)
-    assert describe(await read_masked(client, session_id), await circle_seats(client, session_id))[1:] == [
+    results = describe(await read_masked(client, session_id), await circle_seats(client, session_id))
+    assert [each.detail for each in results if each.kind] == ["did not join: town.h00"]
+    assert [each.note for each in results[1:]] == [
         "wait for the rest of their circle, or for three newcomers: town.h01, town.h02, town.h03",
         "did not join: town.h00",
     ]
@@ -133,7 +135,7 @@ async def test_rules_2_take_a_key_of_zeros_and_the_journal_names_its_sender_alon
     for _ in range(4):
         await day.pass_deadline(present=0)
     assert {each.standing for each in await asyncio.gather(*honest)} == {Standing.BROKEN_OFF}
-    assert describe(day.view())[0].startswith("no joint plan (an unusable key from town.dan):")
+    assert describe(day.view())[0].note.startswith("no joint plan (an unusable key from town.dan):")
 
 
 @pytest.mark.long

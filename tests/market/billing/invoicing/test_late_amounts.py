@@ -17,6 +17,7 @@ from market.billing.invoicing.late_amounts import (
     LateMonth,
     LateState,
     RestoredDecision,
+    review,
 )
 from market.billing.invoicing.months import Month, days_of
 from tests.market.billing.hamlet import CUSTOMERS

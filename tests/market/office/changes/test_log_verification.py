@@ -28,6 +28,7 @@ CARL, DORA = (ChangeAuthor(ChangeWay.PORTAL, name) for name in ("carl", "dora"))
 IBAN = "AT611904300234573201"
 UNSEAL = "".join(f"ALTER TABLE change_log DROP COLUMN {each};" for each in Seal._fields)
 UNSEAL += "DROP TABLE appliance_runs; DROP TABLE reading_changes; DROP TABLE late_corrections; "
+UNSEAL += "ALTER TABLE journal DROP COLUMN kind; ALTER TABLE journal DROP COLUMN detail; "
 UNSEAL += "UPDATE alembic_version SET version_num = '0015'"
 
 
