@@ -8,8 +8,12 @@ import pytest
 from alembic import command
 from sqlalchemy import text
 
+from market.billing.invoicing.off_ledger_days import OUTSIDE
 from market.town import records as package
 from market.town.agenda import Duty, Event, NoteKind
+from market.town.countries import EXAMPLE_PRICES
+from market.town.issuing_limit import OWN_PROPOSAL
+from market.town.readings.file_import import UNKNOWN
 from market.town.records import Records
 from wattloom.databases import Database
 
@@ -64,3 +68,11 @@ def test_an_unknown_late_amount_can_be_settled_as_before(tmp_path, problem, can_
     with upgraded(tmp_path, statement, {"correction": json.dumps(stored).encode()}) as records:
         [correction] = records.open_corrections()
         assert correction.can_be_settled is can_be_settled
+
+
+def test_texts_that_are_part_of_a_stored_format_keep_their_words():
+    """Proposals, notes on meter files, tariff files and issued invoices have no other mark than these."""
+    assert OWN_PROPOSAL == "The market has fitted the limit of its own ledger to its homes' credit."
+    assert UNKNOWN == "no home has the meter"
+    assert EXAMPLE_PRICES == "an example; put your own prices here"
+    assert OUTSIDE == "Trades on days outside your contract"
