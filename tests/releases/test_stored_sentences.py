@@ -9,12 +9,14 @@ from alembic import command
 from sqlalchemy import text
 
 from market.billing.invoicing.off_ledger_days import OUTSIDE
+from market.portal.office.price_words import PRICE_REMEDIES
 from market.town import records as package
 from market.town.agenda import Duty, Event, NoteKind
 from market.town.countries import EXAMPLE_PRICES
 from market.town.issuing_limit import OWN_PROPOSAL
 from market.town.readings.file_import import UNKNOWN
 from market.town.records import Records
+from tests.docs.pages import ROOT
 from wattloom.databases import Database
 
 FELL_OUT = "fell out by withdrawing, or because the hosted agent could not act for them: ann"
@@ -76,3 +78,9 @@ def test_texts_that_are_part_of_a_stored_format_keep_their_words():
     assert UNKNOWN == "no home has the meter"
     assert EXAMPLE_PRICES == "an example; put your own prices here"
     assert OUTSIDE == "Trades on days outside your contract"
+
+
+@pytest.mark.parametrize("words", [*PRICE_REMEDIES, "; add it under tariffs"])
+def test_the_words_that_link_a_runs_report_to_the_prices_are_still_in_a_message(words):
+    folders = (ROOT / "market" / name for name in ("billing", "office", "tariffs"))
+    assert any(words in file.read_text() for folder in folders for file in folder.rglob("*.py"))

@@ -19,6 +19,15 @@ from market.portal.language import gettext, language, locale
 from market.portal.people.access import may_open
 from market.tariffs.price_lines import INSIDE, PER_KWH, VAT, Price, PriceKey
 
+PRICE_REMEDIES: Final = (
+    "correct the tariff first",
+    "move valid_until",
+    "under grid_prices",
+    "tariff's vat_percent",
+    "still an example",
+)
+"""Parts of the messages that the page Prices can resolve. A run's stored report has only their text."""
+
 
 class AnyPrice(Protocol):
     """An amount, which may be the markup on a percentage of the grid price."""
@@ -127,17 +136,7 @@ def price_remedy(message: str) -> tuple[str, str] | None:
         return url_for("office.prices.show", new_tariff=found[1]), gettext("Add a tariff")
     if KEPT_TARIFF in message:
         return url_for("office.price_correction.show"), gettext("Correct a billed price")
-    if any(
-        each in message
-        for each in (
-            TOO_DEAR,
-            "correct the tariff first",
-            "move valid_until",
-            "under grid_prices",
-            "tariff's vat_percent",
-            "still an example",
-        )
-    ):
+    if any(each in message for each in (TOO_DEAR, *PRICE_REMEDIES)):
         return url_for("office.prices.show"), gettext("Prices")
     return None
 

@@ -14,7 +14,13 @@ from market.portal.language import gettext
 from market.portal.people.access import link_or_text, may_open
 from market.portal.refusals import translated
 from market.town.readings.file_import import UNKNOWN
-from market.town.readings.inbox import DONE, REFUSED, small_connection, waits_for_change
+from market.town.readings.inbox import (
+    DONE,
+    REFUSED,
+    asks_operator_for_file,
+    small_connection,
+    waits_for_change,
+)
 
 bp = Blueprint("remedies", __name__)
 bp.add_app_template_global(waits_for_change)
@@ -28,6 +34,12 @@ def can_set_up_mail() -> bool:
     """Tell whether the user may change the mail server, with which one could intercept invoices and links."""
     is_allowed = g.get("account") is not None and may_open("office.mail_settings.show")
     return is_allowed and not is_set_up_closed(the_portal().town)
+
+
+@bp.app_template_global()
+def asks_for_file(sentence: str) -> bool:
+    """Tell whether a note's sentence asks the operator to deliver a meter file again."""
+    return asks_operator_for_file(the_portal().town, sentence)
 
 
 @bp.app_template_filter()

@@ -276,6 +276,12 @@ def waits_for_change(sentence: str) -> bool:
     return UNKNOWN in sentence or small_connection(sentence) is not None
 
 
+def asks_operator_for_file(town: Town, sentence: str) -> bool:
+    """Tell whether a note's sentence asks for a file again, which no home has uploaded."""
+    came_from = _AGAIN.fullmatch(sentence)
+    return came_from is not None and Path(came_from[1]).parts[-3:-1] != (town.inbox.name, HOMES)
+
+
 def files_beyond_connections(town: Town) -> list[FileNote]:
     """Return the notes on the grid operator's files with readings that exceed a home's connection."""
     return [each for each in _operators_notes(town) if any(map(small_connection, each.sentences))]
@@ -294,8 +300,7 @@ def dismiss_note(town: Town, name: str, *, is_refused: bool) -> bool:
 def _operators_notes(town: Town) -> Iterator[FileNote]:
     """Yield the notes on files that were not imported in full, except for those that homes have uploaded."""
     for note in file_notes(town, sys.maxsize)[0]:
-        came_from = _AGAIN.fullmatch(note.sentences[-1] if note.sentences else "")
-        if came_from and Path(came_from[1]).parts[-3:-1] != (town.inbox.name, HOMES):
+        if note.sentences and asks_operator_for_file(town, note.sentences[-1]):
             yield note
 
 

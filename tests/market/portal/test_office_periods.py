@@ -54,6 +54,8 @@ def test_a_file_of_an_unknown_meter_counts_once_the_change_is_entered(portal, si
     refused = staff.post("/office/readings", data={"file": file})
     assert refused.status_code == 422
     assert "no home has the meter &lt;NEW&gt;" in refused.text
+    assert "put the file into" in staff.get("/office/readings.json").text
+    assert "put the file into" not in staff.get("/office/readings").text  # the market does that itself
     auditor = sign_in("", Role.AUDITOR)
     for page in ("/office/readings", "/office/readings.json"):
         seen = ["no home has the meter" in each.get(page).text for each in (staff, auditor)]
