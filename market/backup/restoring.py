@@ -140,6 +140,8 @@ def restore(
         settings_edits.set_databases(scratch / SETTINGS, urls)
         tell("the databases are filled")
         databases.load(scratch, urls)
+        for copy in scratch.glob("*.db.format-*"):  # a migration's copy still has the homes that were erased
+            copy.unlink()
     return Restored(facts, missed, invoices, notes)
 
 

@@ -284,6 +284,7 @@ def test_a_market_of_an_earlier_release_is_backed_up_unchanged_and_migrated_when
     assert taken.problems == []
     assert list(old.glob("*.format-*")) == []
     town, _ = restored(taken.file, tmp_path / "new", last_invoice=taken.facts.last_invoice)
+    assert list(town.path.glob("*.format-*")) == []  # a copy would keep the homes that the restore erases
     assert read_issued(town.path / "invoices") == read_issued(old / "invoices") != []
     bills = "market bills --month 2024-06 --home home0002"
     assert ask(bills, town.path) == ask(bills, old) != []
