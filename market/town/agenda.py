@@ -69,7 +69,7 @@ class NoteKind(StrEnum):
     """The ledger has refused a session's price cap. The detail is the highest price that it allows."""
     HOMES_LEFT_OUT = "homes left out"
     MISSED_JOINT_SESSION = "missed joint"
-    NO_CUSTOMERS = "no customers"
+    NO_INVOICES = "no invoices"
     DAY_CLOSED = "day closed"
     """The day's bills can no longer be changed, so invoices must correct it."""
 

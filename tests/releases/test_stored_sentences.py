@@ -34,7 +34,8 @@ NOTES = [
     (Duty.SESSION, f"3 homes plan; {FELL_OUT}; {MISSED}", NoteKind.HOMES_LEFT_OUT, f"{FELL_OUT}; {MISSED}"),
     (Duty.SESSION, "3 homes plan", NoteKind.OTHER, ""),
     (Duty.INVOICES, "are being written", NoteKind.UNDER_WAY, ""),
-    (Duty.INVOICES, "no invoices: there is no customers.yaml", NoteKind.NO_CUSTOMERS, ""),
+    (Duty.INVOICES, "no invoices: there is no customers.yaml", NoteKind.NO_INVOICES, ""),
+    (Duty.INVOICES, "no invoices: nothing is new", NoteKind.NO_INVOICES, ""),
 ]
 
 

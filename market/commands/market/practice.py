@@ -84,7 +84,7 @@ def advance(
     typer.echo(f"it is {day:%A, %d %B %Y}, 09:00")
     with closing(found.town.records()) as records:
         for duty, name in ((Duty.BILL, "last bills"), (Duty.INVOICES, "last invoices")):
-            if (entry := records.last_of(duty)) and records.kind_of(entry)[0] is not NoteKind.NO_CUSTOMERS:
+            if (entry := records.last_of(duty)) and records.kind_of(entry)[0] is not NoteKind.NO_INVOICES:
                 typer.echo(f"{name}: {entry.note}")
     for sentence in sentences:
         typer.echo(sentence)

@@ -15,7 +15,7 @@ from market.billing.index import stamp_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import state_format
-from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult
+from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, NoteKind
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.size_cache import SizeCache
@@ -196,7 +196,8 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
             parts.append(f"have left, and need a refund: {', '.join(each.home for each in self.refunds)}")
         if self.uneven_accounts:
             parts.append(f"accounts need a clerk, see Invoices: {', '.join(self.uneven_accounts)}")
-        note = "; ".join([*parts, *self.notes]) or "no invoices: nothing is new"
+        if not (note := "; ".join([*parts, *self.notes])):
+            return DutyResult("no invoices: nothing is new", kind=NoteKind.NO_INVOICES)
         return DutyResult(note, INCOMPLETE if self.held else DONE)
 
 

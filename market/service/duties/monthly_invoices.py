@@ -90,7 +90,7 @@ async def _write(market: Market, through: date, *, due_on: date = date.max) -> D
     invoices are reported, because its journal entry was lost.
     """
     if not _has_customers(market):
-        return DutyResult(f"no invoices: there is no {CUSTOMERS}", kind=NoteKind.NO_CUSTOMERS)
+        return DutyResult(f"no invoices: there is no {CUSTOMERS}", kind=NoteKind.NO_INVOICES)
     now_s = int(market.clock.seconds())  # not the duty's time: payment terms run from the real date
     earlier = last_run(market.town)
     if market.invoicing is None:

@@ -43,7 +43,7 @@ from market.service.health.moment import CheckMoment
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import open_views
-from market.town.agenda import Duty, events_of
+from market.town.agenda import Duty, NoteKind, events_of
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
 from tests.market.billing.papers import read_pdf
@@ -103,6 +103,7 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
         note, issued = await monthly_duty(market, JULY_5)
         accounts = await read_accounts(market.member("bank"), ["town.ann"])
     assert note == "no invoices: nothing is new"
+    assert result_of(note).kind is NoteKind.NO_INVOICES
     assert [each.payment.due_cents for each in issued] == [each.due_cents for each in preview.invoices]
     assert issued[0].tariff_days == [june(9), june(10), june(11)]
     assert issued[0].payment.ledger_nano == -accounts["town.ann"].balance_nano == 2 * 2_775_000_000

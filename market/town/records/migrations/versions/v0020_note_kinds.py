@@ -14,7 +14,7 @@ KINDS = {
     "only late": r"it was too late($|.*the session waits until)",
     "awaits prices": r".*the session waits until",
     "price cap": r"no session: the members allow no price above (?P<detail>\d+)",
-    "no customers": r"no invoices: there is no ",
+    "no invoices": r"no invoices: ",
 }
 SESSION = 2
 
