@@ -7,6 +7,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
+import typer
 from typer.testing import CliRunner
 
 from chaincode.installed import RULES
@@ -14,7 +15,7 @@ from tests.market.service.town import make_town
 from tests.network.waiting import wait_for
 from wattloom.cli import COMMANDS, SUMMARIES, LazyCommand, app
 from wattloom.processes import STARTERS
-from wattloom.terminal import EXTRAS, show_facts, show_progress, show_table, warn
+from wattloom.terminal import EXTRAS, print_errors, show_facts, show_progress, show_table, warn
 
 ROOT = Path(__file__).parent.parent
 RUN = CliRunner()
@@ -223,3 +224,17 @@ def test_no_text_of_a_user_steers_the_terminal(capsys):
     warn(name)
     shown = capsys.readouterr()
     assert (shown.out + shown.err).count("new?[8m?2K? prices") == 3
+
+
+def test_a_letter_that_the_terminal_cannot_show_is_named_with_the_remedy(capsys, monkeypatch):
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(io.BytesIO(), encoding="ascii"))
+    with pytest.raises(typer.Exit) as ended, print_errors():
+        show_table(["area"], [["Süd"]])
+    assert ended.value.exit_code == 1
+    assert "has no '\\xfc'; set PYTHONIOENCODING=utf-8" in capsys.readouterr().err
+
+
+def test_a_terminal_with_utf_8_is_not_blamed_for_another_encoding_error(monkeypatch):
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(io.BytesIO(), encoding="utf-8"))
+    with pytest.raises(UnicodeEncodeError), print_errors():
+        "Süd".encode("ascii")

@@ -149,6 +149,11 @@ def print_errors() -> Iterator[None]:
             raise
         what = error.strerror or str(error)
         fail(f"{error.filename}: {what}" if error.filename else what)
+    except UnicodeEncodeError as error:
+        if (sys.stdout.encoding or "utf-8").lower() == "utf-8":  # then the terminal is not the cause
+            raise
+        lacking = error.object[error.start]
+        fail(f"this terminal's encoding has no {lacking!a}; set PYTHONIOENCODING=utf-8", exit_code=1)
     except Exception as error:
         if isinstance(error, OverflowError | ValueError) and BEYOND_CALENDAR.match(str(error)):
             fail("a day is too near the year 1 or the year 9999; check the year")
