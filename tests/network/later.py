@@ -39,8 +39,8 @@ def widen_events(monkeypatch):
     """Let them add a field to each event, and end each block with an event of a new name."""
     events = service._events
 
-    def widened(height, record, wanted):
-        for event in events(height, record, wanted):
+    def widened(height, record, wanted, home):
+        for event in events(height, record, wanted, home):
             event.payload = with_field(event.payload)
             if not event.is_last or wanted.name:
                 yield event
