@@ -73,7 +73,9 @@ def test_an_open_stream_survives_a_restart_and_ends_at_a_restore(ledger, method)
             stream = getattr(client, method)(1)
             read_up_to(1)
         with ledger.served(payments=3):
-            read_up_to(height + 1)
+            # A block has the time of the vote before it, so the restored ledger may make the first lost
+            # block again. The second one always differs.
+            read_up_to(height + 2)
         ledger.restore()
         with ledger.served(payments=40) as height, pytest.raises(Refused, match="OTHER_HISTORY"):
             read_up_to(height - 5)
