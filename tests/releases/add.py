@@ -71,6 +71,7 @@ def main(commit):
     store(stored, "staff", making_consortia.staff, looks.staff)
     store(stored, "late", making_changes.late, looks.late)
     store(stored, "moved", making_changes.moved, looks.moved)
+    store(stored, "parts", making_markets.parts, looks.parts)
     with running_postgres() as postgres:
         town = partial(making.on_postgres, making.town, postgres, "records", "views", "accounts")
         store(stored, "town-postgres", town, looks.town)

@@ -27,6 +27,7 @@ RULES_OF_RELEASE = {
     "8be2667": 6,
     "9667574": 7,
     "7e38522": 8,
+    "83d02a5": 8,
 }
 """The releases whose programs the tests run, the oldest first, and the newest rules that each knows."""
 

@@ -146,6 +146,19 @@ def office():
     return found | {"restored": books("restored")}
 
 
+def parts():
+    found = {}
+    for name, key in (("plain", ""), ("encrypted", "--key backup.key")):
+        [backup] = Path(name).glob("*.tar.gz*")
+        run(f"market verify-backup {backup} {key}")
+        run(f"market restore {backup} {name}-town --take-over --last-invoice 3 {key}")
+        found[name] = {
+            "bills": ask(f"market bills {name}-town --month 2024-06"),
+            "documents": documents(Path(f"{name}-town/invoices")),
+        }
+    return found
+
+
 def late():
     invoices = read_issued(Path("town/invoices"))
     with closing(Town(Path("town")).records()) as records:

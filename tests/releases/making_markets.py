@@ -3,6 +3,7 @@
 import asyncio
 import gzip
 import json
+import re
 import shutil
 import time
 from contextlib import closing
@@ -17,6 +18,7 @@ from chaincode.api.records import encode
 from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from chaincode.metering.archive_records import ArchivePhase
+from market.at_home.checks.results import Outcome
 from market.at_home.settings import PageSettings
 from market.at_home.store import FAST_CLOCK
 from market.backup import archive, taking
@@ -33,7 +35,7 @@ from tests.market.service.duties.support import wait_for
 from tests.market.service.town import morning_after, opened, start_s, write_registers
 from tests.market.town.support import prove
 from tests.releases import making
-from tests.releases.looks import PEER_SLOTS, TWO_WAY_DAY, raw_answer
+from tests.releases.looks import PEER_SLOTS, TWO_WAY_DAY, documents, raw_answer
 from tests.releases.shell import run, serving
 from wattloom.ports import LOOPBACK, free_address
 
@@ -54,16 +56,35 @@ def office():
         run("market advance town 2026-05-08")
         run("market statement town --book", *sorted(Path("town-desk").glob("statement-*.xml")))
         run("market proof town --home home0001 --period 2026-04 --to proof.json")
-        elsewhere = {"host": "old-server", "folder": "/srv/wattloom/town"}
-        with patch.object(
-            taking, "MarketDescription", lambda **facts: archive.MarketDescription(**facts | elsewhere)
-        ):
+        with _on_another_machine():
             run("market backup town --to town.tar.gz")
     # Without compression of its own, the backup takes hardly any room beside the town in the archive.
     backup = Path("town.tar.gz")
     backup.write_bytes(gzip.compress(gzip.decompress(backup.read_bytes()), compresslevel=0))
     shutil.rmtree("town/run")
     assert list(Path("town/invoices/bank").glob("booked-*.json"))
+
+
+def _on_another_machine():
+    """Keep this machine's name and folders out of the backups that are made in the context."""
+    elsewhere = {"host": "old-server", "folder": "/srv/wattloom/town"}
+    return patch.object(
+        taking, "MarketDescription", lambda **facts: archive.MarketDescription(**facts | elsewhere)
+    )
+
+
+def parts():
+    """Two backups of a town with monthly parts, of which one is encrypted, and the key to that one."""
+    making.town()
+    public_key = re.search(r"age1\w+", run("market backup-key backup.key"))[0]
+    for folder in ("plain", "encrypted"):
+        Path(folder).mkdir()
+    with _on_another_machine():
+        run("market backup town --to plain --monthly-parts")
+        run("market backup town --to encrypted --monthly-parts --encrypt-to", public_key)
+    Path("documents.json").write_text(json.dumps(documents(Path("town/invoices"))))
+    for folder in ("town", "data"):
+        shutil.rmtree(folder)
 
 
 def dropped():
@@ -154,12 +175,13 @@ async def _correct_with_both_registers(town):
 
 
 def home():
-    """The folder of an agent at home that has steered, planned, and got a day's bill."""
+    """The folder of an agent at home that has steered, planned, and checked a day's bill."""
     with fast_town(Path("street").resolve(), homes=3, days=3, speed=1_200) as town:
         agent = town.pair("home0001")
         agent.start()
         agent.until_step(lambda step: step.set_points)
         agent.until(lambda: agent.status().bills, "a bill")
+        agent.until(lambda: agent.status().checks.days_with(Outcome.CHECKED), "a checked bill")
         agent.stop()
     shutil.move(agent.folder.path, "home")
     shutil.rmtree("street")

@@ -22,6 +22,7 @@ WITH_A_CONSORTIUM = sorted(set(RELEASES) - WITHOUT_AN_AGENT_ALONE - {"71083aa"})
 FROM_RULES_6 = sorted(set(WITH_A_CONSORTIUM) - {"4bca5c6", "28ee4b6"})
 FROM_RULES_7 = sorted(set(FROM_RULES_6) - {"8be2667"})
 FROM_RULES_8 = sorted(set(FROM_RULES_7) - {"9667574"})
+FROM_0_10 = sorted(set(FROM_RULES_8) - {"7e38522"})
 
 
 @pytest.fixture(params=[each for each in RELEASES if each not in WITHOUT_THESE_PARTS])
@@ -59,6 +60,33 @@ def test_an_agent_at_home_finds_its_settings_key_readings_plan_and_bills(opened)
     assert all(seen[each] for each in ("plans", "bills"))
     stored, new = (looks.columns(HOME_STORE.open(Path(file))) for file in ("home/home.db", "new.db"))
     assert stored == new != []
+
+
+@pytest.mark.parametrize("release", FROM_0_10)
+def test_an_agent_at_home_keeps_the_verdicts_on_its_bills(opened):
+    seen = opened("home")["status"]["checks"]
+    assert "checked" in seen["days"].values()
+    assert looks.home()["status"]["checks"]["days"] == seen["days"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("release", FROM_0_10)
+def test_backups_with_monthly_parts_restore_every_invoice(opened):
+    seen = opened("parts")
+    found = looks.parts()
+    assert list(looks.differences(seen, found)) == []
+    written = json.loads(Path("documents.json").read_text())
+    invoices = {name: digest for name, digest in written.items() if name.startswith(("2024-06", "issued"))}
+    for name in ("plain", "encrypted"):
+        assert list(Path(name).glob("*/invoices-2024-06-*"))
+        assert found[name]["documents"].items() >= invoices.items()
+
+
+@pytest.mark.parametrize("release", FROM_0_10)
+def test_decisions_on_late_corrections_are_stored_in_version_10_of_the_invoice_folder(opened):
+    opened("late")
+    assert json.loads(Path("town/invoices/FORMAT").read_text())["format"] == 10
+    assert Path("town/invoices/decisions.json").exists()
 
 
 @pytest.mark.parametrize("release", [each for each in RELEASES if each not in WITHOUT_AN_AGENT_ALONE])
