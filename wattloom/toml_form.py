@@ -2,6 +2,7 @@
 
 import re
 import tomllib
+from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
@@ -19,11 +20,18 @@ _REMEDIES: Final = {
 """The advice for each TOML parser error; the first pattern that matches the error is used."""
 
 
-def parse_form(data: bytes, record: type[RecordT]) -> RecordT:
-    """Read a TOML document as a record; raise `FieldError`, which names line, field and remedy."""
+def parse_form(data: bytes, record: type[RecordT], *, ignored: Iterable[tuple[str, str]] = ()) -> RecordT:
+    """Read a TOML document as a record; raise `FieldError`, which names line, field and remedy.
+
+    `ignored` has the section and the name of settings that no longer exist.
+    """
     text = as_text(data)
     try:
-        return fill_record(tomllib.loads(text), record)
+        tree = tomllib.loads(text)
+        for section, name in ignored:
+            if isinstance(tree.get(section), dict):
+                tree[section].pop(name, None)
+        return fill_record(tree, record)
     except WrongField as wrong:
         raise locate(wrong, text) from wrong
     except tomllib.TOMLDecodeError as error:

@@ -22,7 +22,7 @@ from market.town.readings.inbox import UNFINISHED
 LEFT_OUT: Final = re.compile(
     rf"(run|health-[^/]*|ledger/data|meters/[^/]*\.counter|{re.escape(LAST_BACKUP)}|lost\+found)"
     rf"|{re.escape(INDEX)}"
-    r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-purge|db-journal|db\.format-.*)"
+    r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-purge|db-journal|(db|toml)\.format-.*)"
 )
 """Files that belong to a running process, or are copied in another way. The index of invoices is built anew.
 

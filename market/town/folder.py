@@ -3,6 +3,7 @@
 import fcntl
 import hashlib
 import hmac
+import os
 import secrets
 import shutil
 from collections.abc import Callable, Mapping, Sequence
@@ -40,6 +41,7 @@ from market.town.records import Records
 from market.town.records.changes import Transaction
 from market.town.refusals import ChangeRefused, RefusalReason
 from market.town.settings import MailSettings, SettingsError, parse_settings, read_settings
+from market.town.settings_migration import migrate_settings
 from market.town.settings_template import GATEWAY_CA
 from network.consortium.layout import ADMIN_NAME
 from network.solo.folder import LedgerFolder
@@ -53,7 +55,7 @@ from wattloom.toml_form import locate
 
 SETTINGS: Final = "market.toml"
 
-TOWN_FOLDER: Final = FolderFormat("market")
+TOWN_FOLDER: Final = FolderFormat("market", version=2)
 
 SIMULATED: Final = "town-replay"
 """The chain id of replays and of the demo."""
@@ -98,12 +100,31 @@ def _version_of(file: Path) -> tuple[int, ...]:
     return found.st_ino, found.st_mtime_ns, found.st_size
 
 
+def _format_of(path: Path) -> int:
+    return int(TOWN_FOLDER.require(path).get("format", 1))
+
+
+def _migrate(path: Path) -> None:
+    """Migrate a market folder of format 1. Wrong settings are refused before anything is written."""
+    read_settings(path / SETTINGS, warns=False)
+    # The service and the portal may start together. A lock on the folder leaves no file behind.
+    folder = os.open(path, os.O_RDONLY)
+    try:
+        fcntl.flock(folder, fcntl.LOCK_EX)
+        if _format_of(path) < TOWN_FOLDER.version:
+            migrate_settings(path / SETTINGS)
+            TOWN_FOLDER.write(path)
+    finally:
+        os.close(folder)
+
+
 class Town:
     """A market folder: one utility's market on disk."""
 
     def __init__(self, path: Path) -> None:
         self.path: Final = path
-        TOWN_FOLDER.require(path)
+        if _format_of(path) < TOWN_FOLDER.version:
+            _migrate(path)
         self._settings_version = _version_of(path / SETTINGS)
         self.settings = read_settings(path / SETTINGS)
         self.mode: Final = mode_of(self.settings)

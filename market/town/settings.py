@@ -1,6 +1,7 @@
 """`market.toml`: the settings of a utility's market."""
 
 import re
+import tomllib
 from collections.abc import Iterator
 from datetime import date, timedelta, tzinfo
 from pathlib import Path
@@ -20,6 +21,7 @@ from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
 from market.meter.addresses import Address, ServiceAddress
 from market.tariffs.spot import is_loopback
 from market.town.portal_settings import LegalSettings, SignOnSettings, StaffSettings
+from market.town.settings_migration import RETIRED
 from market.town.settings_template import SettingsTemplate
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
@@ -148,10 +150,10 @@ class AccountsSettings(_Section, frozen=True, kw_only=True):
         and the texts of bank files are in the customer's language. Otherwise the reference is `invoice-17`.
     """
 
-    set_off: bool = False
+    set_off: bool = True
     second_person: bool = False
     approval_above: Annotated[int, Meta(ge=0, le=1_000_000)] | None = None
-    printed_reference: bool = False
+    printed_reference: bool = True
 
 
 class TradingSettings(_Section, frozen=True, kw_only=True):
@@ -193,11 +195,11 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     coordination: Literal["second-order", "admm", "none"] = "second-order"
     settlement: Literal["metered", "firm"] = "metered"
     cap_gains: bool = False
-    stand_ins: bool = False
+    stand_ins: bool = True
     battery_resale: bool = False
     may_raise_peak: bool = False
-    mask_in_circles: bool = False
-    ask_live_balance: bool = False
+    mask_in_circles: bool = True
+    ask_live_balance: bool = True
     batch_orders: bool = False
     gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
     market: str = ""
@@ -335,7 +337,8 @@ class ReadingsSettings(_Section, frozen=True, kw_only=True):
     estimate_after_days : The number of days from the morning on which a reading is due until it is estimated.
     bill_provisional : Whether the official split is billed with provisional values. Otherwise invoices wait
         for final values.
-    wait_for_final : Whether a market that bills on demand holds back invoices that have provisional readings.
+    wait_for_final : Whether invoices that have provisional readings are held back. A community that bills
+        on demand is created with `true`.
     communities : The IDs of the communities whose files count for the official split. An empty list means the
         ID in the first file. If it is left out, a new ID is refused only for a metering point's month that
         another community's files have brought.
@@ -614,10 +617,10 @@ feed_in:      # what they are paid for the energy that they give
 """)
 
 
-def read_settings(file: Path) -> MarketSettings:
+def read_settings(file: Path, *, warns: bool = True) -> MarketSettings:
     """Read `market.toml`; raise `SettingsError`, which names file, line, field and remedy."""
     try:
-        return parse_settings(file.read_bytes(), file)
+        return parse_settings(file.read_bytes(), file, warns=warns)
     except OSError as error:
         remedy = (
             "run this as the user who owns the market's folder"
@@ -628,14 +631,15 @@ def read_settings(file: Path) -> MarketSettings:
         raise SettingsError(f"{file}: cannot be read ({error.strerror}); {remedy}") from error
 
 
-def parse_settings(text: bytes, file: Path) -> MarketSettings:
+def parse_settings(text: bytes, file: Path, *, warns: bool = True) -> MarketSettings:
     """Parse the text of a `market.toml`; raises as `read_settings` does."""
     try:
-        settings = parse_form(text, MarketSettings)
+        settings = parse_form(text, MarketSettings, ignored=RETIRED)
     except FieldError as error:
         raise SettingsError(error.in_file(file)) from error
-    for doubt in _doubts(settings):
-        log.warning(locate(doubt, as_text(text)).in_file(file))
+    if warns:
+        for doubt in (*_doubts(settings), *_retired(as_text(text))):
+            log.warning(locate(doubt, as_text(text)).in_file(file))
     return settings
 
 
@@ -648,6 +652,14 @@ def _doubts(settings: MarketSettings) -> Iterator[WrongField]:
             yield WrongField(place, f"{address!r} has no port; write host:port, such as 127.0.0.1:7460")
     if wrong := _unknown_zone(("readings", "time_zone"), settings.readings.time_zone or "UTC"):
         yield wrong
+
+
+def _retired(text: str) -> Iterator[WrongField]:
+    """Yield warnings for the settings of a valid file that no longer exist."""
+    tree = tomllib.loads(text)
+    for (section, name), successor in RETIRED.items():
+        if name in tree.get(section, {}):
+            yield WrongField((section, name), f"has no effect, because {successor}; delete the line")
 
 
 def _unknown_zone(place: Place, name: str) -> WrongField | None:

@@ -96,7 +96,7 @@ def request_street(path, *, kind="sharing", bob_owes_vat=False, stand_ins=False,
     make_town(path, [Household(home=name, meter=name.upper(), since=FIRST, until=DAY) for name in NAMES])
     (path / "tariff.yaml").write_text(tariff)
     settings = re.sub(r"(?m)^stand_ins.*\n", "", with_kind((path / "market.toml").read_text(), kind))
-    rule = "\nstand_ins = true" if stand_ins else ""
+    rule = f"\nstand_ins = {str(stand_ins).lower()}"
     (path / "market.toml").write_text(settings.replace("\nkind = ", f"{rule}\nkind = ", 1))
     town = Town(path)
     bob = "Bob Maier, owes_vat: true, vat_id: ATU12345675" if bob_owes_vat else "Bob Maier"

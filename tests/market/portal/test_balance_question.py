@@ -101,7 +101,7 @@ def test_a_family_that_has_said_no_is_not_asked_at_its_next_device_and_can_still
 
 @pytest.mark.parametrize(
     "trading",
-    [TradingSettings(), TradingSettings(kind="peer-to-peer", ask_live_balance=True)],
+    [TradingSettings(ask_live_balance=False), TradingSettings(kind="peer-to-peer")],
     ids=["an existing market", "peer-to-peer"],
 )
 def test_other_markets_only_offer_it(own_portal, sign_in, browser, monkeypatch, trading):

@@ -85,7 +85,7 @@ async def anns_session(tmp_path, *, in_circles, deceive):
     town = closed_to_homes(
         make_town(tmp_path / "town", [Household(home=name, meter=name) for name in NAMES[:3]])
     )
-    town = town if in_circles else changed(town, "mask_in_circles = true", "")
+    town = town if in_circles else changed(town, "mask_in_circles = true", "mask_in_circles = false")
     async with running(town, ReplayClock(NOON_S - 600)) as rig, AsyncExitStack() as stack:
         links = []
         for name in NAMES[:3]:

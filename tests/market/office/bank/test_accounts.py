@@ -102,7 +102,9 @@ async def invoiced(folder, monkeypatch, *, is_new=True):
     (town.path / "tariff.yaml").write_text(TARIFF)
     (town.path / "customers.yaml").write_text(UTILITY)
     if not is_new:
-        (town.path / SETTINGS).write_text((town.path / SETTINGS).read_text().replace("set_off = true", ""))
+        (town.path / SETTINGS).write_text(
+            (town.path / SETTINGS).read_text().replace("set_off = true", "set_off = false")
+        )
     town, clock = Town(town.path), ReplayClock(start_s(OPENS) + 3_600)
     async with AsyncExitStack() as stack:
         databases = (town.records(), open_views(town), Accounts(town.accounts_url))

@@ -41,16 +41,15 @@ from wattloom.cli import app
 CHANGES = OPENS + timedelta(days=AHEAD + 1)
 """The first day that is not open after a market's first start."""
 
-RELEASED = "released"
+NO_STAND_INS = "without stand-ins"
 
 
 def set_kind(town, kind):
-    """Set the kind; `RELEASED` is a peer-to-peer market whose file is from before the setting `stand_ins`."""
+    """Set the kind; `NO_STAND_INS` is a peer-to-peer market whose neighbours do not stand in."""
     file = town.path / SETTINGS
-    text = re.sub(
-        r"(?m)^(# )?stand_ins", "# stand_ins" if kind == RELEASED else "stand_ins", file.read_text()
-    )
-    named = "peer-to-peer" if kind == RELEASED else kind
+    stand_ins = "false" if kind == NO_STAND_INS else "true"
+    text = re.sub(r"(?m)^stand_ins = \w+", f"stand_ins = {stand_ins}", file.read_text())
+    named = "peer-to-peer" if kind == NO_STAND_INS else kind
     file.write_text(re.sub(r'(?m)^kind = "(sharing|peer-to-peer)"', f'kind = "{named}"', text))
     return Town(town.path)
 
@@ -87,7 +86,7 @@ async def test_a_change_applies_from_the_next_day_that_is_opened(tmp_path, kinds
 
 
 async def test_neighbours_stand_in_from_the_next_day_that_is_opened_with_the_setting(tmp_path):
-    town = await changed(tmp_path / "town", RELEASED, "peer-to-peer")
+    town = await changed(tmp_path / "town", NO_STAND_INS, "peer-to-peer")
     async with opened(town, ReplayClock(start_s(FIRST) + 3_600)) as market:
         assert not (await market.period(CHANGES - timedelta(days=1))).stand_ins
         assert (await market.period(CHANGES)).stand_ins
@@ -98,8 +97,8 @@ async def test_neighbours_stand_in_from_the_next_day_that_is_opened_with_the_set
     [
         (("sharing", "peer-to-peer"), ["there is no rebate", "more than your tariff", "when you are away"]),
         (("peer-to-peer", "sharing"), ["You then get a rebate"]),
-        ((RELEASED, "peer-to-peer"), ["you get its whole gain"]),
-        (("peer-to-peer", RELEASED), ["you get no compensation"]),
+        ((NO_STAND_INS, "peer-to-peer"), ["you get its whole gain"]),
+        (("peer-to-peer", NO_STAND_INS), ["you get no compensation"]),
     ],
 )
 async def test_families_are_told_before_the_kind_changes(tmp_path, kinds, sentences):

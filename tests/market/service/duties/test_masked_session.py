@@ -47,7 +47,7 @@ async def overheard(tmp_path, monkeypatch, settlement="metered", *, in_circles=T
     monkeypatch.setattr(masked_session, "TIMEOUT_S", 3_600)
     homes = [Household(home=name, meter=name) for name in NAMES]
     town = settled_by(make_town(tmp_path / "town", homes), settlement)
-    town = town if in_circles else changed(town, "mask_in_circles = true", "")
+    town = town if in_circles else changed(town, "mask_in_circles = true", "mask_in_circles = false")
     clock, records = ReplayClock(NOON_S - 600), town.records()
     before = {
         name: Reading(net_wh=[0] * 24, load_wh=load.tolist(), sun_wh=sun.tolist())

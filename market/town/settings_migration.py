@@ -1,0 +1,91 @@
+"""Migrate a `market.toml` of format 1, which releases up to 0.10.0 wrote, to format 2.
+
+In format 1, a missing line meant the behaviour from before its setting existed. In format 2 it means the
+default, which is what a new market has.
+"""
+
+import os
+from pathlib import Path
+from typing import Any, Final
+
+from wattloom.atomic_files import replacing
+from wattloom.errors import WattloomError
+from wattloom.form import as_text
+from wattloom.logs import log
+
+RETIRED: Final[dict[tuple[str, str], str]] = {
+    # Keep these rows sorted.
+}
+"""The section and name of each setting that no longer exists, and what every market does in its place."""
+
+CHOICES: Final = (
+    ("accounts", "printed_reference"),
+    ("accounts", "set_off"),
+    ("readings", "wait_for_final"),
+    ("trading", "ask_live_balance"),
+    ("trading", "mask_in_circles"),
+    ("trading", "stand_ins"),
+)
+"""The settings that were off if a file of format 1 left them out, and that stay as the market had them."""
+
+
+class SettingsNotMigrated(WattloomError):
+    """The migrated settings cannot be written; the old ones are unchanged."""
+
+
+def migrate_settings(file: Path) -> None:
+    """Rewrite a valid file of format 1, keep a copy, and log each change. It is safe to repeat.
+
+    Raises
+    ------
+    SettingsNotMigrated : the file or its folder is read-only
+    """
+    import tomlkit  # every command of a market imports this module, and hardly any migrates
+
+    stored = file.read_bytes()
+    document = tomlkit.parse(as_text(stored))
+    changes = [*_remove_retired(document), *_state_choices(document)]
+    if not changes:
+        return
+    copy = file.with_name(f"{file.name}.format-1")
+    try:
+        _write(copy, stored, like=file)
+        _write(file.resolve(), tomlkit.dumps(document).encode(), like=file)
+    except OSError as error:
+        raise SettingsNotMigrated(
+            f"{file}: is from an earlier release, and cannot be migrated ({error.strerror}); "
+            f"make the file and its folder writable, and run `wattloom market status {file.parent}` once"
+        ) from error
+    for change in changes:
+        log.warning("%s: %s", file, change)
+    log.warning("%s was migrated from format 1 to 2; the old settings are kept in %s", file, copy)
+
+
+def _remove_retired(document: Any) -> list[str]:  # noqa: ANN401 - tomlkit's tables have no common type
+    changes = []
+    for (section, name), successor in RETIRED.items():
+        if name in document.get(section, {}):
+            del document[section][name]
+            changes.append(f"{section}.{name} is removed, because {successor}")
+    return changes
+
+
+def _state_choices(document: Any) -> list[str]:  # noqa: ANN401 - as above
+    changes = []
+    for section, name in CHOICES:
+        if section not in document:
+            document[section] = {}
+        if name not in document[section]:
+            document[section][name] = False
+            changes.append(f"{section}.{name} = false is added, so that the market keeps its choice")
+    return changes
+
+
+def _write(path: Path, content: bytes, *, like: Path) -> None:
+    """Write a file with another's mode and owner, so that a command run by root locks no service out."""
+    status = like.stat()
+    with replacing(path, draft_name=f"{path.name}.new") as draft:
+        draft.write(content)
+        os.fchmod(draft.fileno(), status.st_mode)
+        if os.geteuid() == 0:
+            os.fchown(draft.fileno(), status.st_uid, status.st_gid)
