@@ -104,6 +104,7 @@ QUICK = (
     "tests/test_databases.py",
     "tests/test_install_tools.py",
     "tests/test_lanes.py",
+    "tests/test_messages.py",
 )
 """Folders, files and single tests. All other tests are long, as are those here that have the mark."""
 

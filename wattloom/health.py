@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, Text, raised_message
 
 GB: Final = 10**9
 
@@ -63,6 +64,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     sentence : what was found; it may name homes and paths, so it is for staff alone
     since_s : since when it has this state, Unix seconds; 0 until `dated` has seen it
     affects, remedy : who suffers, and what the operator can do; empty while it is ok. Neither names a home
+    message : `sentence` with its values apart, which a page translates; it is for staff alone too
     """
 
     part: Part
@@ -72,6 +74,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     since_s: int = 0
     affects: str = ""
     remedy: str = ""
+    message: Message | None = None
 
     @property
     def key(self) -> str:
@@ -88,38 +91,33 @@ class CheckDefinition:
     affects: str
     remedy: str
 
-    def ok(self, sentence: str) -> Check:
+    def ok(self, sentence: Text) -> Check:
         """Return the check when all is well."""
-        return Check(part=self.part, name=self.name, state=State.OK, sentence=sentence)
+        message = sentence if isinstance(sentence, Message) else None
+        return Check(part=self.part, name=self.name, state=State.OK, sentence=str(sentence), message=message)
 
-    def warning(self, sentence: str, *, since_s: int = 0, remedy: str = "") -> Check:
+    def warning(self, sentence: Text, *, since_s: int = 0, remedy: str = "") -> Check:
         """Return the check when somebody should look at it soon."""
         return self.found(State.WARNING, sentence, since_s=since_s, remedy=remedy)
 
-    def failing(self, sentence: str, *, since_s: int = 0, remedy: str = "") -> Check:
+    def failing(self, sentence: Text, *, since_s: int = 0, remedy: str = "") -> Check:
         """Return the check when somebody must act now."""
         return self.found(State.FAILING, sentence, since_s=since_s, remedy=remedy)
 
-    def found(self, state: State, sentence: str, *, since_s: int = 0, remedy: str = "") -> Check:
+    def found(self, state: State, sentence: Text, *, since_s: int = 0, remedy: str = "") -> Check:
         """Return the check in `state`; pass `since_s` if the start of the fault is known."""
+        check = self.ok(sentence)
         if state is State.OK:
-            return self.ok(sentence)
-        return Check(
-            part=self.part,
-            name=self.name,
-            state=state,
-            sentence=sentence,
-            since_s=since_s,
-            affects=self.affects,
-            remedy=remedy or self.remedy,
-        )
+            return check
+        remedy = remedy or self.remedy
+        return replace(check, state=state, since_s=since_s, affects=self.affects, remedy=remedy)
 
     def run(self, probe: Callable[[], Check]) -> Check:
         """Run a probe and return its check; if the probe raises, return a failing check."""
         try:
             return probe()
         except Exception as error:  # noqa: BLE001 - a broken probe must not hide the others
-            return self.failing(reason_of(error))
+            return self.failing(raised_message(error) or reason_of(error))
 
 
 def worst(checks: Iterable[Check]) -> State:

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from rich.console import Console, RenderableType
     from rich.progress import Progress, TaskID
 
+    from wattloom import messages
+
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON instead of text.")]
 
 BEYOND_CALENDAR = re.compile(r"date value out of range|year (-?\d+ is out of range|must be in 1\.\.9999)")
@@ -170,7 +172,7 @@ def harmless(text: object) -> str:
     return CONTROLS.sub("?", str(text))
 
 
-def fail(sentence: str, *, exit_code: int = 2) -> NoReturn:
+def fail(sentence: "messages.Text", *, exit_code: int = 2) -> NoReturn:
     """Print an error and end the command; the exit code is 2 for a user's mistake, else 1."""
     typer.secho("error", err=True, nl=False, fg="red", bold=True)
     typer.echo(f": {harmless(sentence)}", err=True)
@@ -227,13 +229,13 @@ def whole_numbers(option: str, text: str, *, low: int, high: int) -> list[int]:
     return found
 
 
-def warn(sentence: str) -> None:
+def warn(sentence: "messages.Text") -> None:
     """Print a warning."""
     typer.secho("warning", err=True, nl=False, fg="yellow", bold=True)
     typer.echo(f": {harmless(sentence)}", err=True)
 
 
-def tell(sentence: str) -> None:
+def tell(sentence: "messages.Text") -> None:
     """Print a note or a step of the work."""
     typer.secho(harmless(sentence), err=True, dim=True)
 

@@ -16,6 +16,7 @@ from market.data.tables.moments import DateOrder, NotAMoment, UnknownOrder, is_d
 from market.data.tables.numbers import GAPS
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, join_messages, message_of, prefixed
 
 Cells = Mapping[str, str]
 """A row's text by column name. If a column is missing, its field is left unchanged."""
@@ -49,7 +50,8 @@ class CellProblem(WattloomError):
         self.sentence = sentence
         self.column = column
         self.values = {name: _short(str(value)) for name, value in values.items()}
-        super().__init__(": ".join(filter(None, (column, self.said(in_english)))))
+        message = Message(sentence, remedy=None, **self.values)
+        super().__init__(prefixed(column, message) if column else message)
 
     def said(self, say: Say) -> str:
         """Return the sentence, translated by `say`."""
@@ -60,7 +62,7 @@ class BadCells(WattloomError):
     """A row or a form cannot be used."""
 
     def __init__(self, problems: list[CellProblem]) -> None:
-        super().__init__("; ".join(map(str, problems)))
+        super().__init__(join_messages(map(message_of, problems)))
         self.problems = problems
 
 

@@ -60,7 +60,7 @@ def shown_checks() -> list[Check]:
     return [
         each
         if sees_customer() or each.state is State.OK or each.part not in (Part.MARKET, Part.PORTAL)
-        else replace(each, sentence=FOR_STAFF)
+        else replace(each, sentence=FOR_STAFF, message=None)
         for each in the_portal().health.checks()
     ]
 
@@ -123,7 +123,8 @@ def _database_away(error: SQLAlchemyError) -> ResponseReturnValue:
     known = shown_checks() if is_staff else the_portal().health.checks()
     checks = [each for each in known if each.state is State.FAILING]
     if not is_staff:  # without the accounts anybody may be asking, and sentences name hosts and homes
-        checks = [replace(each, sentence=AWAY) for each in checks if each.remedy == START_DATABASE]
+        of_database = [each for each in checks if each.remedy == START_DATABASE]
+        checks = [replace(each, sentence=AWAY, message=None) for each in of_database]
     status = HTTPStatus.SERVICE_UNAVAILABLE
     headers = {"Retry-After": str(RETRY_S)}
     if request.path.endswith(".json"):

@@ -1,18 +1,22 @@
-"""Translate complete English error messages into the reader's language, clause by clause.
+"""Translate errors, warnings, checks and notes into the reader's language.
 
-A message falls into clauses at line ends, "; " and ": ". Each is matched against the templates of
+A `Message` is translated by its sentence. A finished English text is translated clause by clause:
+it falls into clauses at line ends, "; " and ": ". Each is matched against the templates of
 `refusals.de.po`, where `{0}` is a value that stays as it is, and `{0:clause}` one that is translated in turn.
 `console/checks.de.po` has those of health checks and of the journal's notes.
 A clause without a template stays English. The result is plain text, which templates escape as usual.
 """
 
 import re
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from market.portal.language import PORTAL, catalogue, language
+from babel.dates import format_date
+
+from market.portal.language import PORTAL, catalogue, gettext, language, locale
 from market.translation import read_entries
+from wattloom.messages import SEPARATOR, Message, Remedy, Text, message_of
 
 VALUE: Final = re.compile(r"\{(\d)(:clause)?\}")
 COLON: Final = ": "
@@ -51,9 +55,25 @@ class ClauseTemplate(NamedTuple):
         return [*values, rest] if rest else None
 
 
-def translated(message: str) -> str:
-    """Return an English refusal or warning in the language of the request."""
-    return translate_message(message, language())
+def translated(source: Text | BaseException) -> str:
+    """Return a message and its remedies as plain text in the language of the request."""
+    message = message_of(source)
+    return SEPARATOR.join([without_remedies(message), *map(remedy_text, message.remedies())])
+
+
+def without_remedies(message: Message) -> str:
+    """Return a message in the language of the request, and leave out its remedies."""
+    has_values = message.values or message.days or message.parts
+    if not has_values and message.sentence not in catalogue(language()):
+        return translate_message(message.sentence, language())
+    say_day = partial(format_date, locale=locale())
+    return message.fill(gettext(message.sentence), say_day, without_remedies)
+
+
+def remedy_text(remedy: Remedy) -> str:
+    """Return a remedy in the language of the request. Its command is named only if no page does the same."""
+    sentence = gettext(remedy.sentence)
+    return f"{sentence}: {remedy.command}" if remedy.command and not remedy.page else sentence
 
 
 def translate_message(message: str, to: str) -> str:

@@ -73,7 +73,7 @@ async def _bill(market: Market, notes: list[str]) -> None:
     market.tariff = town.tariff()
     await open_own_account(market)
     await gather(market, today)
-    notes += [each.note for each in await follow_invoice_periods(market)]
+    notes += [str(each.note) for each in await follow_invoice_periods(market)]
     await asyncio.to_thread(_note_corrected, market, days)
     known = {town.party(each.home) for each in records.households()}
     for day in days:

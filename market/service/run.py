@@ -172,7 +172,7 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
         else:
             market.records.note(event, result.status, result.note, result.kind, result.detail)
-            return result.note
+            return str(result.note)
     return _skip(market, event, reason)
 
 

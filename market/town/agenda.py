@@ -9,6 +9,7 @@ from typing import Final, Literal
 from market.local_time import day_start_s, local_time
 from market.town.settings import MarketSettings, since_midnight
 from wattloom import DAY_S
+from wattloom.messages import Text, join_messages
 
 
 class Duty(IntEnum):
@@ -81,7 +82,7 @@ class DutyResult:
     `detail` is what a health check needs of the note, such as the part that names the homes left out.
     """
 
-    note: str = ""
+    note: Text = ""
     status: Status = DONE
     kind: NoteKind = NoteKind.OTHER
     detail: str = ""
@@ -103,7 +104,7 @@ class DutyResult:
             worst = INCOMPLETE
         kind = next((each.kind for each in parts if each.kind), NoteKind.OTHER)
         detail = "; ".join(each.detail for each in parts if each.detail)
-        return cls("; ".join(each.note for each in parts if each.note), worst, kind, detail)
+        return cls(join_messages(each.note for each in parts), worst, kind, detail)
 
 
 AHEAD: Final = 7

@@ -4,6 +4,7 @@ from datetime import date
 from enum import StrEnum
 
 from market.town.settings import SettingsError
+from wattloom.messages import Message
 
 
 class RefusalReason(StrEnum):
@@ -47,7 +48,7 @@ class ChangeRefused(SettingsError):
     """A move or a change of meters cannot be entered; nothing was changed."""
 
     def __init__(self, reason: RefusalReason, **values: object) -> None:
-        super().__init__(reason % values)
+        super().__init__(Message(reason.value, remedy=None, **values))
         self.reason = reason
         self.values = values
 

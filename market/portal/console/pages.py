@@ -27,6 +27,7 @@ from market.portal.console.navigation import console_navigation
 from market.portal.console.words import ConsoleError
 from market.portal.people.access import require_office
 from network.client import ClientError
+from wattloom.messages import Text
 
 PAGES: Final = (
     overview.bp,
@@ -64,8 +65,8 @@ def _explain(error: ConsoleError) -> ResponseReturnValue:
     return refusal(str(error), error.status)
 
 
-def refusal(problem: str, status: int) -> ResponseReturnValue:
+def refusal(problem: Text, status: int) -> ResponseReturnValue:
     """Return an error for operators, as HTML or JSON."""
     if request.path.endswith(".json"):
-        return jsonify(error=problem), status
+        return jsonify(error=str(problem)), status
     return render_template("refusal.html", problem=problem), status

@@ -49,6 +49,7 @@ from market.portal.people.permissions import CUSTOMER_DATA
 from market.town.records.points import MeteringPoint
 from network.client import ClientError
 from wattloom.errors import WattloomError
+from wattloom.messages import raised_message
 
 PAGES: Final[tuple[Blueprint, ...]] = (
     community.bp,
@@ -129,7 +130,7 @@ def _ledger_away(error: ClientError) -> ResponseReturnValue:
 
 @bp.errorhandler(WattloomError)
 def _refused(error: WattloomError) -> ResponseReturnValue:
-    return refusal(str(error), 422)
+    return refusal(raised_message(error) or str(error), 422)
 
 
 @bp.errorhandler(ConsoleError)

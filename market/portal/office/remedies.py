@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from flask import Blueprint, g, url_for
+from flask import Blueprint, current_app, g, url_for
 from markupsafe import Markup, escape
 
 from market.office.administration.community import is_set_up_closed
@@ -12,7 +12,7 @@ from market.portal.console.words import plain
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.people.access import link_or_text, may_open
-from market.portal.refusals import translated
+from market.portal.refusals import remedy_text, translated, without_remedies
 from market.town.readings.file_import import UNKNOWN
 from market.town.readings.inbox import (
     DONE,
@@ -21,6 +21,7 @@ from market.town.readings.inbox import (
     small_connection,
     waits_for_change,
 )
+from wattloom.messages import Message, Remedy, Text, raised_message
 
 bp = Blueprint("remedies", __name__)
 bp.add_app_template_global(waits_for_change)
@@ -43,8 +44,27 @@ def asks_for_file(sentence: str) -> bool:
 
 
 @bp.app_template_filter()
-def with_remedy(message: str) -> Markup:
-    """Translate a finished English message, and put links to forms in the place of its remedy."""
+def with_remedy(source: Text | BaseException) -> Markup:
+    """Translate a message, and show its remedies as links to the pages that the user may open."""
+    message = raised_message(source) if isinstance(source, BaseException) else source
+    if not isinstance(message, Message):
+        return _text_with_remedy(str(source))
+    said = escape(plain(without_remedies(message)))
+    return Markup("").join([said, *map(_shown_remedy, message.remedies())])
+
+
+def _shown_remedy(remedy: Remedy) -> Markup:
+    # A stored note may name a page that this market, or this release, does not have.
+    has_page = remedy.page in current_app.view_functions
+    if has_page and g.get("account") is not None and may_open(remedy.page):
+        text = gettext(remedy.sentence)
+        url = url_for(remedy.page, **remedy.arguments)  # type: ignore[arg-type]
+        return Markup(" ") + _link(url, text[:1].upper() + text[1:])
+    return Markup("; {}").format(plain(remedy_text(remedy)))
+
+
+def _text_with_remedy(message: str) -> Markup:
+    """Translate a finished English text, and put links to forms in the place of its remedy."""
     links = {}
     inbox = the_portal().town.inbox
     for folder in (REFUSED, DONE):  # a file's name is enough for a person who has uploaded it

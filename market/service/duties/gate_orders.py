@@ -86,7 +86,8 @@ async def order_before(market: Market, at_s: int) -> None:
         check_stop()
         log.warning("no orders are placed", reason=reason_of(error), exc_info=not is_foreseen(error))
         result = DutyResult(f"no orders: {reason_of(error)}", INCOMPLETE)
-    if result.note not in market.gate_orders.note:  # a late agenda may not have recorded earlier notes yet
+    # A late agenda may not have recorded earlier notes yet.
+    if str(result.note) not in str(market.gate_orders.note):
         market.gate_orders = DutyResult.join([market.gate_orders, result])
 
 

@@ -33,6 +33,7 @@ from network.client import Refused, whole
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import prefixed
 
 RECENT_DAYS: Final = 3
 """Number of mornings, once a day's estimates are due, on which even its billed homes are checked for gaps."""
@@ -211,9 +212,9 @@ async def bill_days(morning: Morning, starts_s: Collection[int]) -> list[DutyRes
         if start_s == yesterday_s:
             results.append(result)
         elif result.kind is NoteKind.DAY_CLOSED:
-            closed[result.note].append(day)
+            closed[str(result.note)].append(day)
         else:
-            results.append(DutyResult(f"{day}: {result.note}", result.status))
+            results.append(DutyResult(prefixed(day, result.note), result.status))
     for note, days in closed.items():
         if days:  # insert next to the newest day, because the journal truncates long notes
             results.insert(-1, DutyResult(f"{', '.join(name_days(days))}: {note}", INCOMPLETE))

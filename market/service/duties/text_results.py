@@ -18,7 +18,7 @@ class _Note(str):
 
 def as_text(result: DutyResult) -> str:
     """Return a result's note as a string from which `result_of` can recover the result."""
-    note = _Note(result.note)
+    note = _Note(str(result.note))
     note.result = result
     return note
 

@@ -3,23 +3,29 @@
 from collections.abc import Collection
 from typing import Any, Final, NamedTuple
 
+import msgspec
 from sqlalchemy import Executable, Row, select
 
 from market.town.agenda import DONE, INCOMPLETE, Duty, Event, NoteKind
 from market.town.records.part import RecordsPart
 from market.town.records.tables import journal
+from wattloom.messages import Message, Text
 
 _LAST_ENTRY: Final = select(journal).order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(1)
 
 
 class Entry(NamedTuple):
-    """The result of one event; `outcome` is a `Status` of the agenda, or "skipped"."""
+    """The result of one event; `outcome` is a `Status` of the agenda, or "skipped".
+
+    `message` is the `note` with its values apart, for pages. A note that was written as text has none.
+    """
 
     at_s: int
     duty: Duty
     subject_s: int
     outcome: str
     note: str
+    message: Message | None = None
 
 
 class JournalRecords(RecordsPart):
@@ -58,7 +64,7 @@ class JournalRecords(RecordsPart):
         return self._entries(found.order_by(*journal.primary_key))
 
     def note(
-        self, event: Event, outcome: str, note: str = "", kind: NoteKind = NoteKind.OTHER, detail: str = ""
+        self, event: Event, outcome: str, note: Text = "", kind: NoteKind = NoteKind.OTHER, detail: str = ""
     ) -> None:
         """Write an event's result to the journal, replacing an earlier one.
 
@@ -70,7 +76,8 @@ class JournalRecords(RecordsPart):
             "duty": int(event.duty),
             "subject_s": event.subject_s,
             "outcome": outcome,
-            "note": _storable(note),
+            "note": _storable(str(note)),
+            "message": _encoded(note),
             "kind": kind.value,
             "detail": _storable(detail),
         }
@@ -85,7 +92,15 @@ class JournalRecords(RecordsPart):
 
 
 def _entry(row: Row[Any]) -> Entry:
-    return Entry(row.at_s, Duty(row.duty), row.subject_s, row.outcome, row.note)
+    message = msgspec.json.decode(row.message, type=Message) if row.message else None
+    return Entry(row.at_s, Duty(row.duty), row.subject_s, row.outcome, row.note, message)
+
+
+def _encoded(note: Text) -> bytes | None:
+    """Return a message as JSON, unless its text must be truncated or changed to be stored."""
+    if isinstance(note, Message) and _storable(str(note)) == str(note):
+        return msgspec.json.encode(note)
+    return None
 
 
 def _row_of(event: Event | Entry) -> Executable:

@@ -166,6 +166,7 @@ journal = Table(
     Column("note", String(1000), nullable=False),
     Column("kind", String(16), nullable=False, server_default=""),
     Column("detail", String(1000), nullable=False, server_default=""),
+    Column("message", LargeBinary, nullable=True),
 )
 change_log = Table(
     "change_log",

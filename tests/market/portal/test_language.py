@@ -1,7 +1,7 @@
 import re
 from pathlib import Path
 
-from babel.messages.extract import extract_from_dir
+from babel.messages.extract import extract_from_dir, extract_from_file
 
 import market.at_home.page
 import market.office
@@ -18,6 +18,7 @@ from market.portal.language import LOCALES, catalogue
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
 from market.town.refusals import RefusalReason
 from market.transactive.participant import Standing
+from tests.market.portal.message_sources import modules_with_messages
 
 WORDS = dict.fromkeys(("gettext", "_", "AccountError", "CellProblem", "NoHomeTable", "DocumentRefused"))
 WORDS |= {"ApprovalRefused": None}
@@ -25,9 +26,16 @@ VALUE = r"%\(\w+\)s"
 READERS = [("**.py", "python"), ("**.html", "jinja2")]
 
 
+def sentences_of_messages():
+    keywords = dict.fromkeys(("Message", "Remedy"))
+    found = (each for file in modules_with_messages() for each in extract_from_file("python", file, keywords))
+    return {each[1] for each in found}
+
+
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.office)]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
+    sentences |= sentences_of_messages()
     sentences |= {each.sentence for each in (*Standing, *BalanceStatus)}
     sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in (*Doubt, *Hindrance, *MailState))}
     sentences |= {each.value for each in RefusalReason}

@@ -46,6 +46,7 @@ QUOTED = ("chaincode/services/*.py", "chaincode/transactive/grid_limits.py")
 
 NOT_COVERED = {
     "CellProblem",
+    "Message",
     "NoHomeTable",
     "DocumentRefused",
     "ChangeRefused",

@@ -1,0 +1,69 @@
+"""How pages show a message with its values and its remedy."""
+
+import ast
+from datetime import date
+
+import pytest
+
+from market.portal.language import catalogue
+from market.portal.people.accounts import Role
+from market.town.agenda import DONE, Duty, DutyResult, Event
+from tests.market.portal.message_sources import modules_with_messages
+from wattloom.errors import WattloomError
+from wattloom.messages import Message, Remedy
+
+SENTENCE = "%(home)s draws too much on %(day)s"
+COMMAND = ["wattloom", "market", "homes", "town"]
+
+
+def too_high(page):
+    remedy = Remedy("look at the homes", command=COMMAND, page=page)
+    return Message(SENTENCE, home="<ann>", day=date(2026, 5, 4), remedy=remedy)
+
+
+@pytest.fixture
+def refusal_page(app, sign_in, monkeypatch):
+    monkeypatch.setitem(catalogue("de"), SENTENCE, "%(home)s bezieht am %(day)s zu viel")
+    monkeypatch.setitem(catalogue("de"), "look at the homes", "sehen Sie die Haushalte an")
+
+    def page_of(message):
+        def refuse(**_):
+            raise WattloomError(message)
+
+        monkeypatch.setitem(app.view_functions, "office.invoices.show", refuse)
+        url = app.url_map.bind("").build("office.invoices.show")
+        return sign_in("", Role.STAFF).get(url, headers={"Accept-Language": "de"}).text
+
+    return page_of
+
+
+def test_a_page_translates_the_sentence_and_the_day_and_links_to_the_remedy(refusal_page):
+    page = refusal_page(too_high("homes.show"))
+    assert "&lt;ann&gt; bezieht am 04.05.2026 zu viel · <a " in page
+    assert ">Sehen Sie die Haushalte an</a>" in page
+    assert "wattloom market homes" not in page
+
+
+def test_a_page_names_the_command_of_a_remedy_that_has_no_page(refusal_page):
+    assert "zu viel; sehen Sie die Haushalte an: wattloom market homes town" in refusal_page(too_high(""))
+
+
+def test_the_journal_keeps_the_messages_of_joined_notes(portal):
+    result = DutyResult.join([DutyResult("all is billed"), DutyResult(too_high(""))])
+    event = Event(2**40, Duty.BILL, 2**40, 2**40)
+    portal.records.note(event, DONE, result.note)
+    entry = portal.records.entry_of(event)
+    assert entry.note.startswith("all is billed; <ann> draws too much on 2026-05-04; look at the homes: ")
+    assert entry.message.parts["1"] == too_high("")
+
+
+def test_every_remedy_names_a_page_of_the_portal(app):
+    pages = {
+        word.value.value
+        for file in modules_with_messages()
+        for call in ast.walk(ast.parse(file.read_text("utf-8")))
+        if isinstance(call, ast.Call) and getattr(call.func, "id", "") == "Remedy"
+        for word in call.keywords
+        if word.arg == "page"
+    }
+    assert pages <= app.view_functions.keys()

@@ -1,0 +1,52 @@
+import pickle
+from datetime import date
+
+import msgspec
+import pytest
+import typer
+
+from wattloom.errors import WattloomError
+from wattloom.health import Check, CheckDefinition, Part, State
+from wattloom.messages import Message, Remedy, join_messages, message_of, prefixed
+from wattloom.terminal import print_errors
+
+RAISE_LIMIT = Remedy("raise the limit", command=["wattloom", "market", "change-home", "my town", "ann"])
+TOO_HIGH = Message("%(home)s draws too much on %(day)s", home="ann", day=date(2026, 5, 4), remedy=RAISE_LIMIT)
+IN_ENGLISH = "ann draws too much on 2026-05-04; raise the limit: wattloom market change-home 'my town' ann"
+
+
+def test_a_terminal_prints_the_remedy_as_a_quoted_command(capsys):
+    with pytest.raises(typer.Exit), print_errors():
+        raise WattloomError(TOO_HIGH)
+    assert capsys.readouterr().err == f"error: {IN_ENGLISH}\n"
+
+
+def test_a_percent_sign_in_a_value_or_a_finished_text_stays_text():
+    assert str(Message("%(name)s is unknown", name="%(name)s 5%")) == "%(name)s 5% is unknown"
+    assert str(prefixed("a.csv", message_of(ValueError("100% wrong")))) == "a.csv: 100% wrong"
+
+
+def test_an_error_as_a_value_keeps_its_sentence_and_its_remedy():
+    outer = Message("nothing was imported: %(reason)s", reason=WattloomError(TOO_HIGH))
+    assert outer.parts == {"reason": TOO_HIGH}
+    assert outer.remedies() == [RAISE_LIMIT]
+
+
+def test_joined_messages_leave_out_empty_ones():
+    assert str(join_messages(["", TOO_HIGH, "5% are late"])) == f"{IN_ENGLISH}; 5% are late"
+    assert join_messages(["one", "", "two"]) == "one; two"
+
+
+def test_an_error_from_a_worker_process_keeps_its_message():
+    sent = pickle.dumps(WattloomError(TOO_HIGH))
+    assert message_of(pickle.loads(sent)) == TOO_HIGH
+
+
+def test_a_check_from_another_process_keeps_the_message_of_its_probes_error():
+    def probe():
+        raise WattloomError(prefixed("a.csv", TOO_HIGH))
+
+    check = CheckDefinition(Part.MARKET, "readings", "Everybody.", "Look.").run(probe)
+    received = msgspec.json.decode(msgspec.json.encode(check), type=Check)
+    assert (received.state, received.sentence) == (State.FAILING, f"a.csv: {IN_ENGLISH}")
+    assert received.message.parts == {"text": TOO_HIGH}
