@@ -132,7 +132,7 @@ def sign_in_all(town: Town, homes: Sequence[str]) -> list[str]:
     app.secret_key = (town.keys / "portal.key").read_bytes()
     signer = SecureCookieSessionInterface().get_signing_serializer(app)
     assert signer is not None
-    session = {"_permanent": True, "number": 0, "day": int(time.time()) // DAY_S}
+    session = {"_permanent": True, "id": "load", "number": 0, "day": int(time.time()) // DAY_S}
     return [signer.dumps({**session, "account": home}) for home in homes]
 
 

@@ -23,8 +23,9 @@ from market.backup.printed_numbers import count_lost
 from market.backup.verifying import problems_of
 from market.billing.invoicing.numbering import Gap
 from market.local_time import local_time
+from market.office.cells import spelled_out
 from market.office.changes.change_log import log_restore
-from market.portal.people.accounts import Accounts
+from market.portal.people.accounts import Accounts, Role
 from market.service.duties.erasure import ask_for_erasure, erase_due
 from market.town.folder import PAIRING, SETTINGS, Town
 from market.town.last_backup import note_backup
@@ -134,7 +135,6 @@ def restore(
         if wishes.last_invoice is not None or wishes.last_printed:
             invoices = lost_invoices.resume(town, wishes.last_invoice, last_printed=wishes.last_printed)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
-        notes += _users_to_check(town)
         notes += _end_access(town)
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
         settings_edits.set_databases(scratch / SETTINGS, urls)
@@ -241,45 +241,33 @@ def _require_gone(town: Town, facts: MarketDescription) -> None:
         raise BackupError(f"the old market still runs {where}; stop it for good, then restore")
 
 
-def _users_to_check(town: Town) -> list[str]:
-    """Name the staff and auditors who can sign in: the backup cannot know who was removed after it."""
-    if not (town.path / "accounts.db").exists():
-        return []
-    with closing(Accounts(town.accounts_url)) as accounts:
-        names = [each.name for each in accounts.everybody() if not each.home]
-    remedy = (
-        "before you serve, repeat each `wattloom market remove-user` since the backup; "
-        "then check their permissions, which are those of the backup"
-    )
-    return [f"staff and auditors who can sign in: {', '.join(names)}; {remedy}"] if names else []
-
-
 def _end_access(town: Town) -> list[str]:
-    """End all sessions, pairings, API tokens and recovery links, and return notes for the operator.
+    """End all sessions, pairings, API tokens and links, lock the console's accounts, and return notes.
 
-    Otherwise the restore would revive those that ended after the backup. Invitations stay valid, because they
-    may still be in the post, and because accounts created with them since the backup are lost. The notes list
-    the invitations that open the console, because a removed clerk may still have one.
+    Otherwise the restore would revive the access that ended after the backup. A treasurer who works alone
+    keeps the password, because no colleague can have removed that account.
     """
     for file in (town.keys / "portal.key", *town.keys.glob(f"*/{PAIRING}")):
         file.unlink(missing_ok=True)
     if not (town.path / "accounts.db").exists():
         return []
-    now_s = int(time.time())  # links expire by the machine's clock
     with closing(Accounts(town.accounts_url)) as accounts:
-        ended = accounts.withdraw_recovery_links(now_s=now_s)
-        kept = accounts.open_links(now_s=now_s)
+        ended = accounts.withdraw_open_links(now_s=int(time.time()))  # links expire by the machine's clock
         for token in (tokens := accounts.tokens.all()):
             accounts.tokens.revoke(token)
-    for_console = ", ".join(each.link_id for each in kept if not each.home)
+        office = accounts.of_home("")
+        works_alone = [each.role for each in office] == [Role.STAFF]
+        locked = [] if works_alone else [each.name for each in office if each.is_local]
+        for name in locked:
+            accounts.lock(name)
     notes = (
-        (ended, f"recovery links that have ended: {ended}; make those that are still needed again"),
+        (ended, f"invitations and recovery links that have ended: {ended}; invite these people again"),
         (tokens, f"API tokens that have ended: {len(tokens)}; make those that are still needed again"),
-        (kept, f"open invitations: {len(kept)}; withdraw again those that were withdrawn after the backup"),
         (
-            for_console,
-            f"links for staff or auditors that work, also if they were used since: {for_console}; "
-            "before you serve, end each with `wattloom market withdraw-link`, and invite again",
+            locked,
+            f"staff and auditors who are locked: {', '.join(map(spelled_out, locked))}; for each who "
+            "still works for you, run `wattloom market invite` with `--lost NAME`, and check the "
+            "permissions, which are those of the backup; remove the others",
         ),
     )
     return [note for found, note in notes if found]

@@ -15,6 +15,7 @@ from sqlalchemy import (
     MetaData,
     String,
     Table,
+    Text,
 )
 
 from wattloom import databases
@@ -30,13 +31,14 @@ accounts = Table(
     Column("name", String(LONGEST_NAME), primary_key=True),
     Column("role", String(16), nullable=False),
     Column("home", String(64), nullable=False),  # empty for the utility's own people
-    Column("password", String(200), nullable=False),
+    Column("password", String(200), nullable=False),  # empty while the account is locked
     Column("sessions", Integer, nullable=False),  # incremented to end all sessions
     Column("code_key", LargeBinary, nullable=True),  # TOTP secret; null: no code is required
     Column("code_step", BigInteger, nullable=False, server_default="0"),  # of the last code used
     Column("invited_by", String(LONGEST_NAME), nullable=False, server_default=""),  # as in `invitations`
     Column("permissions", String(200), nullable=True),  # of staff, separated by spaces; null: all
     Column("subject", String(64), nullable=True, index=True),  # hash of an OpenID identity; null: it is local
+    Column("signed_out", Text, nullable=False, server_default=""),  # IDs of sessions, separated by spaces
 )
 subscriptions = Table(
     "subscriptions",

@@ -114,7 +114,8 @@ def _role(user: "PortalUser") -> str:
     from market.portal.people.permissions import ALL_PERMISSIONS
 
     is_limited = user.role == "staff" and user.permissions != ALL_PERMISSIONS
-    return f"staff ({', '.join(user.permissions) or 'no permissions'})" if is_limited else user.role.value
+    role = f"staff ({', '.join(user.permissions) or 'no permissions'})" if is_limited else user.role.value
+    return f"{role}, locked until `invite --lost`" if user.is_locked else role
 
 
 def _accounts(town: Town) -> "closing[Accounts]":

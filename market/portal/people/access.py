@@ -1,5 +1,6 @@
 """Access control: every page needs an account unless it is marked `public`."""
 
+import secrets
 import time
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
@@ -58,8 +59,11 @@ def protect(app: Flask) -> None:
 
 def start_session(account: Account) -> None:
     """Sign the browser in to an account: start its session, and set its device cookie."""
+    # A browser that is signed in keeps its ID, so that signing out also ends copies of its earlier cookie.
+    session_id = session["id"] if g.get("account") and "id" in session else secrets.token_urlsafe(9)
     clear_session()
     session.permanent = True
+    session["id"] = session_id
     session["account"], session["number"] = account.name, account.sessions
     if account.role in OFFICE:
         session["since_s"] = int(time.time())
@@ -115,11 +119,10 @@ def current_account() -> Account | None:
 
     For people of the utility its `home` is the one that they look at.
     """
-    name = session.get("account")
-    account = the_portal().accounts.account(name) if name else None
-    if account is None or account.sessions != session.get("number"):
+    if "id" not in session:
         return None
-    if account.role not in OFFICE:
+    account = the_portal().accounts.of_session(session["account"], session["number"], session["id"])
+    if account is None or account.role not in OFFICE:
         return account
     return None if _has_expired(account) else replace(account, home=session.get("home", ""))
 

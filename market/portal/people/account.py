@@ -14,7 +14,7 @@ from market.portal.context import the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people import codes
 from market.portal.people.access import guests_too, needs_second_factor, start_session
-from market.portal.people.accounts import Account, AccountError, Role
+from market.portal.people.accounts import Account, AccountError, OpenLink, Role
 from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.passkeys import Passkey
 from market.portal.people.passwords import count_guess, require_password
@@ -22,14 +22,24 @@ from market.portal.people.passwords import count_guess, require_password
 bp = Blueprint("account", __name__)
 
 CODE_KEY: Final = "code_key"
+GUEST_CODE: Final = "guest_code"
+"""The session's key for a new invitation, until the account page has shown it."""
 
 
 class AccountPage(msgspec.Struct, frozen=True, kw_only=True):
-    """The data of the account page; `people` are all accounts of the home."""
+    """The data of the account page.
+
+    Fields
+    ------
+    people : all accounts of the home
+    invitations : the home's open invitations for guests
+    link : the invitation that was just made
+    """
 
     account: Account
     passkeys: list[Passkey]
     people: list[Account]
+    invitations: list[OpenLink]
     link: str = ""
     problem: str = ""
     done: str = ""
@@ -46,7 +56,8 @@ def _require_local_account() -> None:
 @bp.get("/account.json", endpoint="as_json")
 def account() -> PageResponse[AccountPage]:
     """Show how the account signs in."""
-    return _page()
+    code = session.pop(GUEST_CODE, None)
+    return _page(link=url_for("sign_in.welcome", code=code, _external=True) if code else "")
 
 
 @bp.post("/account/password")
@@ -125,17 +136,11 @@ def add_passkey() -> ResponseReturnValue:
 @bp.post("/account/passkeys/remove")
 @guests_too
 def remove_passkey() -> ResponseReturnValue:
-    """Remove a passkey. If the form includes `password`, also sign all other devices out.
-
-    The other devices are signed out because the one that holds the passkey may have been lost.
-    """
+    """Remove a passkey, and sign all other devices out, because the one that holds it may have been lost."""
+    require_password()
     accounts = the_portal().accounts
     name = the_account().name
-    # Programs written for 0.2.0 send no password. Their requests must not end sessions, because a stolen
-    # cookie could then lock the owner out.
-    if has_password := "password" in request.form:
-        require_password()
-    if accounts.passkeys.remove(name, request.form.get("credential_id", "")) and has_password:
+    if accounts.passkeys.remove(name, request.form.get("credential_id", "")):
         accounts.end_sessions(name)
         _stay_signed_in()
     return redirect(url_for("account.show"), code=303)
@@ -143,18 +148,31 @@ def remove_passkey() -> ResponseReturnValue:
 
 @bp.post("/account/guests")
 def invite_guest() -> ResponseReturnValue:
-    """Make a link with which somebody else may look at the home."""
+    """Make a link with which somebody else may look at the home. The account page then shows it once."""
     require_password()
     if the_account().role is not Role.HOME:
         abort(403)
     account = the_account()
     code = the_portal().accounts.invite(Role.GUEST, account.home, now_s=int(time.time()), by=account.name)
-    return _page(link=url_for("sign_in.welcome", code=code, _external=True))
+    session[GUEST_CODE] = code
+    # The redirect keeps a reload from making another link.
+    return redirect(url_for("account.show", _anchor="invitation"), code=303)
+
+
+@bp.post("/account/guests/withdraw")
+def withdraw_guest_link() -> ResponseReturnValue:
+    """Withdraw the home's open invitation for a guest that has the ID `link`."""
+    accounts = the_portal().accounts
+    link_id = request.form.get("link", "")
+    own = accounts.guest_links(the_account().home, now_s=int(time.time()))
+    if any(each.link_id == link_id for each in own):
+        accounts.withdraw_link(link_id)
+    return redirect(url_for("account.show"), code=303)
 
 
 @bp.post("/account/guests/remove")
 def remove_guest() -> ResponseReturnValue:
-    """Remove a guest's access to the home."""
+    """Remove a guest's access to the home, and withdraw the home's open invitations for guests."""
     the_portal().accounts.remove_guest(the_account().home, request.form.get("name", ""))
     return redirect(url_for("account.show"), code=303)
 
@@ -168,11 +186,12 @@ def _stay_signed_in() -> None:
 def _page(*, link: str = "", problem: str = "", done: str = "") -> PageResponse[AccountPage]:
     account = the_account()
     accounts = the_portal().accounts
-    people = accounts.of_home(account.home) if account.role is Role.HOME else []
+    is_resident = account.role is Role.HOME
     figures = AccountPage(
         account=account,
         passkeys=accounts.passkeys.of(account.name),
-        people=people,
+        people=accounts.of_home(account.home) if is_resident else [],
+        invitations=accounts.guest_links(account.home, now_s=int(time.time())) if is_resident else [],
         link=link,
         problem=problem,
         done=done,

@@ -19,6 +19,7 @@ from sqlalchemy import (
     Row,
     RowMapping,
     Table,
+    Update,
     bindparam,
     delete,
     func,
@@ -50,8 +51,13 @@ MAX_GUEST_LINKS: Final = 100
 """Maximum number of unused guest invitations per home. A further invitation deletes the oldest, so that a
 home cannot fill the database.
 """
+MAX_SIGN_OUTS: Final = 500
+"""Maximum number of signed-out sessions that an account lists. A further sign-out ends all of its sessions,
+which empties the list.
+"""
 SECRETS: Final = frozenset(
-    {"password", "sessions", "code_key", "digest", "visitor", "invited_by", "permissions", "subject"}
+    {"password", "sessions", "signed_out", "code_key", "digest"}
+    | {"visitor", "invited_by", "permissions", "subject"}
 )
 """Columns left out of every export, because they hold secrets or concern staff."""
 
@@ -87,6 +93,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     needs_code : whether a password alone does not do
     permissions : empty for all but staff
     is_local : False if it signs in through the market's OpenID Connect provider, and has no password
+    is_locked : whether it needs a recovery link before it can sign in again
     """
 
     name: str
@@ -96,6 +103,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     needs_code: bool = False
     permissions: tuple[Permission, ...] = ()
     is_local: bool = True
+    is_locked: bool = False
 
 
 class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
@@ -188,9 +196,7 @@ class Accounts:
             if account:
                 connection.execute(delete(invitations).where(invitations.c.account == account))
             elif role is Role.GUEST:
-                own = select(invitations.c.digest).where(
-                    _guests(invitations, home), invitations.c.account == ""
-                )
+                own = select(invitations.c.digest).where(_for_guests(home))
                 oldest = own.order_by(invitations.c.until_s.desc()).offset(MAX_GUEST_LINKS - 1)
                 connection.execute(delete(invitations).where(invitations.c.digest.in_(oldest)))
             invitation = AccountInvitation(role=role, home=home, account=account)
@@ -223,7 +229,7 @@ class Accounts:
 
     def open_links(self, *, now_s: int) -> list[OpenLink]:
         """Return the invitations that can still be used, by home."""
-        return list(map(_link, self._database.rows(_LINKS.where(invitations.c.until_s > now_s))))
+        return list(map(_link, self._database.rows(_LINKS.where(_is_open(now_s)))))
 
     def withdraw_link(self, link_id: str) -> OpenLink | None:
         """End the invitation with this ID, and return it; None if there is none."""
@@ -233,11 +239,20 @@ class Accounts:
             connection.execute(delete(invitations).where(same))
         return None if row is None else _link(row)
 
-    def withdraw_recovery_links(self, *, now_s: int) -> int:
-        """Delete all valid links for resetting an account's password, and return their number."""
-        usable = invitations.c.until_s > now_s, invitations.c.account != ""
+    def guest_links(self, home: str, *, now_s: int) -> list[OpenLink]:
+        """Return the open invitations for new guests of a home."""
+        return list(map(_link, self._database.rows(_LINKS.where(_for_guests(home), _is_open(now_s)))))
+
+    def withdraw_open_links(self, *, now_s: int) -> int:
+        """Delete all invitations and recovery links that can still be used, and return their number."""
         with self._database.writing() as connection:
-            return connection.execute(delete(invitations).where(*usable)).rowcount
+            return connection.execute(delete(invitations).where(_is_open(now_s))).rowcount
+
+    def lock(self, name: str) -> None:
+        """End an account's password, passkeys and sessions, so that only a new recovery link opens it."""
+        with self._database.writing() as connection:
+            connection.execute(_signing_out_everywhere(name).values(password=""))
+            self.passkeys.forget(connection, name)
 
     def invited_homes(self) -> dict[str, int]:
         """Return, by home, when its latest unused invitation was created, Unix seconds."""
@@ -250,7 +265,7 @@ class Accounts:
 
     def invitation(self, code: str, *, now_s: int) -> AccountInvitation | None:
         """Return the invitation of a code; None if the code is unknown, used or expired."""
-        known = invitations.c.digest == _digest(code), invitations.c.until_s > now_s
+        known = invitations.c.digest == _digest(code), _is_open(now_s)
         with self._database.reading() as connection:
             row = connection.execute(select(invitations).where(*known)).mappings().first()
         if row is None:
@@ -344,6 +359,24 @@ class Accounts:
         row = self._row(name)
         return None if row is None else _account(row)
 
+    def of_session(self, name: str, number: int, session_id: str) -> Account | None:
+        """Return the account of a session; None if the session has ended, alone or with all others."""
+        row = self._row(name)
+        if row is None or row["sessions"] != number or session_id in row["signed_out"].split():
+            return None
+        return _account(row)
+
+    def sign_out(self, name: str, session_id: str) -> None:
+        """End one session, so that no copy of its cookie works either."""
+        with self._database.writing() as connection:
+            own = accounts.c.name == name
+            ended = (connection.scalar(select(accounts.c.signed_out).where(own)) or "").split()
+            if len(ended) < MAX_SIGN_OUTS:
+                listed = " ".join([*ended, session_id])
+                connection.execute(update(accounts).where(own).values(signed_out=listed))
+            else:
+                connection.execute(_signing_out_everywhere(name))
+
     def stored_name(self, typed: str) -> str:
         """Return the stored account name that matches a typed name. The account need not exist.
 
@@ -363,7 +396,8 @@ class Accounts:
     def sign_in(self, name: str, password: str) -> Account | None:
         """Return the account if the password is right; an unknown name takes as long as a wrong password."""
         row = self._row(self.stored_name(name))
-        right = check_password_hash(_NOBODY if row is None else row["password"], password[:LONGEST_PASSWORD])
+        hashed = row["password"] if row is not None else ""
+        right = check_password_hash(hashed or _NOBODY, password[:LONGEST_PASSWORD])
         return _account(row) if row is not None and right else None
 
     def change_password(self, name: str, old: str, new: str) -> Account:
@@ -403,7 +437,9 @@ class Accounts:
         """Remove an account with its sessions, passkeys and notices, and all links that it has seen.
 
         Removing a resident also removes the guests whom that resident invited. Removing the last resident
-        removes all guests, because nobody else could remove them. Without `save`, this is only a preview.
+        removes all guests, because nobody else could remove them. Removing a guest ends all of the home's
+        invitations for guests, because the guest may have any of them. Without `save`, this is only a
+        preview.
 
         Raises
         ------
@@ -431,7 +467,9 @@ class Accounts:
             )
             ending = _own_links(account) | (invitations.c.invited_by == name)
             ending |= _guests(invitations, account.home) if is_last else invitations.c.account.in_(guests)
-            links = list(map(_link, connection.execute(_LINKS.where(ending, invitations.c.until_s > now_s))))
+            if account.role is Role.GUEST:
+                ending |= _for_guests(account.home)
+            links = list(map(_link, connection.execute(_LINKS.where(ending, _is_open(now_s)))))
             seen = select(accounts).where(accounts.c.invited_by == name, accounts.c.name.not_in(guests))
             invited = list(map(_account, connection.execute(seen.order_by(accounts.c.home)).mappings()))
             if save:
@@ -490,9 +528,8 @@ class Accounts:
         self._end_sessions(name)
 
     def _end_sessions(self, name: str, **values: object) -> None:
-        own = update(accounts).where(accounts.c.name == name)
         with self._database.writing() as connection:
-            connection.execute(own.values(sessions=accounts.c.sessions + 1, **values))
+            connection.execute(_signing_out_everywhere(name).values(values))
             if row := connection.execute(_ACCOUNT, {"name": name}).mappings().first():
                 connection.execute(delete(invitations).where(_own_links(_account(row))))
 
@@ -538,14 +575,27 @@ def _guests(table: Table, home: str) -> ColumnElement[bool]:
     return (table.c.role == Role.GUEST.value) & (table.c.home == home)
 
 
+def _for_guests(home: str) -> ColumnElement[bool]:
+    """Return the SQL condition for the invitations that make a new guest of a home."""
+    return _guests(invitations, home) & (invitations.c.account == "")
+
+
+def _is_open(now_s: int) -> ColumnElement[bool]:
+    return invitations.c.until_s > now_s
+
+
+def _signing_out_everywhere(name: str) -> Update:
+    own = update(accounts).where(accounts.c.name == name)
+    return own.values(sessions=accounts.c.sessions + 1, signed_out="")
+
+
 def _own_links(account: Account) -> ColumnElement[bool]:
     """Return the SQL condition for an account's recovery links, and the guest links it may have made."""
     recovery = invitations.c.account == account.name
     if account.role is not Role.HOME:
         return recovery
-    is_new = invitations.c.account == ""
     is_own = invitations.c.invited_by.in_((account.name, ""))
-    return recovery | (_guests(invitations, account.home) & is_new & is_own)
+    return recovery | (_for_guests(account.home) & is_own)
 
 
 def _link(row: Row[Any]) -> OpenLink:
@@ -587,6 +637,7 @@ def _account(row: RowMapping) -> Account:
         needs_code=row["code_key"] is not None,
         permissions=from_stored(row["permissions"]) if row["role"] == Role.STAFF else (),
         is_local=row["subject"] is None,
+        is_locked=not row["password"],
     )
 
 

@@ -120,9 +120,12 @@ def use_passkey() -> ResponseReturnValue:
 @guests_too
 def sign_out() -> ResponseReturnValue:
     """End the session; on all devices, if asked to."""
+    session_id = session["id"]
+    session.clear()  # first, so that this browser is signed out even if the database fails
     if "everywhere" in request.form:
         the_portal().accounts.end_sessions(g.account.name)
-    session.clear()
+    else:
+        the_portal().accounts.sign_out(g.account.name, session_id)
     if not g.account.is_local:
         session[ASKS_AGAIN] = True
         save_sign_out(the_portal().records, g.account.name, int(time.time()))

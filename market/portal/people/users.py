@@ -22,6 +22,7 @@ class PortalUser(msgspec.Struct, frozen=True, kw_only=True):
     home: str
     permissions: tuple[Permission, ...] = ()
     is_local: bool = True
+    is_locked: bool = False
 
 
 class Users(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,9 +42,9 @@ def users_of(accounts: Accounts, search: str = "", *, now_s: int) -> Users:
     links = accounts.open_links(now_s=now_s)
     return Users(
         users=[
-            PortalUser(name=e.name, role=e.role, home=e.home, permissions=e.permissions, is_local=e.is_local)
-            for e in everybody
-            if fits(e.name, e.role, e.home)
+            msgspec.convert(each, PortalUser, from_attributes=True)
+            for each in everybody
+            if fits(each.name, each.role, each.home)
         ],
         links=[each for each in links if fits(each.account, each.invited_by, each.role, each.home)],
     )

@@ -201,7 +201,7 @@ def test_a_restore_needs_its_confirmation_a_possible_number_and_an_empty_folder(
     assert sorted(each.name for each in tmp_path.rglob("*")) == ["full", "notes"]
 
 
-def test_a_restore_names_the_staff_because_some_may_have_been_removed_since(lost, tmp_path):
+def test_a_restore_locks_the_staff_because_some_may_have_been_removed_since(lost, tmp_path):
     town, _ = restored(lost.after, tmp_path / "town")
     with closing(Accounts(town.accounts_url)) as accounts:
         for name, role, home in (
@@ -210,12 +210,29 @@ def test_a_restore_names_the_staff_because_some_may_have_been_removed_since(lost
             ("al", Role.HOME, "ann"),
         ):
             accounts.accept(accounts.invite(role, home, now_s=0), name, "four words in a row", now_s=0)
-    [note] = restored(back_up(town, tmp_path).file, tmp_path / "again")[1].notes
-    assert note.startswith("staff and auditors who can sign in: clerk, eye; before you serve")
-    assert "check their permissions" in note
+    again, outcome = restored(back_up(town, tmp_path).file, tmp_path / "again")
+    [note] = outcome.notes
+    assert note.startswith("staff and auditors who are locked: clerk, eye; for each who still works for you")
+    with closing(Accounts(again.accounts_url)) as accounts:
+        names = ("clerk", "eye", "al")
+        assert [name for name in names if accounts.sign_in(name, "four words in a row")] == ["al"]
+        assert accounts.sign_in("clerk", "") is None
+        link = accounts.invite(Role.STAFF, "", now_s=0, account="clerk")
+        assert not accounts.accept(link, "", "five more words in a row", now_s=0).is_locked
+        assert [each.name for each in accounts.everybody() if each.is_locked] == ["eye"]
 
 
-def test_recovery_links_and_pairings_end_and_invitations_are_counted(lost, tmp_path):
+def test_a_treasurer_who_works_alone_keeps_the_password(lost, tmp_path):
+    town, _ = restored(lost.after, tmp_path / "town")
+    with closing(Accounts(town.accounts_url)) as accounts:
+        accounts.accept(accounts.invite(Role.STAFF, "", now_s=0), "kassa", "four words in a row", now_s=0)
+    again, outcome = restored(back_up(town, tmp_path).file, tmp_path / "again")
+    assert outcome.notes == []
+    with closing(Accounts(again.accounts_url)) as accounts:
+        assert accounts.sign_in("kassa", "four words in a row").role is Role.STAFF
+
+
+def test_all_links_tokens_and_pairings_end(lost, tmp_path):
     (town, _), now_s = restored(lost.after, tmp_path / "town"), int(time.time())
     with closing(Accounts(town.accounts_url)) as accounts:
         accounts.accept(lost.codes["ann"], "al", "four words in a row", now_s=0)
@@ -228,18 +245,13 @@ def test_recovery_links_and_pairings_end_and_invitations_are_counted(lost, tmp_p
     (town.keys / "ann" / "pairing.json").write_text("{}")
     again, outcome = restored(back_up(town, tmp_path).file, tmp_path / "again")
     with closing(Accounts(again.accounts_url)) as accounts:
-        assert [bool(accounts.invitation(each, now_s=now_s)) for each in codes] == [False, True, True]
+        assert [bool(accounts.invitation(each, now_s=now_s)) for each in codes] == [False, False, False]
         assert bool(accounts.sign_in("al", "four words in a row")) is True
         assert accounts.tokens.all() == []
-        [for_staff] = [each.link_id for each in accounts.open_links(now_s=now_s) if not each.home]
+        assert accounts.invite_once("bob", now_s=now_s) is not None
     assert not (again.keys / "ann" / "pairing.json").exists()
     counts = [each.partition(";")[0] for each in outcome.notes]
-    assert counts[:3] == [
-        "recovery links that have ended: 1",
-        "API tokens that have ended: 1",
-        "open invitations: 2",
-    ]
-    assert counts[3:] == [f"links for staff or auditors that work, also if they were used since: {for_staff}"]
+    assert counts == ["invitations and recovery links that have ended: 3", "API tokens that have ended: 1"]
 
 
 def test_a_home_that_asked_for_erasure_after_the_backup_is_erased_again(lost, tmp_path):

@@ -115,6 +115,7 @@ TABLE = {
     (RESIDENT,): """
         POST /account/guests
         POST /account/guests/remove
+        POST /account/guests/withdraw
         POST /home/agent-admit
         POST /home/agent-back
         POST /home/agent-code

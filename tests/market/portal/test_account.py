@@ -88,9 +88,72 @@ def test_a_new_password_signs_other_devices_out(app, sign_in):
     assert other.get("/today").status_code == 303
 
 
+def guest_link(browser):
+    page = browser.post("/account/guests", data={"password": PASSWORD}, follow_redirects=True)
+    return re.search("http://localhost(/welcome/[^<]+)<", page.text)[1]
+
+
+def copy_of_cookie(app, browser):
+    copy = app.test_client()
+    copy.set_cookie("session", browser.get_cookie("session").value)
+    return copy
+
+
+def test_signing_out_ends_every_copy_of_the_cookie_and_no_other_device(app, sign_in):
+    owner, phone = sign_in("home0001"), app.test_client()
+    phone.post("/sign-in", data={"name": "home@home0001", "password": PASSWORD})
+    early = copy_of_cookie(app, owner)
+    assert owner.post("/account/codes/stop", data={"password": PASSWORD}).status_code == 303  # a new cookie
+    late = copy_of_cookie(app, owner)
+    assert [each.get("/account.json").status_code for each in (early, late)] == [200, 200]
+    owner.post("/sign-out")
+    assert [each.get("/account.json").status_code for each in (early, late, phone)] == [401, 401, 200]
+    owner.post("/sign-in", data={"name": "home@home0001", "password": PASSWORD})
+    assert [each.get("/account.json").status_code for each in (early, owner)] == [401, 200]
+
+
+def test_a_full_list_of_sign_outs_revives_no_session(app, sign_in, monkeypatch):
+    monkeypatch.setattr("market.portal.people.accounts.MAX_SIGN_OUTS", 2)
+    owner, copies = sign_in("home0001"), []
+    for _ in range(4):
+        copies.append(copy_of_cookie(app, owner))
+        owner.post("/sign-out")
+        owner.post("/sign-in", data={"name": "home@home0001", "password": PASSWORD})
+    assert [each.get("/account.json").status_code for each in (*copies, owner)] == [401] * 4 + [200]
+
+
+def test_a_cookie_of_an_earlier_release_is_refused_because_it_may_have_signed_out(sign_in):
+    owner = sign_in("home0001")
+    with owner.session_transaction() as session:
+        del session["id"]
+    assert owner.get("/account.json").status_code == 401
+
+
+def test_a_reload_makes_no_invitation_and_only_its_home_can_withdraw_one(browser, sign_in):
+    home, neighbour = sign_in("home0001"), sign_in("home0002")
+    link = guest_link(home)
+    page = home.get("/account").text
+    assert "Open invitation" in page
+    assert link not in page
+    [listed] = home.get("/account.json").json["invitations"]
+    assert neighbour.get("/account.json").json["invitations"] == []
+    assert sign_in("home0001", Role.GUEST).get("/account.json").json["invitations"] == []
+    neighbour.post("/account/guests/withdraw", data={"link": listed["link_id"]})
+    assert browser.get(link).status_code == 200
+    home.post("/account/guests/withdraw", data={"link": listed["link_id"]})
+    assert browser.get(link).status_code == 404
+
+
+def test_a_removed_guest_cannot_return_by_a_second_link(browser, sign_in):
+    home = sign_in("home0001")
+    first, second, neighbours = guest_link(home), guest_link(home), guest_link(sign_in("home0002"))
+    browser.post(first, data={"name": "grandma", "password": PASSWORD})
+    home.post("/account/guests/remove", data={"name": "grandma"})
+    assert [browser.get(link).status_code for link in (second, neighbours)] == [404, 200]
+
+
 def test_a_home_invites_a_guest_who_cannot_invite_others(app, sign_in):
-    page = sign_in("home0001").post("/account/guests", data={"password": PASSWORD}).text
-    link = re.search("http://localhost(/welcome/[^<]+)<", page).group(1)
+    link = guest_link(sign_in("home0001"))
     guest = app.test_client()
     guest.post(link, data={"name": "grandma", "password": PASSWORD})
     assert guest.get("/today.json").json["home"] == "home0001"

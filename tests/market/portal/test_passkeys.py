@@ -78,9 +78,8 @@ def test_a_copied_cookie_cannot_sign_the_owner_out_and_stay(device, owner, brows
     browser.set_cookie("session", owner.get_cookie("session").value)
     form = {"credential_id": device.id}
     assert browser.post("/account/passkeys/remove", data=form | {"password": "wrong"}).status_code == 403
+    assert browser.post("/account/passkeys/remove", data=form).status_code == 403
     assert len(owner.get("/account.json").json["passkeys"]) == 1
-    assert browser.post("/account/passkeys/remove", data=form).status_code == 303  # as in 0.2.0
-    assert owner.get("/account.json").json["passkeys"] == []
     assert browser.get_cookie("device") is None
 
 

@@ -78,8 +78,9 @@ def test_links_lead_to_the_public_url_whatever_a_proxy_calls_the_portal(sign_in,
     headers = {"Host": host, "Origin": ORIGIN, "X-Forwarded-Host": "other.example"}
     headers["Cookie"] = f"__Host-session={cookie}"
     behind = owner.application.test_client(use_cookies=False)
-    page = behind.post("/account/guests", data={"password": PASSWORD}, headers=headers)
-    assert f"{ORIGIN}/welcome/" in page.text
+    made = behind.post("/account/guests", data={"password": PASSWORD}, headers=headers)
+    headers["Cookie"] = made.headers["Set-Cookie"].partition(";")[0]
+    assert f"{ORIGIN}/welcome/" in behind.get("/account", headers=headers).text
 
 
 def test_another_name_and_another_origin_are_refused(browser):

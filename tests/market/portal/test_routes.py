@@ -278,7 +278,8 @@ def holdings(site, browser, own):
     held = [(replace(own, name=""), "GET /account.json")]
     held += [(Caller(code=site.link(account.role, account.home, account=own.name)), "GET /welcome/<code>")]
     if account.role is Role.HOME:
-        link = re.search("/welcome/([^<]+)<", browser.post("/account/guests", data=KNOWN).text)[1]
+        page = browser.post("/account/guests", data=KNOWN, follow_redirects=True)
+        link = re.search("/welcome/([^<]+)<", page.text)[1]
         held += [
             (Caller(code=link), "GET /welcome/<code>"),
             (Caller(code=code_of(browser)), "POST /agent/pair"),
