@@ -95,7 +95,10 @@ def serve(
         ),
     ] = None,
     open_reading: Annotated[
-        bool, typer.Option("--open-reading", help="Let non-members read blocks, events and proofs too.")
+        bool,
+        typer.Option(
+            "--open-reading", help="Make the ledger public: homes and strangers can read every record."
+        ),
     ] = False,
     heartbeat_s: Annotated[
         int | None,
@@ -105,13 +108,6 @@ def serve(
             help="Time between the blocks of a ledger at rest, in seconds, such as 60. Default: 300.",
         ),
     ] = None,
-    closed_to_homes: Annotated[
-        bool,
-        typer.Option(
-            "--closed-to-homes",
-            help="Show homes, agents and meters only their own records and the public ones.",
-        ),
-    ] = False,
 ) -> None:
     """Run the ledger and its gateway until interrupted."""
     import asyncio
@@ -126,8 +122,6 @@ def serve(
     from network.solo.folder import LedgerFolder
     from network.solo.sequencer import SoloEngine
 
-    if open_reading and closed_to_homes:
-        fail("--closed-to-homes has no effect if strangers may read; leave out --open-reading")
     logs.configure("info")
     ledger = LedgerFolder(folder)
     guard = ledger.clock_guard()
@@ -152,7 +146,6 @@ def serve(
                 address=address,
                 metrics_port=metrics_port,
                 open_reading=open_reading,
-                closed_to_homes=closed_to_homes,
                 on_ready=tell_address,
             )
         )

@@ -1,4 +1,5 @@
 // Submits a transaction to a Wattloom gateway, or follows a contract's events. Run `npm install` first.
+// A home gets only the events that are public or that name it.
 import { X509Certificate, createHash, randomBytes, sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -7,8 +7,6 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from msgspec import UNSET
-
 from chaincode.api.context import MarketClock
 from chaincode.governance.clock import MoveClock
 from market.town.clock import NOTICE_SKIP_S, LedgerClock
@@ -52,13 +50,12 @@ def make_network(
     speed: int,
     members: Sequence[str] = MEMBERS,
     heartbeat_s: int = 1,
-    closed_to_homes: bool = False,
 ) -> NetworkFolder:
     """Make a network whose contracts' time begins now at `start`."""
     spec = NetworkSpec(
         chain_id=SIMULATED,
         organisations=list(members),
-        parameters=Parameters(heartbeat_s=heartbeat_s, closed_to_homes=closed_to_homes or UNSET),
+        parameters=Parameters(heartbeat_s=heartbeat_s),
         market_clock=ClockSpec(start=start, speed=speed),
     )
     return create_network(with_free_ports(spec), path)

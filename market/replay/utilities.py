@@ -76,7 +76,6 @@ def open_utilities(
                 speed=1,
                 members=VALIDATORS,
                 heartbeat_s=heartbeat_s,
-                closed_to_homes=bool(settings and settings.get("closed_to_homes")),
             )
         # Books close earlier for a higher pace. A stopped validator misses its turns, so blocks take longer.
         return replace(membership(path / NETWORK, name), pace=2 * speed)

@@ -116,8 +116,7 @@ async def _start(stack: ExitStack, town: Town, clock: Clock, address: str) -> tu
     engine.start()
     if isinstance(clock, ReplayClock):
         await clock.drive(engine)
-    tls, is_closed = TlsFolder(folder.tls_path), town.settings.ledger.closed_to_homes
-    gateway = stack.enter_context(GatewayThread(engine, tls=tls, address=address, closed_to_homes=is_closed))
+    gateway = stack.enter_context(GatewayThread(engine, tls=TlsFolder(folder.tls_path), address=address))
     return engine, gateway.address
 
 

@@ -68,14 +68,11 @@ class LedgerSettings(_Section, frozen=True, kw_only=True):
     gateways : The `host:port` of each gateway of a network, which are tried in this order. If this is set,
         the market runs no ledger of its own.
     gateway_ca : The PEM file with the TLS root certificate of those gateways.
-    closed_to_homes : Whether the market's own ledger shows homes, agents and meters only their own records
-        and the public ones. On a network, each node has this setting instead.
     """
 
     address: str = "127.0.0.1:7460"
     gateways: tuple[str, ...] = ()
     gateway_ca: str = "tls-ca.pem"
-    closed_to_homes: bool = False
 
 
 class DatabaseSettings(_Section, frozen=True, kw_only=True):
@@ -462,7 +459,6 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
 _OWN_LEDGER: Final = """\
 [ledger]
 address = "$address"    # where homes and commands reach the ledger, which runs inside the service
-$closed_to_homes # keeps homes from reading their neighbours' bills and orders
 # For a network of several organisations, name its gateways instead:
 # gateways = ["node.north.example:7460", "node.south.example:7460"]
 # gateway_ca = "tls-ca.pem"\

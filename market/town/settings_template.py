@@ -63,12 +63,10 @@ class SettingsTemplate:
         invoices_on: int = 5,
         market: str | None = None,
         co2_g_per_kwh: int | None = None,
-        closed_to_homes: bool = False,
     ) -> str:
         """Return the file's text. A parameter has no effect if the template lacks its setting."""
         if network is None:
-            closed = _optional("closed_to_homes", closed_to_homes or None, example=True)
-            ledger = Template(self.own_ledger).substitute(address=address, closed_to_homes=closed)
+            ledger = Template(self.own_ledger).substitute(address=address)
             gate_closure_minutes = GATE_CLOSURE_MINUTES
         else:
             ledger = Template(NETWORK_LEDGER).substitute(gateways=_toml(list(network.gateways)))

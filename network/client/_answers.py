@@ -77,7 +77,7 @@ class Event:
 
     Attributes
     ----------
-    tx_id : empty where the ledger itself acted (a timer), and for a home at a gateway that is closed to homes
+    tx_id : empty where the ledger itself acted (a timer), and for a home unless the ledger is public
     payload : canonical JSON
     sequence : place among the block's events, from 0
     is_last : whether no other event that was asked for follows in its block
@@ -158,7 +158,7 @@ class Description:
     python, hash_secret : the node's version of Python, and the fingerprint of its hash secret, or empty
     risks : for those of `plugins` that have not begun, the risks that an operator must accept
     behind_blocks : how many blocks the node lacks if it is far behind its peers, and otherwise 0
-    closed_to_homes : whether the gateway shows homes only their own records and the public ones
+    closed_to_homes : false if the ledger is public, so that homes can read their neighbours' records
     """
 
     chain_id: str

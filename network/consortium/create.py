@@ -236,7 +236,6 @@ def settings_of(spec: NetworkSpec, keys: Mapping[str, KnownNode]) -> list[NodeSe
             heartbeat_s=spec.parameters.heartbeat_s,
             keep_blocks=spec.parameters.keep_blocks,
             snapshot_every_blocks=spec.parameters.snapshot_every_blocks,
-            closed_to_homes=spec.parameters.closed_to_homes,
         )
         for node in nodes.values()
     ]

@@ -66,7 +66,6 @@ def _reading(spec: NetworkSpec) -> Iterator[str]:
         yield "EVERYBODY who reaches a node can read and copy every transaction"
     else:
         yield "every member can read every transaction; nobody else can without a vote"
-    if spec.parameters.closed_to_homes:
         yield "gateways show a home only its own records and the public ones"
     if spec.rpc_host != LOOPBACK:
         yield f"whoever reaches {spec.rpc_host} can read every transaction there, without a password"

@@ -125,7 +125,6 @@ def invite(network: NetworkFolder) -> Invitation:
             heartbeat_s=model.heartbeat_s,
             snapshot_every_blocks=model.snapshot_every_blocks,
             keep_blocks=model.keep_blocks,
-            closed_to_homes=model.closed_to_homes,
         ),
     )
 
@@ -254,7 +253,6 @@ def _settings(
         sharing=1 + sum(each.host == own.host for each in peers),
         keep_blocks=invitation.parameters.keep_blocks,
         snapshot_every_blocks=invitation.parameters.snapshot_every_blocks,
-        closed_to_homes=invitation.parameters.closed_to_homes,
     )
 
 

@@ -32,6 +32,9 @@ NODE_FOLDER = FolderFormat("node")
 MAX_PORT = 65_535
 Port = Annotated[int, msgspec.Meta(ge=1, le=MAX_PORT)]
 
+RETIRED_PARAMETER = "closed_to_homes"
+"""Network files and nodes' settings of release 0.10.0 may have this parameter. It is ignored."""
+
 
 class NodeKind(StrEnum):
     """Whether a node signs blocks, or follows them."""
@@ -86,7 +89,7 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     archive : whether it keeps every block, with results and an index of transactions
     heartbeat_s : an idle chain makes an empty block after so many seconds
     sharing : how many validators compute on the same machine, this one included
-    keep_blocks, snapshot_every_blocks, closed_to_homes : see `spec.Parameters`
+    keep_blocks, snapshot_every_blocks : see `spec.Parameters`
     """
 
     node: str
@@ -104,8 +107,6 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     keep_blocks: int
     snapshot_every_blocks: int
     state_sync: StateSync | None = None
-    # It is left out while unset, so that release 0.9.0 reads the file.
-    closed_to_homes: bool | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def name(self) -> str:
@@ -305,7 +306,9 @@ def write_whole(path: Path, content: bytes, *, mode: int = 0o600) -> None:
 
 def _read_settings(path: Path) -> NodeSettings:
     try:
-        return msgspec.json.decode(path.read_bytes(), type=NodeSettings)
+        stored = msgspec.json.decode(path.read_bytes(), type=dict[str, msgspec.Raw])
+        stored.pop(RETIRED_PARAMETER, None)
+        return msgspec.json.decode(msgspec.json.encode(stored), type=NodeSettings)
     except OSError as error:
         raise _unreadable(path, error) from error
     except msgspec.MsgspecError as error:

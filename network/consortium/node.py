@@ -204,7 +204,6 @@ def _run(
             tls=tls,
             address=settings.gateway_address,
             metrics_port=settings.ports.metrics,
-            closed_to_homes=bool(settings.closed_to_homes),
             on_ready=on_ready,
         )
         try:

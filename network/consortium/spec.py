@@ -15,7 +15,7 @@ from chaincode.api.records import Name
 from chaincode.genesis import GenesisAccount
 from chaincode.governance.records import Admission
 from identity.digests import CHAIN_ID, CHAIN_ID_RULE
-from network.consortium.layout import MAX_PORT, SAFE_VALIDATORS, NodeKind, Port, Ports
+from network.consortium.layout import MAX_PORT, RETIRED_PARAMETER, SAFE_VALIDATORS, NodeKind, Port, Ports
 from wattloom.ports import LOOPBACK
 from wattloom.yaml_form import FieldError, as_record, parse_yaml, read_yaml
 
@@ -68,16 +68,12 @@ class Parameters(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     snapshot_every_blocks : blocks between snapshots, or 0 for no snapshots. This number times `heartbeat_s`
         must be at most six days
     keep_blocks : blocks that a pruned node keeps
-    closed_to_homes : with `true`, gateways show homes, agents and meters only their own records and the
-        public ones
     """
 
     heartbeat_s: Annotated[int, Meta(ge=1, le=3_600)] = 300
     block_max_bytes: Annotated[int, Meta(ge=1 << 20, le=16 << 20)] = 4 << 20
     snapshot_every_blocks: Annotated[int, Meta(ge=0, le=1_000_000)] = 1_000
     keep_blocks: Annotated[int, Meta(ge=EVIDENCE_BLOCKS)] = 100_000
-    # It is left out while unset, so that release 0.9.0 reads the file.
-    closed_to_homes: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class ClockSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -197,15 +193,18 @@ def parse_spec(text: str) -> NetworkSpec:
 
 def spec_of(tree: Any) -> NetworkSpec:  # noqa: ANN401 - YAML
     """Validate a parsed YAML document as a network; raise `FieldError`, naming the field."""
-    spec = as_record(tree, NetworkSpec)
+    spec = as_record(_without_retired(tree), NetworkSpec)
     _check_names(spec)
     _check_hosts(spec)
     _check_ports(spec)
-    if spec.parameters.closed_to_homes and spec.observers is Admission.OPEN:
-        raise FieldError(
-            "parameters.closed_to_homes", "has no effect if everybody may read; write `observers: listed`"
-        )
     return spec
+
+
+def _without_retired(tree: Any) -> Any:  # noqa: ANN401 - YAML
+    if not isinstance(tree, dict) or not isinstance(tree.get("parameters"), dict):
+        return tree
+    parameters = {name: value for name, value in tree["parameters"].items() if name != RETIRED_PARAMETER}
+    return {**tree, "parameters": parameters}
 
 
 def check_name(field: str, name: str) -> None:

@@ -1,6 +1,6 @@
 """Identifies a gateway's callers, and limits the streams and queries that each may have open."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from time import monotonic
 from typing import Final
@@ -134,31 +134,27 @@ class Provers:
 
 
 class Reader:
-    """The reader of blocks, events or proofs: a member, or anybody if the ledger is open to all.
+    """The reader of blocks, events or proofs: a member, or anybody if the ledger is public.
 
-    If the gateway is `closed_to_homes`, `home` is the client of a reader that is a home, an agent or a meter.
-    Such a gateway serves no stranger, or a home could read everything by not signing.
+    `home` is the client of a reader that is a home, an agent or a meter, unless the ledger is public.
 
     Raises
     ------
-    ReaderUnknown : nobody has signed, and the ledger is not open
+    ReaderUnknown : nobody has signed, and the ledger is not public
     ChaincodeError : the signature is no member's
     """
 
     def __init__(
-        self, signed: bytes, engine: Engine, callers: Callers, *, is_open: bool, closed_to_homes: bool = False
+        self, signed: bytes, engine: Engine, callers: Callers, *, is_public: Callable[[], bool]
     ) -> None:
         self._engine = engine
-        self._is_open = is_open
+        self._is_public = is_public
         self._request: SignedTransaction | None = engine.identify_reader(signed) if signed else None
+        self.home = self._identify_home()
         if self._request is None:
-            self._require_open()
             self.caller = callers.stranger()
         else:
             self.caller = callers.member(self._request.creator)
-        self.home: Client | None = None
-        if closed_to_homes and is_home(client := self.member()):  # `member` refuses a stranger
-            self.home = client
         self._check_at_s = monotonic() + CHECK_AGAIN_S
 
     @property
@@ -177,11 +173,12 @@ class Reader:
         if monotonic() < self._check_at_s:
             return
         self._check_at_s = monotonic() + CHECK_AGAIN_S
-        if self._request is None:
-            self._require_open()
-        else:
+        if self._request is not None:
             self._engine.require_member(self._request)
+        self.home = self._identify_home()  # the members may have closed the ledger meanwhile
 
-    def _require_open(self) -> None:
-        if not (self._is_open or self._engine.anybody_may_read()):
-            raise ReaderUnknown
+    def _identify_home(self) -> Client | None:
+        if self._is_public():
+            return None
+        client = self.member()  # refuses a stranger, or a home could read everything by not signing
+        return client if is_home(client) else None

@@ -11,7 +11,7 @@ ChaincodeError
     |-- NotAReader           this node holds no private data for any of a payload's readers
     |-- LedgerBehind         block time has not reached the present after a stop; nothing was taken
     |-- ReaderUnknown        blocks, events and proofs are for members, and nobody has signed the request
-    |-- Withheld             the gateway is closed to homes, and this is neither public nor the home's own
+    |-- Withheld             a home has asked for a record that is neither public nor its own
     |-- TooManyStreams       every place for a follower is taken: follow again later
     |-- TooManyQuestions     so many queries and proofs of the caller are under way
     |-- Stopping             the gateway or its engine takes nothing more: go to another gateway
@@ -158,7 +158,7 @@ class ReaderUnknown(GatewayRefusal):
 
 
 class Withheld(GatewayRefusal):
-    """The gateway is closed to homes, and a home has asked for a record that is not for it."""
+    """A home has asked for a record that is neither public nor its own."""
 
     code, status = "WITHHELD", StatusCode.PERMISSION_DENIED
 

@@ -1,6 +1,7 @@
-"""What a home, its agent or a meter may read at a gateway that is closed to homes.
+"""What a home, its agent or a meter may read at a gateway, unless the ledger is public.
 
-The tables list what is allowed. Everything else is withheld, including all records and events of plug-ins.
+The tables list what is allowed, and everything else is withheld. Of a plug-in, a home gets only the events
+that name it as one of their `_Parties`.
 """
 
 from collections.abc import Mapping
@@ -10,12 +11,16 @@ import msgspec
 
 from chaincode.api.keys import SEPARATOR
 from chaincode.api.records import split_party
+from chaincode.api.state import LEDGER
+from chaincode.installed import CONTRACTS
 from chaincode.registry.records import Client
 from network.wire import cometbft_pb2, ledger_pb2
 from network.wire import gateway_pb2 as wire
 
 HOME_ROLES: Final = frozenset({"home", "meter"})
 """The roles of a customer's certificates. An agent's key has the role of its home."""
+
+BUILT_IN: Final = frozenset({LEDGER, *CONTRACTS})
 
 PUBLIC_CONTRACTS: Final = frozenset({"governance"})
 
@@ -133,11 +138,15 @@ def may_see(home: Client, event: ledger_pb2.Event) -> bool:
     """Tell whether an event is public or the home's own."""
     if event.contract in PUBLIC_CONTRACTS or event.name in PUBLIC_EVENTS.get(event.contract, ()):
         return True
-    if event.name not in OWN_EVENTS.get(event.contract, ()):
+    if event.contract in BUILT_IN and event.name not in OWN_EVENTS.get(event.contract, ()):
         return False
     if home.party_id.encode() not in event.payload:  # saves decoding each neighbour's bill for each stream
         return False
-    return home.party_id in msgspec.structs.astuple(msgspec.json.decode(event.payload, type=_Parties))
+    try:
+        parties = msgspec.json.decode(event.payload, type=_Parties)
+    except msgspec.ValidationError:  # a plug-in may use these names for something else
+        return False
+    return home.party_id in msgspec.structs.astuple(parties)
 
 
 def header_only(record: ledger_pb2.BlockRecord) -> wire.BlocksResponse:

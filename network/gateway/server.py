@@ -26,9 +26,7 @@ class GatewayServer:
     ----------
     address : host:port to listen on; port 0 takes a free one, which `address` then names
     metrics_port : loopback port for Prometheus `/metrics`; None for no metrics
-    open_reading : lets strangers read blocks, events and proofs, whatever the ledger says
-    closed_to_homes : gives homes, agents and meters only their own records and the public ones. If
-        strangers may read, this raises `ServerNotStarted`
+    open_reading : makes the ledger public without a vote, which a solo ledger cannot hold
     """
 
     def __init__(
@@ -40,16 +38,8 @@ class GatewayServer:
         limits: Limits = DEFAULT_LIMITS,
         metrics_port: int | None = None,
         open_reading: bool = False,
-        closed_to_homes: bool = False,
     ) -> None:
-        if closed_to_homes and (open_reading or engine.anybody_may_read()):
-            raise ServerNotStarted(
-                "the gateway cannot be closed to homes, because strangers may read this ledger; turn off "
-                "closed_to_homes, or let only members read"
-            )
-        self._service = GatewayService(
-            engine, limits, open_reading=open_reading, closed_to_homes=closed_to_homes
-        )
+        self._service = GatewayService(engine, limits, open_reading=open_reading)
         self._rpc = RpcServer(
             SERVICE,
             self._service,
@@ -114,7 +104,6 @@ async def serve_gateway(
     limits: Limits = DEFAULT_LIMITS,
     metrics_port: int | None = None,
     open_reading: bool = False,
-    closed_to_homes: bool = False,
     on_ready: Callable[[str], None] = lambda _: None,
 ) -> None:
     """Serve until SIGINT or SIGTERM; `on_ready` receives the address.
@@ -131,7 +120,6 @@ async def serve_gateway(
         limits=limits,
         metrics_port=metrics_port,
         open_reading=open_reading,
-        closed_to_homes=closed_to_homes,
     )
     told = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
@@ -163,7 +151,6 @@ class GatewayThread(ServerThread[GatewayServer]):
         limits: Limits = DEFAULT_LIMITS,
         metrics_port: int | None = None,
         open_reading: bool = False,
-        closed_to_homes: bool = False,
     ) -> None:
         super().__init__(
             lambda: GatewayServer(
@@ -173,7 +160,6 @@ class GatewayThread(ServerThread[GatewayServer]):
                 limits=limits,
                 metrics_port=metrics_port,
                 open_reading=open_reading,
-                closed_to_homes=closed_to_homes,
             ),
             name="gateway",
         )

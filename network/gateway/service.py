@@ -208,13 +208,10 @@ class BlockFeed:
 class GatewayService:
     """Implements the gateway's gRPC methods for one engine, all on a single event loop."""
 
-    def __init__(
-        self, engine: Engine, limits: Limits, *, open_reading: bool, closed_to_homes: bool = False
-    ) -> None:
+    def __init__(self, engine: Engine, limits: Limits, *, open_reading: bool) -> None:
         self._engine = engine
         self._limits = limits
         self._open_reading = open_reading
-        self._closed_to_homes = closed_to_homes
         self._names = MemberNames(engine)
         self._callers = Callers(limits, self._names)
         self._refusals = Turns()
@@ -243,7 +240,7 @@ class GatewayService:
             _require_current(self._engine)
         state_alone = () if request.wants_dropped else self._provers
         question = self._engine.admit_query(request.transaction, state_alone=state_alone)
-        if self._closed_to_homes and question.client and not may_ask(question.client, question.function):
+        if question.client and not may_ask(question.client, question.function) and not self._is_public():
             raise Withheld
         caller = self._callers.member(question.creator)
         self._count_question(caller)
@@ -427,7 +424,7 @@ class GatewayService:
             node=self._engine.node() if request.reader else None,
             programs=self._programs.recent() if request.reader else (),
             activity=self.metrics.recent.summary() if request.reader else None,
-            closed_to_homes=self._closed_to_homes and not self._engine.anybody_may_read(),
+            closed_to_homes=not self._is_public(),
         )
 
     async def PayloadStatus(self, request: wire.PayloadStatusRequest) -> wire.PayloadStatusResponse:  # noqa: N802
@@ -471,13 +468,10 @@ class GatewayService:
         self._described_rules = rules
 
     def _reader(self, signed: bytes) -> Reader:
-        return Reader(
-            signed,
-            self._engine,
-            self._callers,
-            is_open=self._open_reading,
-            closed_to_homes=self._closed_to_homes,
-        )
+        return Reader(signed, self._engine, self._callers, is_public=self._is_public)
+
+    def _is_public(self) -> bool:
+        return self._open_reading or self._engine.anybody_may_read()
 
     def _count_stream(self, signed: bytes) -> Reader:
         """Authenticate a stream's reader, and count the stream against its limit until the call ends."""

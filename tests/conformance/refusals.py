@@ -48,7 +48,7 @@ NOT_MET = {
     "MEMBER_BUSY": "the client waits and sends again, tests/network/gateway",
     "TOO_MANY_STREAMS": "the client waits and follows again, tests/network/gateway",
     "TOO_MANY_QUESTIONS": "the client waits and asks again, tests/network/gateway",
-    "WITHHELD": "needs a gateway that is closed to homes, tests/network/gateway",
+    "WITHHELD": "is for a home that asks for its neighbours' records, tests/network/gateway",
     "STOPPING": "the client goes elsewhere or waits, tests/network/gateway",
     "UNKNOWN_QUERY": "an answer of the stock node's RPC, tests/network/cometbft",
     "PEER_NOT_ADMITTED": "an answer to the stock node itself, tests/network/cometbft",

@@ -41,6 +41,7 @@ from chaincode.auction.records import (
 from chaincode.registry.delegations import DelegateOrders, HomeIds
 from chaincode.registry.records import AgentIds, AgentKey, Client, ClientId, Mandates, PageOfAgents
 from identity.credentials import AgentIdentity, SigningKey
+from network.client import Refused
 from tests.conformance.bidding import FEED_IN, GRID, SLOT_S, Street, ask, bid
 from tests.conformance.ledgers import ON_SOLO
 from tests.conformance.town import Town, together
@@ -285,9 +286,14 @@ def test_a_home_sees_and_proves_the_order_that_its_utility_has_sent_in_a_batch(t
     order = anna.query("auction:read_order", OrderRef(**street.where, order_id=order_id), OrderView).order
     assert order.terms == bid(10, 200)
     event = next(town.events(placed.height, contract="auction", name="batch_placed"))
-    assert anna.query("auction:read_batch", event.read(BatchRef), BatchSummary).first_order_id == order_id
+    auditor = town.member("checker", "auditor")
+    assert auditor.query("auction:read_batch", event.read(BatchRef), BatchSummary).first_order_id == order_id
+    with pytest.raises(Refused, match="WITHHELD"):
+        anna.client.evaluate("auction:read_batch", event.read(BatchRef), BatchSummary)
     batch_key = keys.order_batch(street.market_id, SLOT_S, order.position)
-    proof = anna.client.prove("auction", batch_key, height=placed.height, validators=town.ledger.validators)
+    proof = auditor.client.prove(
+        "auction", batch_key, height=placed.height, validators=town.ledger.validators
+    )
     proven = decode(proof.value, OrderBatch)
     assert (proven.homes, proven.energy_wh, proven.price_nano_per_wh) == ([name], [10], [200])
 

@@ -53,7 +53,9 @@ def test_the_client_submits_calls_and_follows_their_events(tmp_path, monkeypatch
     reach = ["--ledger", address, "--ledger-ca", "ledger/tls/tls-ca.pem"]
     with (
         serving(f"ledger serve ledger --address {address}", "serving"),
-        subprocess.Popen(client("ben", "events", "origin", "1"), stdout=subprocess.PIPE, text=True) as events,
+        subprocess.Popen(
+            client("office", "events", "origin", "1"), stdout=subprocess.PIPE, text=True
+        ) as events,
     ):
         try:
             assert submit("office", "issue", source="solar", energy_wh=420_000) == ""

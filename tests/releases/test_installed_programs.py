@@ -3,7 +3,6 @@
 The ledger is today's, and has four members. If there are newer rules than the release knows, three members
 vote for them. The fourth, `west`, has not upgraded its market.
 The utility `town` has upgraded market and portal, but only one of its three agents at home is upgraded.
-For the last release, the gateway is closed to homes.
 
 No step races a clock: the market's day would last 24 minutes, and the test moves it on when a step is done.
 """
@@ -35,7 +34,6 @@ from tests.market.at_home.harness import ROOT, pairing_code
 from tests.market.replay.days import JUNE, write_days
 from tests.market.service.by_hand import Hour
 from tests.releases.installations import (
-    LAST_RELEASE,
     RULES_OF_RELEASE,
     Installation,
     MarketServer,
@@ -212,8 +210,7 @@ def seen(request, exported, tmp_path_factory):
 
     with ExitStack() as stack:
         start = stack.enter_context
-        closed = "--closed-to-homes" if release == LAST_RELEASE else ""
-        ledger = start(Server(new, f"ledger serve ledger --address {consortium.address} {closed}"))
+        ledger = start(Server(new, f"ledger serve ledger --address {consortium.address}"))
         ledger.until_said("serving")
         make_markets(old, consortium.address)
         town = Town(folder / "town")

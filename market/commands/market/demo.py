@@ -109,13 +109,6 @@ def demo(
             "beside the visitor. Without --past-days, replay only the shortest past that the tour needs.",
         ),
     ] = False,
-    closed_to_homes: Annotated[
-        bool,
-        typer.Option(
-            "--closed-to-homes",
-            help="Let the gateways of a new demo show homes only their own records and the public ones.",
-        ),
-    ] = False,
 ) -> None:
     """Simulate a small market, and show it in the web portal. Start here.
 
@@ -171,7 +164,6 @@ def demo(
             kind=kind,
             batch_orders=batch_orders,
             quick=quick,
-            closed_to_homes=closed_to_homes,
         )
         if examples[0].town.settings.trading.coordination != "admm":  # a kept demo may have other settings
             compiling.close()
@@ -220,7 +212,6 @@ def _open(
     kind: "MarketKind | None" = None,
     batch_orders: bool = False,
     quick: bool = False,
-    closed_to_homes: bool = False,
 ) -> "tuple[list[Replayed], DemoState]":
     """Make or resume the demo's markets; return them, and the state with which the demo starts."""
     from market.commands.market import example
@@ -238,7 +229,7 @@ def _open(
     else:
         past = example.Past(1, is_short=True)
     days = past.days
-    settings = {**past.settings(), "closed_to_homes": closed_to_homes}
+    settings = past.settings()
     if network is None:
         examples = [
             example.open_example(

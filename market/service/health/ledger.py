@@ -26,7 +26,6 @@ from market.town.book_gate import follow_book_gate
 from market.town.folder import Town
 from market.town.ledger import endpoint_of, require_stored_blocks
 from market.town.order_books import find_misfit
-from market.town.records import Records
 from network.application.timer_alarms import FAILED_TIMERS_QUERY, FailedTimers
 from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
@@ -125,13 +124,6 @@ TLS: Final = CheckDefinition(
     "Everybody who uses this gateway: no client connects once its certificate has expired.",
     "Run `wattloom identity renew-tls` on the gateway's tls folder. It needs no restart.",
 )
-PRIVACY: Final = CheckDefinition(
-    Part.LEDGER,
-    "closed_to_homes",
-    "All homes: a neighbour with its own key can read their daily bills and orders.",
-    "Set `closed_to_homes = true` under [ledger] in market.toml, and restart the service. On a network, "
-    "every utility sets it in node.json and restarts its nodes.",
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,7 +165,6 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
         yield check_certificates(TLS, ends_s, now_s=moment.now_s)
     if nodes := [each.node for each in gateways if each.node is not None]:
         yield _disks(nodes)
-    yield from _privacy(moment, gateways)
     newest = max(gateways, key=lambda each: -1 if each.found is None else each.found.height)
     if newest.found is None or (is_own and town.is_simulated):
         return
@@ -271,29 +262,6 @@ def _reach(gateways: list[Gateway], *, is_own: bool) -> Check:
         return GATEWAYS.warning(f"no answer from {some_of(silent)}; the market uses the others")
     remedy = "The ledger runs inside the service: restart `wattloom market serve`." if is_own else ""
     return GATEWAYS.failing(f"no gateway answers: {some_of(silent)}", remedy=remedy)
-
-
-def _privacy(moment: CheckMoment, gateways: list[Gateway]) -> Iterator[Check]:
-    """Warn if customers hold keys of their own while a gateway shows them everything."""
-    answers = {each.address: each.found for each in gateways if each.found is not None}
-    opened = [address for address, found in answers.items() if not found.closed_to_homes]
-    if answers and not opened:
-        yield PRIVACY.ok("the gateways show a home only its own records and the public ones")
-    elif opened and moment.records is not None and _have_own_keys(moment, moment.records):
-        yield PRIVACY.warning(
-            f"homes or meters hold their own keys, and can read everything at {some_of(opened)}"
-        )
-
-
-def _have_own_keys(moment: CheckMoment, records: Records) -> bool:
-    """Tell whether an agent at home, a certified meter or a family's browser has a key."""
-
-    def meter_or_browser_has_key() -> bool:
-        has_meters = any(meter.revoked_s is None for meter in records.certified_meters())
-        return has_meters or any(moment.town.keys.glob("*/*.der"))
-
-    has_agents = any(home.own_agent for home in moment.cache.homes(records))
-    return has_agents or moment.cache.of_homes("own_keys", None, meter_or_browser_has_key)
 
 
 def _disks(nodes: list[NodeDescription]) -> Check:

@@ -40,9 +40,9 @@ def receipt(payment, tree):
 
 def read_ledger(town):
     """Return all transactions so far."""
-    with town.client("north.ann", "home") as ann:
-        height = ann.describe().height
-        blocks = [Block.decode(found.block) for found in ann.blocks(1, to_height=height)]
+    with town.client("north.auditor", "auditor") as auditor:
+        height = auditor.describe().height
+        blocks = [Block.decode(found.block) for found in auditor.blocks(1, to_height=height)]
     return [transactions.decode(tx) for block in blocks for tx in block.txs]
 
 

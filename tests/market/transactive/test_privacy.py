@@ -187,11 +187,11 @@ async def traded(tmp_path):
 
 
 async def decisions(market):
-    """Return every decision in every block, as base64, as a home reads them."""
+    """Return every decision in every block, as base64, as an auditor reads them."""
     found = []
-    async with market.home(0) as neighbour:
-        height = (await neighbour.describe()).height
-        async for block in neighbour.blocks(1, to_height=height):
+    async with market.officer("auditor") as auditor:
+        height = (await auditor.describe()).height
+        async for block in auditor.blocks(1, to_height=height):
             transactions = map(decode, Block.decode(block.block).txs)
             found += [
                 json.loads(each.arguments)["trades_nano_kwh"]
@@ -201,14 +201,17 @@ async def decisions(market):
     return found
 
 
-async def test_any_member_reads_every_decision_and_a_stranger_none(traded):
+async def test_an_organisation_reads_every_decision_and_a_neighbour_or_a_stranger_none(traded):
     """What `docs/reference/privacy.md` says plainly: decisions stand in blocks and state in the clear."""
     sent = await decisions(traded)
     assert len(sent) == 3 * 5
     key, validators = seat(SESSION, "community.home0002"), traded.folder.genesis().validator_set
-    async with traded.home(0) as neighbour:
-        proven = await neighbour.prove("transactive", key, validators=validators)
+    async with traded.officer("auditor") as auditor:
+        proven = await auditor.prove("transactive", key, validators=validators)
     assert json.loads(proven.value)["trades"] in sent
+    async with traded.home(0) as neighbour:
+        with pytest.raises(Refused, match="WITHHELD"):
+            await neighbour.prove("transactive", key, validators=validators)
     endpoint = traded.endpoint
     async with AsyncClient(endpoint.addresses, ca_certificate=endpoint.ca_certificate) as stranger:
         with pytest.raises(Refused, match="READER_UNKNOWN"):

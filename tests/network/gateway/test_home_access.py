@@ -1,6 +1,5 @@
-"""A gateway that is closed to homes shows them their own records and the public ones, on every route."""
+"""A gateway shows homes their own records and the public ones, on every route."""
 
-import grpc
 import pytest
 
 from chaincode.accounts import keys as account_keys
@@ -13,18 +12,13 @@ from chaincode.registry.records import Client as KnownClient
 from chaincode.services import keys as services_keys
 from chaincode.transactive import keys as session_keys
 from network.client import Client, Refused
-from network.consortium.create import settings_of
+from network.consortium.create import create_network
 from network.consortium.spec import parse_spec
-from network.gateway import GatewayThread, home_access
-from network.wire import cometbft_pb2
-from network.wire import gateway_pb2 as wire
-from network.wire.gateway_pb2_grpc import GatewayStub
+from network.gateway import GatewayThread, Limits, callers, home_access
+from network.wire import cometbft_pb2, ledger_pb2
 from tests.network.community import Community
-from tests.network.gateway.refused_calls import refused_call
 from tests.network.notes import Note, key
 from tools.reference.events import events_of
-from wattloom.rpc.server import ServerNotStarted
-from wattloom.yaml_form import FieldError
 
 ROLES = {"anna": "home", "bert": "home", "carl": "home", "meter": "meter", "clerk": "auditor"}
 
@@ -41,7 +35,7 @@ def folder(tmp_path, community):
 
 @pytest.fixture
 def gateway(engine, tls):
-    with GatewayThread(engine, tls=tls, closed_to_homes=True) as gateway:
+    with GatewayThread(engine, tls=tls) as gateway:
         yield gateway
 
 
@@ -126,33 +120,46 @@ def test_a_home_gets_no_batch_of_its_neighbours_orders(clients):
     assert codes == {"anna": "WITHHELD", "clerk": "NOT_FOUND"}
 
 
-def test_it_is_refused_on_a_ledger_that_strangers_may_read(engine, tls):
-    with pytest.raises(ServerNotStarted, match="strangers may read"):
-        GatewayThread(engine, tls=tls, open_reading=True, closed_to_homes=True).__enter__()
+def test_a_vote_makes_the_ledger_public_and_another_closes_it_again(engine, clients):
+    anna, neighbours_account = clients["anna"], ("accounts", "account/hills.bert")
+    assert anna.describe().closed_to_homes
+
     engine.anybody_may_read = lambda: True
-    with pytest.raises(ServerNotStarted, match="strangers may read"):
-        GatewayThread(engine, tls=tls, closed_to_homes=True).__enter__()
-    with pytest.raises(FieldError, match="closed_to_homes"):
-        parse_spec("observers: open\nparameters: {closed_to_homes: true}")
+    assert not anna.describe().closed_to_homes
+    assert len(all_events(anna)) == 6
+    assert anna.prove_state([neighbours_account]).values
+
+    engine.anybody_may_read = lambda: False
+    assert len(all_events(anna)) == 1
+    with pytest.raises(Refused, match="WITHHELD"):
+        anna.prove_state([neighbours_account])
 
 
-def test_after_a_vote_to_open_the_ledger_it_serves_no_stranger_and_stops_claiming_to_be_closed(
-    engine, gateway, ca_pem
+def test_an_open_stream_is_filtered_soon_after_the_members_have_closed_the_ledger(
+    engine, community, monkeypatch
 ):
-    with grpc.secure_channel(gateway.address, grpc.ssl_channel_credentials(ca_pem)) as channel:
-        stub = GatewayStub(channel)
-        assert stub.Describe(wire.DescribeRequest()).closed_to_homes
-        engine.anybody_may_read = lambda: True
-        with refused_call() as told:
-            next(stub.Blocks(wire.BlocksRequest(from_height=1)))
-        assert told.reason == "READER_UNKNOWN"
-        assert not stub.Describe(wire.DescribeRequest()).closed_to_homes
+    monkeypatch.setattr(callers, "CHECK_AGAIN_S", 0)
+    public = [True]
+    signed = community.reader("anna", role="home")
+    counted = callers.Callers(Limits(), callers.MemberNames(engine))
+    reader = callers.Reader(signed, engine, counted, is_public=lambda: public[0])
+    assert reader.home is None
+
+    public[0] = False
+    reader.check()
+    assert reader.home.party_id == "hills.anna"
 
 
-def test_a_networks_file_closes_all_its_nodes():
-    spec = parse_spec("parameters: {closed_to_homes: true}")
-    keys = {node.name: type("Known", (), {"node_id": "ab" * 20}) for node in spec.nodes()}
-    assert [node.closed_to_homes for node in settings_of(spec, keys)] == [True] * 4
+@pytest.mark.parametrize("value", ["true", "false"])
+def test_the_setting_of_release_0_10_is_ignored_in_a_network_file_and_in_a_nodes_settings(tmp_path, value):
+    spec = parse_spec(f"parameters: {{closed_to_homes: {value}, heartbeat_s: 7}}")
+    assert spec == parse_spec("parameters: {heartbeat_s: 7}")
+
+    node = create_network(spec, tmp_path / "net").nodes()[0]
+    settings = node.settings()
+    stored = node.settings_path.read_text().replace("{", f'{{"closed_to_homes": {value},', 1)
+    node.settings_path.write_text(stored)
+    assert node.settings() == settings
 
 
 ANNA = KnownClient(
@@ -181,6 +188,20 @@ def test_a_home_may_prove_the_records_of_its_own_bill_and_not_those_of_similar_n
     assert home_access.may_prove(ANNA, contract, key_of("hills.anna"))
     for other in ("hills.bert", "hills.anna2", "dales.anna"):
         assert not home_access.may_prove(ANNA, contract, key_of(other))
+
+
+@pytest.mark.parametrize(
+    ("payload", "is_shown"),
+    [
+        (b'{"party_id":"hills.anna","reading_wh":5}', True),
+        (b'{"party_id":"hills.bert","text":"hills.anna"}', False),
+        (b'{"party_id":["hills.anna","hills.bert"]}', False),
+        (b'{"reading_wh":5}', False),
+    ],
+)
+def test_a_home_gets_the_events_of_a_plug_in_that_name_it_as_their_party(payload, is_shown):
+    event = ledger_pb2.Event(contract="board", name="reported", payload=payload)
+    assert home_access.may_see(ANNA, event) is is_shown
 
 
 def test_a_home_may_not_prove_a_sessions_prices_which_hold_each_homes_cost():

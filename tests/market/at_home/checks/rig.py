@@ -26,15 +26,10 @@ from market.service.views import keeping_views, open_views
 from market.town.ledger import running_ledger
 from tests.market.at_home.harness import pairing_code, wattloom_home
 from tests.market.portal.conftest import patient_portal
-from tests.market.service.duties.support import changed
 from tests.market.service.town import FIRST, morning_after, write_readings
 from wattloom.ports import LOOPBACK
 
 DAYS = [FIRST + timedelta(days=more) for more in range(12)]
-
-
-def closed_to_homes(town):
-    return changed(town, "# closed_to_homes = true", "closed_to_homes = true")
 
 
 class Rig:

@@ -1,4 +1,4 @@
-"""An agent at home finds false bills, and raises no alarm over true ones. Its gateway is closed to homes."""
+"""An agent at home finds false bills, and raises no alarm over true ones."""
 
 import asyncio
 import json
@@ -23,7 +23,7 @@ from market.town.clock import ReplayClock
 from market.town.folder import Town
 from network.client import ProofRefused
 from network.proofs import Handover, Lineage
-from tests.market.at_home.checks.rig import DAYS, closed_to_homes, running
+from tests.market.at_home.checks.rig import DAYS, running
 from tests.market.moving import successor_of, with_gateways
 from tests.market.service.duties.priced_days import spot
 from tests.market.service.duties.spot_market import publish
@@ -41,7 +41,7 @@ def made(tmp_path_factory):
     folder = tmp_path_factory.mktemp("made")
 
     async def make():
-        town = closed_to_homes(make_town(folder / "town"))
+        town = make_town(folder / "town")
         async with running(town, ReplayClock(start_s(OPENS) + 3_600)) as rig:
             await rig.bill(FIRST)
             await rig.bill(SECOND, kwh="0.6")

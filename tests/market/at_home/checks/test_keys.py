@@ -23,7 +23,7 @@ from market.transactive.masking import session_key
 from market.transactive.participant import Participant, Standing
 from market.transactive.waiting import await_session
 from network.client import Refused
-from tests.market.at_home.checks.rig import closed_to_homes, running
+from tests.market.at_home.checks.rig import running
 from tests.market.service.duties.support import NAMES, NOON_S, changed, energy_wh
 from tests.market.service.town import FIRST, make_town, start_s
 from tests.street_ledger import Kept
@@ -82,9 +82,7 @@ async def take_part(market, link):
 
 async def anns_session(tmp_path, *, in_circles, deceive):
     """Return the standing of ann's agent, and the functions that it has called on the ledger."""
-    town = closed_to_homes(
-        make_town(tmp_path / "town", [Household(home=name, meter=name) for name in NAMES[:3]])
-    )
+    town = make_town(tmp_path / "town", [Household(home=name, meter=name) for name in NAMES[:3]])
     town = town if in_circles else changed(town, "mask_in_circles = true", "mask_in_circles = false")
     async with running(town, ReplayClock(NOON_S - 600)) as rig, AsyncExitStack() as stack:
         links = []
@@ -116,7 +114,7 @@ def _patient_market(monkeypatch):
 
 
 @pytest.mark.parametrize("in_circles", [True, False])
-async def test_with_a_true_gateway_that_is_closed_to_homes_the_session_is_planned(tmp_path, in_circles):
+async def test_with_a_true_gateway_the_session_is_planned(tmp_path, in_circles):
     plan, _ = await anns_session(tmp_path, in_circles=in_circles, deceive=lambda _: None)
     assert plan.standing is Standing.PLANNED
 

@@ -22,7 +22,7 @@ from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
 from network.consortium.governance import administrator, administrator_client, submit_patiently
-from network.consortium.spec import ClockSpec, NetworkSpec, OrganisationSpec, Parameters
+from network.consortium.spec import ClockSpec, NetworkSpec, OrganisationSpec
 from network.proofs import Lineage
 from tests.market.at_home.checks.rig import DAYS, running
 from tests.market.service.town import OPENS, ZONE, make_town, start_s
@@ -33,7 +33,6 @@ def move_to_network(town, path, at_s):
     spec = NetworkSpec(
         chain_id="town",
         organisations=[OrganisationSpec(name="town", validators=5)],
-        parameters=Parameters(closed_to_homes=True),
         market_clock=ClockSpec(start=datetime.fromtimestamp(at_s, ZONE)),
     )
     authorities = [Authority.load(town.keys / "ca")]
