@@ -290,12 +290,20 @@ def _show(data: bytes, kind: Any, *, as_json: bool, empty: str) -> None:  # noqa
 
 
 def _events(client: Client, done: Receipt[None]) -> list[dict[str, Any]]:
-    """Return a committed transaction's events; warn and return none if they cannot be read."""
+    """Return a committed transaction's events; warn and return none if they cannot be read.
+
+    A home gets neither results nor transaction IDs, so it is shown all of the block's events that it gets.
+    """
     try:
+        events = list(client.events(done.height, to_height=done.height))
+        is_home = False
+        if events and not any(each.tx_id for each in events):
+            [block] = client.blocks(done.height, to_height=done.height)
+            is_home = not block.results
         return [
             {"event": f"{each.contract}:{each.name}", "payload": json.loads(each.payload)}
-            for each in client.events(done.height, to_height=done.height)
-            if each.tx_id == done.tx_id
+            for each in events
+            if is_home or each.tx_id == done.tx_id
         ]
     except ClientError as error:
         warn(f"{done.tx_id} is in block {done.height}, but its events could not be read: {error}")
