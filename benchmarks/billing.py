@@ -14,7 +14,6 @@ import tempfile
 import time
 from collections.abc import Awaitable
 from datetime import date, timedelta
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -24,18 +23,19 @@ import typer
 from chaincode.accounts.records import Account, CreditLimit, Party
 from chaincode.metering import keys
 from chaincode.registry.records import Home
-from market.data.quality import Quality
+from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import Ints, day_start_s, time_zone
-from market.service.bills import bill_day
-from market.service.clock import ReplayClock
+from market.service.duties.archive import archive_days
+from market.service.duties.bills import bill_day
+from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
-from market.service.ledger import running_ledger
 from market.service.market import Market
-from market.service.opening import prepare
-from market.service.settings import TEMPLATE
-from market.service.town import Town
+from market.town.clock import ReplayClock
+from market.town.folder import Town
+from market.town.ledger import running_ledger
+from market.town.settings import TEMPLATE
 from wattloom import DAY_S
 
 OPENS = date(2024, 6, 1)
@@ -110,8 +110,6 @@ async def _events(market: Market, at_s: int, name: str, count: int) -> None:
 
 async def _archive(market: Market) -> None:
     """Archive the billed day alone, and wait until the ledger has dropped its last row."""
-    from market.service.archive import archive_days  # a release to compare with may lack it
-
     height = (await market.utility.describe()).height
     await archive_days(market)
     async for _ in market.utility.events(height, contract="metering", name="archived"):
@@ -153,9 +151,8 @@ async def _measure(market: Market, homes: int) -> dict[str, Any]:
     read(range(1))
     await step("correct", bill_day(market, slots.start, []))
     await _events(market, pays_s + 60, "reconciled", homes)
-    if find_spec("market.service.archive"):
-        await market.clock.wait_until(slots.stop + 60 * DAY_S + 3_600)
-        await step("archive", _archive(market))
+    await market.clock.wait_until(slots.stop + 60 * DAY_S + 3_600)
+    await step("archive", _archive(market))
     return figures | await _compare(market, names, expected_nano(net_wh))
 
 

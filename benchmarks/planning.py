@@ -23,7 +23,7 @@ from benchmarks import savings
 from market.agents.agent import Agent
 from market.agents.alone import relive_alone
 from market.agents.batch import begin_slot
-from market.agents.forecasts import LOAD_DAYS
+from market.agents.forecast.forecasts import LOAD_DAYS
 from market.homes.community_solver import compile_solvers
 from market.replay.town import EXAMPLE_TARIFF, open_town
 

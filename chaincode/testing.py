@@ -37,7 +37,6 @@ from chaincode.plugins.trial.errors import NotDeterministic as NotDeterministic
 from chaincode.plugins.trial.errors import Overrun as Overrun
 from chaincode.plugins.trial.errors import WorkerUnavailable
 from chaincode.plugins.trial.runner import TrialRunner, can_be_tried
-from wattloom.moved import MOVED_FUNCTIONS
 
 R = TypeVar("R", bound=Record)
 
@@ -375,27 +374,3 @@ class MemoryLedger:
     @staticmethod
     def _bytes(argument: Record | None) -> bytes:
         return b"" if argument is None else encode(argument)
-
-
-class UnlimitedMemoryLedger(MemoryLedger):
-    """`MemoryLedger` as it was in release a6a5cb2, where organisations may issue money without a vote."""
-
-    def submit(self, who: Caller, function: str, argument: Record | None = None) -> bytes:
-        """Run one transaction in a block of its own; raise its refusal, which changes nothing."""
-        self._allow(who)
-        return super().submit(who, MOVED_FUNCTIONS.get(function, function), argument)
-
-    def run_block(self, calls: Iterable[Call], *, time_s: int) -> list[Outcome]:
-        """Make one block: run due timers, then the calls in their order; a refused one changes nothing."""
-        calls = [call._replace(function=MOVED_FUNCTIONS.get(call.function, call.function)) for call in calls]
-        for call in calls:
-            self._allow(call.who)
-        return super().run_block(calls, time_s=time_s)
-
-    def evaluate(self, who: Caller, function: str, argument: Record | None, result: type[R]) -> R:
-        """Run a query on committed state."""
-        return super().evaluate(who, MOVED_FUNCTIONS.get(function, function), argument, result)
-
-    def _allow(self, who: Caller) -> None:
-        if who.role == "settlement-agent":
-            self.let_issue(who.organisation)

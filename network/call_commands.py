@@ -34,8 +34,6 @@ from network.describing.private_values import (
 from network.describing.results import readable, show_result
 from network.ledger_options import LedgerOptions, with_ledger
 from network.transactions import MAX_TRANSACTION_BYTES
-from wattloom.aliases import note_new_name
-from wattloom.moved import MOVED_FUNCTIONS, REMOVED_FUNCTIONS
 from wattloom.terminal import AsJson, Commands, fail, show_table, warn
 
 submit_app = Commands("submit")
@@ -235,11 +233,6 @@ def _call(kind: Kind, name: str | None, text: str | None) -> _Call:
     if name is None or ":" not in name:
         list_functions(kind, name)
         raise typer.Exit
-    if name in REMOVED_FUNCTIONS:
-        fail(f"{name} was removed: {REMOVED_FUNCTIONS[name]}")
-    if name in MOVED_FUNCTIONS:
-        note_new_name(name, MOVED_FUNCTIONS[name])
-        name = MOVED_FUNCTIONS[name]
     function = find_function(name, kind)
     given = None if text is None else read_object(_read(text))
     if function is None:

@@ -373,8 +373,3 @@ def test_a_full_disk_is_named_with_the_lowest_versions(lowest, tmp_path):
 def test_a_contract_of_ones_own_runs_from_the_wheel(installed, tmp_path):
     (tmp_path / "notes.py").write_text(OWN_CONTRACT)
     assert "hello" in run([installed, "notes.py"], tmp_path).splitlines()  # among lines of the log
-
-
-def test_imports_of_a6a5cb2_are_forwarded_in_the_wheel(installed, tmp_path):
-    script = "from wattloom.network.client import connect; print(connect.__module__)"
-    assert run([installed, "-c", script], tmp_path).startswith("network.client")

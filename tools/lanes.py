@@ -49,9 +49,7 @@ Lanes start in this order. Those that last long or mostly wait come first, so th
 PROMISES: Lanes = {
     "rules": ("tests/releases/test_rules.py",),
     "interfaces": (
-        "tests/releases/test_aliases.py",
         "tests/releases/test_answers.py",
-        "tests/releases/test_names.py",
         "tests/releases/test_surface.py",
     ),
 }

@@ -12,7 +12,6 @@ from typing import Annotated, Any, Final
 import typer
 from typer.core import TyperCommand
 
-from wattloom.aliases import add_aliases, add_old_commands
 from wattloom.errors import WattloomError
 from wattloom.help import PanelGroup, Panels
 from wattloom.logs import configure_on_first_line
@@ -131,9 +130,7 @@ class LazyCommand(TyperCommand):
         module, _, attribute = COMMANDS[self._name].partition(":")
         with print_errors():
             found = getattr(_import_for_good(module), attribute)
-        command = typer.main.get_command(found)
-        add_aliases(command, self._name)
-        return command
+        return typer.main.get_command(found)
 
     def make_context(self, info_name: str | None, args: list[str], *more: Any, **named: Any) -> Any:  # noqa: ANN401
         """Import the command and let it parse its arguments."""
@@ -147,9 +144,7 @@ class LazyCommand(TyperCommand):
             if word not in index.MODULE_OF:
                 return None
             _import_for_good(index.MODULE_OF[word])
-        group: Any = typer.main.get_command(index.group_of([word]))
-        add_aliases(group.commands[word], f"{self._name} {word}")
-        return group
+        return typer.main.get_command(index.group_of([word]))
 
 
 def _import_for_good(module: str) -> ModuleType:
@@ -174,7 +169,6 @@ class _LazyGroup(PanelGroup):
         names = (name for name in COMMANDS if name.rpartition(" ")[0] == self.below)
         for room in map(LazyCommand, names):
             self.add_command(room)
-        add_old_commands(self, self.below)
 
 
 class _Root(_LazyGroup):

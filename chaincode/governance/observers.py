@@ -73,3 +73,6 @@ def _check_lists(state: State, action: SetObservers) -> None:
 
 def _is_node_id(text: str) -> bool:
     return len(text) == NODE_ID_CHARS and not text.strip("0123456789abcdef")
+
+
+MOST_OBSERVERS = MAX_OBSERVERS  # installed plug-ins may import this name

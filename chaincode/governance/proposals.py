@@ -241,3 +241,7 @@ def _put_closed(ctx: Context, closed: Proposal) -> None:
     ctx.state.delete(keys.open_proposal(closed.organisation, closed.number))
     ctx.state.put(keys.proposal(closed.number), closed)
     ctx.emit("proposal_closed", closed)
+
+
+MOST_OPEN = MAX_OPEN  # installed plug-ins may import this name
+MOST_WITHDRAWN = MAX_WITHDRAWN  # installed plug-ins may import this name

@@ -148,3 +148,6 @@ class Tally:
     def cannot_pass(self) -> bool:
         """Whether so many have voted no that the proposal would fail even if all others voted yes."""
         return self.all - self.no < self.needed
+
+
+MOST_SEATS = MAX_SEATS  # installed plug-ins may import this name

@@ -31,7 +31,6 @@ from chaincode.lint.sources import (
     is_outside,
     module_file,
 )
-from wattloom.moved import MOVED
 
 CHAINCODE_PACKAGE = "chaincode"
 IDENTITY_PACKAGE = "identity"
@@ -57,9 +56,9 @@ def imported(source: Source) -> Iterator[Imported]:
     """Yield everything that a file imports, relative imports made absolute."""
     for node in ast.walk(source.tree):
         if isinstance(node, ast.Import):
-            yield from (Imported(node, _renamed(name.name)) for name in node.names)
+            yield from (Imported(node, name.name) for name in node.names)
         elif isinstance(node, ast.ImportFrom):
-            module = _renamed(_absolute(node, source.package))
+            module = _absolute(node, source.package)
             yield from (Imported(node, module, name.name) for name in node.names)
 
 
@@ -118,13 +117,6 @@ def _is_within(module: str, package: str) -> bool:
 def _is_tool(module: str) -> bool:
     path = module_file(module) if _is_within(module, CHAINCODE_PACKAGE) else None
     return path is not None and is_outside(path)
-
-
-def _renamed(module: str) -> str:
-    """Translate an old module path to the current one, if its package has moved."""
-    old = ".".join(module.split(".")[:2])
-    is_shared = MOVED.get(old) in (CHAINCODE_PACKAGE, IDENTITY_PACKAGE)
-    return MOVED[old] + module.removeprefix(old) if is_shared else module
 
 
 def _absolute(node: ast.ImportFrom, package: str) -> str:

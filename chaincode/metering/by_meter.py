@@ -206,3 +206,16 @@ def _charge_nano(trade: Trade, *, kept: int, delivered: int, short: Shortage, pr
     )
     lost = sum(energy * greater(paid_nano - agreed_wh * reversed_at, 0) for energy, reversed_at in parts)
     return divide_up(lost, greater(abs(agreed), 1))
+
+
+flowed_nano_kwh = delivered_nano_kwh  # installed plug-ins may import this name
+let_down_wh = missed_by_partners_wh  # installed plug-ins may import this name
+
+
+def __getattr__(name: str) -> object:
+    """Offer `SlotBill` to installed plug-ins. Its module imports this one, so it is imported late."""
+    if name != "SlotBill":
+        raise AttributeError(name)
+    from chaincode.metering.slot_bill import SlotBill
+
+    return SlotBill

@@ -247,3 +247,6 @@ class JointMatch(Record, frozen=True, kw_only=True):
     offer: RestOffer
     flows: list[JointFlow]
     changes_bills: bool
+
+
+MOST_OFFERED_WH = MAX_OFFERED_WH  # installed plug-ins may import this name

@@ -219,3 +219,6 @@ def joint_share_of(untraded_wh: int, shared_nano_kwh: int, terms: JointTerms) ->
     whole = greater(greater(whole, weight), 1)  # sums that were kept after a restore may lack this home
     energy_nano_kwh = abs(terms.energy_wh) * NANO_KWH_PER_WH * weight // whole
     return JointShare(side * energy_nano_kwh, terms.rebate_nano * weight // whole)
+
+
+Rest = NetPosition  # installed plug-ins may import this name

@@ -186,3 +186,6 @@ def drop_offer(ctx: Context, due: PeriodRef) -> None:
     for state_key in [key, *_flow_keys(replace(offer, partners=gone))]:
         if ctx.state.exists(state_key):
             ctx.state.drop(state_key)
+
+
+MOST_NANO = MAX_NANO  # installed plug-ins may import this name

@@ -194,3 +194,6 @@ def _move(ctx: Context, bill: SplitBill, utility: str) -> None:
     if bill.moved_nano:
         issuing.lend_for(ctx, payer, abs(bill.moved_nano))
         transfers.pay_free(ctx, payer=payer, payee=payee, amount_nano=abs(bill.moved_nano))
+
+
+MOST_MILLI_WH = MAX_MILLI_WH  # installed plug-ins may import this name

@@ -448,3 +448,6 @@ def _pay_due(ctx: Context, owed: HomeBill) -> HomeBill:
     )
     ctx.emit("reconciled", done)
     return owed
+
+
+MOST_ACROSS_WH = MAX_ACROSS_WH  # installed plug-ins may import this name

@@ -87,7 +87,7 @@ class SlotBill(NamedTuple):
         earned_nano = self.rebate_nano + self.gain_nano + self.compensation_nano
         return self.tariff_nano - earned_nano + self.charge_nano - self.purses_nano
 
-    # The names of release 0.8.0.
+    # Installed plug-ins may use these former names.
 
     @property
     def flowed_nano_kwh(self) -> int:

@@ -411,3 +411,7 @@ def _sum(rows: Sequence[Int64Array]) -> Int64Array:
 def _wake(ctx: Context, session_id: str) -> None:
     """Emit the small event that participants follow; the other events grow with the session's size."""
     ctx.emit("circles_stepped", SessionId(session_id=session_id))
+
+
+MOST_DELAY_ROUNDS = MAX_DELAY_ROUNDS  # installed plug-ins may import this name
+MOST_EXTENSIONS = MAX_EXTENSIONS  # installed plug-ins may import this name

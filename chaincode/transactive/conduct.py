@@ -96,3 +96,6 @@ def _dealt(newcomers: list[str], stranded: list[str]) -> list[list[str]]:
 
 def _key(party_id: str) -> str:
     return keys.conduct(organisation_of(party_id), party_id)
+
+
+MOST_FAULTS = MAX_FAULTS  # installed plug-ins may import this name

@@ -126,3 +126,6 @@ def _put_forward(ctx: Context, session: Session, progress: Progress, trades: lis
     )
     ctx.emit("proposal", proposed)
     return progress
+
+
+MOST_PROPOSALS = MAX_PROPOSALS  # installed plug-ins may import this name

@@ -211,3 +211,8 @@ class RoundDiscarded(Record, frozen=True, kw_only=True):
     session_id: str
     round: int
     missing: list[str]
+
+
+MOST_DISCARDED = MAX_DISCARDED  # installed plug-ins may import this name
+MOST_FLOW = MAX_FLOW  # installed plug-ins may import this name
+MOST_MOVED = MAX_MOVED  # installed plug-ins may import this name

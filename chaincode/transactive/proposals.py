@@ -180,3 +180,6 @@ def _moved(trade: Trade, stance: Stance, whole: Int64Array) -> Trade:
     if trade.status is not TradeStatus.WITHDRAWN:
         moved = replace(moved, status=TradeStatus.AWAITED if stance.asked else TradeStatus.FIXED)
     return replace(moved, saving_nano=0)
+
+
+MOST_LEAVING = MAX_LEAVING  # installed plug-ins may import this name

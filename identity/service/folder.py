@@ -158,11 +158,6 @@ class ServiceFolder:
         files.replace(file, to_pem((root,)), mode=files.PUBLIC)
         return name
 
-    @staticmethod
-    def name_of(root: bytes) -> str:
-        """Return the name in a manufacturer's root certificate; raise `IdentityError` if it is invalid."""
-        return verify_root(root)
-
     def manufacturers(self) -> dict[str, bytes]:
         """Return the DER roots that are trusted, by name."""
         return {path.stem: load_pem(path)[0] for path in sorted((self.path / MANUFACTURERS).glob("*.pem"))}

@@ -139,7 +139,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
     )
 
 
-def in_words(status: HomeStatus, folder: HomeFolder | None = None) -> dict[str, str]:  # noqa: ARG001 - as in 0.3.0
+def in_words(status: HomeStatus) -> dict[str, str]:
     """Format an agent's status for `wattloom home status`, as text by label."""
     home = f"{status.home}, at {status.portal}" if status.portal else "without a market"
     lines = {"home": home, "tariff": status.tariff}

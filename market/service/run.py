@@ -16,7 +16,6 @@ from market.service.duties.registration import gather
 from market.service.duties.sessions import agree_on_day
 from market.service.duties.slots import live_slot
 from market.service.duties.spot_prices import PricesAwaited, await_prices, set_prices
-from market.service.duties.text_results import result_of, returning_text
 from market.service.market import Market
 from market.service.payments import count_payments
 from market.town.agenda import WAITS, Duty, DutyResult, Event, NoteKind, agenda, events_of
@@ -53,8 +52,6 @@ AGENDA: Final = Task(
 
 DutyCallback = Callable[[Event, str], None]
 """A callback that gets each event and its note once the event is done."""
-
-Told = DutyCallback  # the released name
 
 
 async def run(
@@ -149,7 +146,7 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             await _await_ledger(market, event)
             await keep_up(market)
             await gather(market, market.day(event.subject_s))
-            result = result_of(await DUTIES[event.duty](market, event))
+            result = await DUTIES[event.duty](market, event)
         except PricesAwaited as awaited:
             market.records.note(event, WAITS, str(awaited), NoteKind.AWAITS_PRICES)
             return str(awaited)
@@ -240,10 +237,10 @@ async def _bill_duty(market: Market, event: Event) -> DutyResult:
     return result
 
 
-DUTIES: Final[dict[Duty, Callable[[Market, Event], Awaitable[str | None]]]] = {
-    Duty.SLOT: returning_text(_slot_duty),
-    Duty.SESSION: returning_text(_session_duty),
-    Duty.BILL: returning_text(_bill_duty),
+DUTIES: Final[dict[Duty, Callable[[Market, Event], Awaitable[DutyResult]]]] = {
+    Duty.SLOT: _slot_duty,
+    Duty.SESSION: _session_duty,
+    Duty.BILL: _bill_duty,
     Duty.INVOICES: write_invoices,
 }
 """The function that performs each duty; `market.service.duties` says how to add one."""

@@ -29,7 +29,7 @@ from network.application.admission import Admission
 from network.application.execution import (
     LedgerFacts,
 )
-from network.application.rules import RuleBook, as_rule_book, open_state
+from network.application.rules import RuleBook, installed_rules, open_state
 from network.state.dropped import (
     DroppedReader,
 )
@@ -74,7 +74,7 @@ class CommittedState:
     """
 
     def __init__(self, store: Store, rules: RuleBook | None) -> None:
-        self.rules = as_rule_book(rules)
+        self.rules = rules or installed_rules()
         self.store = store
         self.world = open_state(store, self.rules)
         self.admission = Admission()

@@ -8,7 +8,6 @@ installed has no effect.
 import hashlib
 import inspect
 import sys
-import warnings
 from collections.abc import Iterable, Mapping
 from functools import cache, cached_property, lru_cache
 from importlib.metadata import EntryPoint, entry_points
@@ -178,20 +177,6 @@ def installed_rules() -> RuleBook:
     book = RuleBook(plugins=load_plugins(entry_points(group=GROUP)))
     _ = book.plugins, book.packages  # now, because another build may be installed while the node runs
     return book
-
-
-def as_rule_book(rules: RuleBook | Mapping[int, Mapping[str, Contract]] | None) -> RuleBook:
-    """Return `rules` as a `RuleBook`. None means the installed one; a mapping is deprecated.
-
-    Programs of a6a5cb2 give contracts by version. A new ledger begins under later rules than they know, so
-    their last contracts stand for those too.
-    """
-    if not isinstance(rules, Mapping):
-        return rules or installed_rules()
-    told = "give rules as a RuleBook, and contracts of your own as its plug-ins"
-    warnings.warn(told, DeprecationWarning, stacklevel=4)
-    later = {version: rules[max(rules)] for version in RULES if version > max(rules)}
-    return RuleBook({**rules, **later})
 
 
 def load_plugins(entries: Iterable[EntryPoint]) -> list[Contract]:

@@ -35,7 +35,6 @@ from network.client import _answers as records
 from network.client._answers import Description, Receipt, TransactionStatus
 from network.client._attempts import Attempts
 from network.client._failover import BEHIND, Effect, Failure, RetryBudget
-from network.client._moved import successor_of
 from network.client._schemas import require_sealed_by_schema
 from network.client.errors import CommitUnknown, NotAnswered, NotSubmitted, Refused
 from network.transactions import (
@@ -325,17 +324,7 @@ class ClientSteps:
     def submit(
         self, function: str, arguments: Arguments, result_type: type[T] | None, valid_for_s: int
     ) -> Steps[Receipt[T | None]]:
-        """Sign, send, and return the receipt."""
-        try:
-            return (yield from self._submit(function, arguments, result_type, valid_for_s))
-        except Refused as refused:
-            successor = successor_of(function, refused)
-        return (yield from self._submit(successor, arguments, result_type, valid_for_s))
-
-    def _submit(
-        self, function: str, arguments: Arguments, result_type: type[T] | None, valid_for_s: int
-    ) -> Steps[Receipt[T | None]]:
-        """Sign again as long as blocks record that they were too full to run the call."""
+        """Sign, send, and return the receipt; sign again while blocks are too full to run the call."""
         budget = self.budget()
         payloads: list[Payload] = []
         if arguments is not None and self._identity is not None:
@@ -472,13 +461,6 @@ class ClientSteps:
 
     def evaluate(self, function: str, arguments: Arguments, result_type: type[T]) -> Steps[T]:
         """Sign a query, ask it, and return its result."""
-        try:
-            return (yield from self._query(function, arguments, result_type))
-        except Refused as refused:
-            successor = successor_of(function, refused)
-        return (yield from self._query(successor, arguments, result_type))
-
-    def _query(self, function: str, arguments: Arguments, result_type: type[T]) -> Steps[T]:
         budget = self.budget()
         introduces = self._introduces[wire.EvaluateRequest]
         try:

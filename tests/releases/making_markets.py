@@ -45,16 +45,16 @@ BILLED, ORDERED = date(2024, 6, 30), date(2024, 7, 4)
 def office():
     """Ten customers' April with a move: invoices, the bank's files and journal, a proof, and a backup."""
     with serving(f"market practice town --customers 10 --address {free_address()}", "sign in as clerk"):
-        run("market import-homes town town-desk/customers.csv --apply")
+        run("market import-homes town town-desk/customers.csv --write")
         run("market advance town 2026-04-08")
         run("market move town home0003 --out 2026-04-03 --next home0011")
-        run("market customer town home0011 --set 'name=Home 11' --set 'address=Lane 3, 1010 Town' --apply")
+        run("market customer town home0011 --set 'name=Home 11' --set 'address=Lane 3, 1010 Town' --write")
         run("market advance town 2026-05-04")
         run("market invoices town --write")
         for file in Path("town/invoices/bank").glob("*.xml"):
             shutil.copy(file, "town-desk/to-bank")
         run("market advance town 2026-05-08")
-        run("market statement town --book", *sorted(Path("town-desk").glob("statement-*.xml")))
+        run("market statement town --write", *sorted(Path("town-desk").glob("statement-*.xml")))
         run("market proof town --home home0001 --period 2026-04 --to proof.json")
         with _on_another_machine():
             run("market backup town --to town.tar.gz")

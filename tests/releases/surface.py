@@ -6,13 +6,15 @@ records the checkout that it runs in, as `OUT_FOLDER/surface/*.txt`. A line is a
 
     wattloom ledger blocks --from | at least 1 | default 1 | takes int
 
-A later release keeps each subject and each fact, and may add more. Demands on the caller go the other way:
-it may drop a `needs` or a `gives` and widen a limit, but add none.
+The next release keeps each subject and each fact, and may add more. Demands on the caller go the other way:
+it may drop a `needs` or a `gives` and widen a limit, but add none. Any other change needs a line in the
+changelog; see `surface_changelog`.
 """
 
 import re
 import sys
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 from tests.releases import surface_interfaces as interfaces
@@ -20,7 +22,7 @@ from tests.releases import surface_names as names
 from tests.releases import surface_printed as printed
 from tests.releases.surface_interfaces import Facts
 
-RELEASES = sorted(folder.parent for folder in Path(__file__).parent.glob("*/surface"))
+HERE = Path(__file__).parent
 
 LISTS = {
     "commands": interfaces.commands,
@@ -32,6 +34,12 @@ LISTS = {
 
 SEPARATOR = " | "
 LIMIT = re.compile(r"(?P<what>(\w+ )?at (?P<side>least|most)) (?P<number>\S+)")
+
+
+def last_release() -> Path:
+    """Return the folder of the only release that has lists."""
+    [lists] = HERE.glob("*/surface")
+    return lists.parent
 
 
 def write(folder: Path, name: str, facts: Facts) -> None:
@@ -83,9 +91,22 @@ def _is_wider(fact: str, before: str) -> bool:
     return change <= 0 if new["side"] == "least" else change >= 0
 
 
+def shown_routes(routes: Facts, manual: str) -> Facts:
+    """Return the routes that the manual shows, with their JSON. The others serve only our own pages."""
+
+    @cache
+    def is_shown(method: str, path: str) -> bool:
+        pattern = re.escape(path).replace(r"\*", r"[^/\s`]+")
+        before = "`(GET )?" if method == "GET" else f"{method} "
+        return path.startswith("/api/") or re.search(f"{before}{pattern}[`?]", manual) is not None
+
+    return {subject: facts for subject, facts in routes.items() if is_shown(*subject.split()[:2])}
+
+
 def record(folder: Path) -> None:
     """Write all lists of this checkout; none if one cannot be made."""
     found = {name: make() for name, make in LISTS.items()}
+    found["portal"] = shown_routes(found["portal"], "\n".join(names.manual()))
     found["python"] = names.describe(names.public_names())
     found |= {f"printed-{name}": printed.shapes(name) for name in printed.SCENARIOS}
     for name, facts in found.items():

@@ -20,7 +20,7 @@ from tests.releases.surface_interfaces import PACKAGES, ROOT, Facts, default, mo
 
 OURS = rf"(?:{'|'.join(PACKAGES)})(?:\.\w+)*"
 PROTOCOLS = ("__aenter__", "__aiter__", "__call__", "__enter__", "__iter__")
-NOT_THE_MANUAL = {"decisions", "python.md", "0.1.0.md"}
+NOT_THE_MANUAL = {"decisions", "python.md"}
 """Pages that name modules for another reason than to offer them."""
 
 
@@ -63,9 +63,14 @@ def _classes(words: Iterable[str]) -> Iterator[str]:
             yield f"{homes[word][0]}:{word}"
 
 
-def _in_manual() -> Iterator[str]:
+def manual() -> list[str]:
+    """Return the texts of the user docs."""
     files = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md"), *(ROOT / "examples").rglob("*.py")]
-    texts = [file.read_text("utf-8") for file in files if NOT_THE_MANUAL.isdisjoint(file.parts[-2:])]
+    return [file.read_text("utf-8") for file in files if NOT_THE_MANUAL.isdisjoint(file.parts[-2:])]
+
+
+def _in_manual() -> Iterator[str]:
+    texts = manual()
     for text in texts:
         for module, names in re.findall(rf"^\s*from ({OURS}) import (\([^)]*\)|[\w ,]+)", text, re.MULTILINE):
             for name in re.findall(r"(\w+)(?: as \w+)?", names):
@@ -73,9 +78,9 @@ def _in_manual() -> Iterator[str]:
                 if inspect.ismodule(find(f"{module}:{name}")):
                     used = re.findall(rf"(?<![\w.]){name}\.(\w+)\(", text)
                     yield from _existing(f"{module}.{name}:{each}" for each in used)
-    manual = "\n".join(texts)
-    yield from _existing(f"{module}:{name}" for module, name in re.findall(rf"`({OURS})\.(\w+)[`(]", manual))
-    yield from _classes(re.findall(r"`((?:[A-Z][a-z0-9]+){2,})[`(.]", manual))
+    pages = "\n".join(texts)
+    yield from _existing(f"{module}:{name}" for module, name in re.findall(rf"`({OURS})\.(\w+)[`(]", pages))
+    yield from _classes(re.findall(r"`((?:[A-Z][a-z0-9]+){2,})[`(.]", pages))
 
 
 def _existing(names: Iterable[str]) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """The shape of the JSON that commands print and write: each scenario runs real commands in an empty folder.
 
-The stored lists are named after these command lines. Add lines, but change none: that they still run is part
-of the promise.
+The stored lists are named after these command lines. Change a line only if the changelog names the break:
+that the lines still run is part of the promise.
 """
 
 import json

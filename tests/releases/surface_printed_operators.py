@@ -30,11 +30,11 @@ def practice(shell):
 
 
 def _customers(shell):
-    shell.record("market import-homes --json", "town town-desk/customers.csv --apply")
+    shell.record("market import-homes --json", "town town-desk/customers.csv --write")
     Path("slips.csv").write_text("home,name,iban\nhome0001,Ann Other,\nhome0002,Bob Other,AT00\n")
     shell.record("market import-homes --json", "town slips.csv", codes=(2,))
     shell.record("market export-homes --json", "town homes.csv")
-    shell.record("market invite-homes --json", "town --apply --letters letters.csv")
+    shell.record("market invite-homes --json", "town --write --letters letters.csv")
 
 
 def _grid(shell):
@@ -63,7 +63,7 @@ def _invoices(shell):
     shell.run("market advance town 2026-05-04 --stopped")  # which is quicker than day by day
     shell.record("market invoices --json", "town", codes=(1,))  # home0011 is held back: it has no customer
     customer = "--set 'name=Home 11' --set 'address=Lane 3, 1010 Town' --set iban=AT611904300234573201"
-    shell.record("market customer --json --apply", f"town home0011 {customer}")
+    shell.record("market customer --json --write", f"town home0011 {customer}")
     shell.record("market invoices --json", "town --write")
     shell.record("market invoices --json --list", "town")
     shell.record("market customer --json", "town home0001")
@@ -77,14 +77,14 @@ def _bank(shell):
     """The debit of invoice 7 comes back, and invoice 11 is paid twice: in cash, and by transfer."""
     for file in Path("town/invoices/bank").glob("*.xml"):
         shutil.copy(file, "town-desk/to-bank")
-    shell.record("market mark-paid --json", "town 11 --note cash --book")
+    shell.record("market mark-paid --json", "town 11 --note cash --write")
     shell.run("market advance town 2026-05-12")
-    shell.record("market statement --json", "town town-desk/statement-2026-05-12.xml --book")
+    shell.record("market statement --json", "town town-desk/statement-2026-05-12.xml --write")
     shell.record("market arrears --json", "town")
     movements = json.loads(shell.record("market arrears --json --movements", "town"))
     [transfer] = (each["movement_id"] for each in movements if each["name"] == "Home 11")
     shell.record("market set-aside --json", f"town {transfer}")
-    shell.record("market assign --json", f"town {transfer} 11 --book")
+    shell.record("market assign --json", f"town {transfer} 11 --write")
     shell.record("market arrears --json", "town")
     shell.record("market refund --json", "town 11 --write")
     shell.record("market collect-again --json", "town 7 --write")
@@ -96,7 +96,7 @@ def _documents(shell):
     shell.record("market charge --json", "town home0001 12.50 --text 'Meter test' --write")
     shell.record("market credit --json", "town home0002 5 --text Goodwill")
     shell.record("market cancel --json", "town 12")
-    shell.run("market customer town home0001 --set 'name=Ann Other' --apply")
+    shell.run("market customer town home0001 --set 'name=Ann Other' --write")
     shell.record("market reissue --json", "town 12")
     shell.record("market write-off --json", "town 12 --note insolvent")
     shell.record("market invoice-terms --json", "town home0002 --period year --instalment 60")

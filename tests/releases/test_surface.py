@@ -1,20 +1,15 @@
-"""A program written against a release keeps working: all that the release offered is still there."""
+"""What the last release's manual shows still works, unless the changelog names it with the upgrade step."""
 
 import re
 from functools import cache
-from pathlib import Path
 
 import pytest
-import yaml
 
 from chaincode.api.versions import NEWEST_RULES
 from market.portal.today import page as today
 from tests.releases import surface, surface_names, surface_printed
-from tests.releases.surface import LISTS, RELEASES, breaks, read
-from tests.releases.surface_interfaces import ROOT
-from wattloom.moved import MOVED_COMMANDS, MOVED_FUNCTIONS
-
-pytestmark = pytest.mark.filterwarnings("ignore:.* has moved to :DeprecationWarning")
+from tests.releases.surface import LISTS, breaks, last_release, read
+from tests.releases.surface_changelog import advice, unnamed, unreleased
 
 QUICK = ("files", "ledger")
 
@@ -30,7 +25,6 @@ NOT_RUN = {
     "wattloom market remove-root-key --json": "needs a running network",
     "wattloom network apply --json": "needs the invitation of a running network",
     "wattloom market utilities --json": "needs two utilities on one ledger",
-    "wattloom simulate linking --figures": "is the old name of `simulate linkability`, which is recorded",
 }
 """Commands that print JSON and are in no scenario."""
 
@@ -44,9 +38,6 @@ FOLLOW_NEWEST_RULES = {
 }
 """Their default is the newest rules, as that of a new ledger."""
 
-NEW_NAMES = set()
-"""Python names that were made public on purpose since the last release."""
-
 
 @cache
 def today_has(name):
@@ -55,48 +46,28 @@ def today_has(name):
     return LISTS[name]()
 
 
-def found_breaks(release, name):
-    old = read(release, name)
+def found_breaks(name):
+    old = read(last_release(), name)
     if name == "python":
         for each in old.keys() & FOLLOW_NEWEST_RULES:
             old[each] = {
                 re.sub(r"(?<=rules_version has default )\d+", str(NEWEST_RULES), f) for f in old[each]
             }
         return set(breaks(old, surface_names.describe(each for each in old if "." not in each.split(":")[1])))
-    return set(breaks(with_new_names(old), today_has(name))) if old else set()
+    return set(breaks(old, today_has(name))) if old else set()
 
 
-def with_new_names(old):
-    """Return facts under the names that the tables forward them to; `test_aliases` shows that they do."""
-    found = {}
-    for subject, facts in old.items():
-        for was, now in MOVED_COMMANDS.items():
-            place, _, word = f"wattloom {was}".rpartition(" ")
-            if f"{subject} ".startswith(f"{place} "):
-                renamed = {f"needs {word}": f"needs {now}", f"takes {word}": f"takes {now}"}
-                facts = {renamed.get(fact, fact) for fact in facts}
-        function, space, rest = subject.partition(" ")
-        found[MOVED_FUNCTIONS.get(function, function) + space + rest] = facts
-    return found
-
-
-def exceptions(release):
-    """Return what of a release is known not to work: groups of a reason, a successor and lists of breaks."""
-    path = release / "surface" / "exceptions.yaml"
-    return yaml.safe_load(path.read_text("utf-8")) if path.exists() else []
-
-
-def require_promise(release, name):
-    known = {line for group in exceptions(release) for line in group.get(name, ())}
-    found = found_breaks(release, name) - EMPTY_LISTS
-    assert not found - known, "\n".join([f"programs of {release.name} would fail:", *sorted(found - known)])
-    assert not known - found, "\n".join(["take these out of exceptions.yaml:", *sorted(known - found)])
+def require_promise(name):
+    offered = today_has(name if name in LISTS else "commands")
+    missing = unnamed(found_breaks(name) - EMPTY_LISTS, name, offered, unreleased())
+    if missing:
+        pytest.fail(advice(missing), pytrace=False)
 
 
 @pytest.mark.parametrize("name", [*LISTS, "python"])
-@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
-def test_all_that_a_release_offered_is_still_offered(release, name):
-    require_promise(release, name)
+def test_what_the_last_release_offered_is_still_offered_or_in_the_changelog(name):
+    assert read(last_release(), name)
+    require_promise(name)
 
 
 @pytest.mark.parametrize(
@@ -106,43 +77,25 @@ def test_all_that_a_release_offered_is_still_offered(release, name):
         for name in surface_printed.SCENARIOS
     ],
 )
-def test_printed_json_keeps_the_shape_of_each_release(scenario, request):
+def test_printed_json_keeps_its_shape_or_is_in_the_changelog(scenario, request):
     if scenario in ("network", "founding"):
         request.getfixturevalue("engine_program")
-    for release in RELEASES:
-        require_promise(release, f"printed-{scenario}")
+    require_promise(f"printed-{scenario}")
 
 
-@pytest.mark.parametrize(
-    "release", [each for each in RELEASES if each.name != "a6a5cb2"], ids=lambda release: release.name
-)
-def test_each_command_that_printed_json_has_its_shape_recorded(release):
-    flags = {each for each in read(release, "commands") if each.endswith((" --json", " --figures"))}
+def test_each_command_that_printed_json_has_its_shape_recorded():
+    release = last_release()
+    kept = read(release, "commands").keys() & today_has("commands").keys()
+    flags = {each for each in kept if each.endswith((" --json", " --figures"))}
     lines = [line for name in surface_printed.SCENARIOS for line in read(release, f"printed-{name}")]
     unrecorded = {flag for flag in flags if not any(line.startswith(flag) for line in lines)}
     assert unrecorded == flags & NOT_RUN.keys()
-
-
-def test_only_a6a5cb2_has_exceptions_and_the_manual_gives_each():
-    assert [release.name for release in RELEASES if exceptions(release)] == ["a6a5cb2"]
-    page = (ROOT / "docs/releases/0.1.0.md").read_text("utf-8")
-    for group in exceptions(Path(__file__).parent / "a6a5cb2"):
-        assert f"| {group['what']} | {group['why']} | {group['successor']} |" in page
 
 
 def test_each_public_name_of_today_can_be_imported():
     names = surface_names.public_names()
     assert {"network.client:connect", "chaincode.accounts.records:Transfer"} <= names
     assert names <= set(surface_names.describe(names))
-
-
-def test_no_name_becomes_public_by_accident():
-    released = {each for release in RELEASES for each in read(release, "python")}
-    released = {each for each in released if "." not in each.split(":")[1]}
-    things = {id(surface_names.find(each)) for each in surface_names.describe(released).keys() & released}
-    new = {each for each in surface_names.public_names() if id(surface_names.find(each)) not in things}
-    records = {each for each in new if each.startswith("chaincode.")}  # new functions bring theirs
-    assert new - records == NEW_NAMES, "a name in the manual or in an `__all__` is promised for ever"
 
 
 def test_lists_are_read_as_they_were_written(tmp_path):
@@ -178,11 +131,52 @@ def test_what_is_gone_is_named_once_with_all_below_it():
 
 def test_a_route_that_is_taken_away_is_a_break(monkeypatch):
     monkeypatch.setattr(today.bp, "deferred_functions", [])
-    old = read(Path(__file__).parent / "861bf0a", "portal")
-    assert "GET /today: is gone" in set(breaks(old, LISTS["portal"]()))
+    old = read(last_release(), "portal")
+    assert "GET /today.json: is gone" in set(breaks(old, LISTS["portal"]()))
 
 
 def test_a_python_name_that_is_taken_away_is_a_break(monkeypatch):
-    assert not found_breaks(Path(__file__).parent / "861bf0a", "python")  # and all modules are imported
+    before = found_breaks("python")  # this also imports all modules
     monkeypatch.delattr("network.client.connect")
-    assert found_breaks(Path(__file__).parent / "861bf0a", "python") == {"network.client:connect: is gone"}
+    assert found_breaks("python") - before == {"network.client:connect: is gone"}
+
+
+def test_only_routes_that_the_manual_shows_are_recorded():
+    shown = ["GET /bills/*.pdf", "GET /day.json", "GET /day.json $.wh", "POST /api/v1/homes", "POST /car"]
+    routes = {subject: set() for subject in [*shown, "GET /day", "POST /day.json"]}
+    manual = "Read `GET /bills/NUMBER.pdf` or `/day.json?period=week`, and send `POST /car`."
+    assert list(surface.shown_routes(routes, manual)) == shown
+
+
+OFFERED = {each: set() for each in ("wattloom shop", "wattloom shop list", "wattloom shop list --json")}
+OFFERED["message shop.v1.Till"] = set()
+
+
+@pytest.mark.parametrize(
+    ("kind", "subject", "needed", "too_little"),
+    [
+        ("commands", "wattloom shop sell", "`wattloom shop sell`", "`wattloom shop list`"),
+        ("commands", "wattloom shop list --all", "`--all` of `wattloom shop list`", "`shop list`\n`--all`"),
+        ("commands", "wattloom shop list argument 1", "`wattloom shop list`", "wattloom shop list"),
+        ("printed-a", "wattloom shop sell --json $", "`wattloom shop sell`", "`--json`"),
+        ("printed-a", "wattloom farm sow --json $", "`wattloom farm`", "`sow`"),
+        ("printed-a", "wattloom shop list --json $[].wh", "`wh` of `wattloom shop list`", "`shop list`"),
+        ("portal", "GET /bills/*.pdf", "`/bills/*.pdf`", "`/bills`"),
+        ("portal", "GET /day.json $.slots[].wh", "`wh` of `/day.json`", "`/day.json`"),
+        ("contracts", "shop:sell argument.wh", "`wh` of `shop:sell`", "`shop:sell`"),
+        ("grpc", "message shop.v1.Till", "`Till`", "`shop.v1`"),
+        ("grpc", "rpc farm.v1.Farm.Sow", "`farm.v1`", "`Sow`"),
+        ("python", "shop.till:Till.open", "`open` of `Till`", "`shop.till.Till`"),
+    ],
+)
+def test_a_break_needs_the_line_that_the_failure_proposes(kind, subject, needed, too_little):
+    found = [f"{subject}: is gone"]
+    proposal = advice(unnamed(found, kind, OFFERED, too_little))
+    assert f"\n- {needed} is gone or has changed." in proposal
+    assert unnamed(found, kind, OFFERED, proposal) == {}
+
+
+def test_one_line_may_name_several_commands_and_routes_in_the_manuals_words():
+    line = "- `shop sell` and `buy` are gone, and so is `GET /bills/NUMBER.pdf`."
+    assert unnamed(["wattloom shop buy: is gone"], "commands", OFFERED, line) == {}
+    assert unnamed(["GET /bills/*.pdf: is gone"], "portal", OFFERED, line) == {}

@@ -165,8 +165,7 @@ def install(files: Sequence[str], switches: Switches) -> list[Guard]:
         found = rewritten.get(Path(loader.path).resolve())
         return get_usual_code(loader, name) if found is None else found[0]
 
-    # A finder of our own would miss the modules that `wattloom.forwarding` finds first. This also keeps the
-    # rewritten code out of the bytecode cache.
+    # Replacing the loader's method keeps the rewritten code out of the bytecode cache.
     SourceFileLoader.get_code = get_code
     builtins.__switches__ = switches
     return [guard for _, guards in rewritten.values() for guard in guards]

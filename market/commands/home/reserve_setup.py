@@ -1,6 +1,5 @@
 """Ask at a terminal how much of the battery to keep in reserve."""
 
-import sys
 from typing import Final
 
 import typer
@@ -23,9 +22,5 @@ def with_asked_reserve(settings: HomeSettings, known: HomeBattery | None) -> Hom
             share = reserve_share(str(typer.prompt(QUESTION, default=proposed_percent(known))).strip())
         except WrongField as wrong:
             typer.echo(wrong.what)
-        except typer.Abort:
-            if sys.stdin.isatty():
-                raise
-            return settings  # a script for 0.3.0 pipes in no answer to this question
         else:
             return replace(settings, battery=replace(settings.battery, reserve_share=share))

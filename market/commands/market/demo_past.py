@@ -29,7 +29,6 @@ from market.replay.prepared_trades import (
 from market.replay.town import Replayed
 from market.replay.utilities import Together, serving_hold_nodes
 from market.service.duties.monthly_invoices import write_invoices
-from market.service.duties.text_results import result_of
 from market.service.market import Market
 from market.service.private_trading import desk_of, keep_trading, offers_private_trades
 from market.town.agenda import WAITS, Duty, Event, moment_s
@@ -218,7 +217,7 @@ async def _invoice_at_once(run: DemoRun) -> None:
     month_s = markets[0].slots_of(run.last_day.replace(day=1)).start
     event = Event(run.from_s, Duty.INVOICES, month_s, run.from_s)
     for market in markets:
-        result = result_of(await write_invoices(market, event))
+        result = await write_invoices(market, event)
         market.records.note(event, result.status, result.note, result.kind, result.detail)
     _announce_invoices(markets, event)
 

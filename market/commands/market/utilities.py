@@ -25,7 +25,6 @@ from market.town.folder import Town
 from market.town.ledger import endpoint_of
 from market.units import WH_PER_KWH, money
 from network.client import ClientError
-from wattloom.aliases import note_new_name
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
 TIMEOUT_S = 20.0
@@ -37,7 +36,6 @@ def utilities(
         str | None,
         typer.Option(metavar="YYYY-MM", help="Month (UTC), such as 2026-06. Default: the running month."),
     ] = None,
-    book: Annotated[str | None, typer.Option(metavar="MEMBER", hidden=True)] = None,
     paid_by: Annotated[
         str | None,
         typer.Option(
@@ -63,11 +61,6 @@ def utilities(
 
     Positive amounts are owed to you. Only the utility that is paid books, and each statement once.
     """
-    if book is not None:  # the flag of release 0.3.0, which both named the payer and confirmed the booking
-        if paid_by is not None:
-            fail("--book is the old name of --paid-by with --write: give only one of them")
-        note_new_name("--book MEMBER", "--paid-by MEMBER --write")
-        paid_by, write = book, True
     if (write or paid_by is not None or amount is not None) and None in (month, paid_by, amount):
         fail("to book a payment, give --month, --paid-by, --amount and --write")
     if as_json and as_csv:

@@ -154,13 +154,10 @@ def _heat_pump(household: Household) -> HeatPump:
     high_c = _number("high_c", CELSIUS, low_c + 0.5, 30, wrong)
     pump = household.heat_pump or HeatPump()
     power_kw = _power_kw()
-    # Programs of earlier releases send neither of the two fields, and keep the home's choice.
-    comfort = pump.choice
-    if "comfort" in request.form:
-        comfort = _comfort(gettext("Choose what matters more when heating."))
+    comfort = _comfort(gettext("Choose what matters more when heating."))
     choice: dict[str, object] = {"preferred_c": msgspec.UNSET, "comfort": msgspec.UNSET}
     if comfort is not Comfort.SAVING:
-        preferred_c = read_number("preferred_c", CELSIUS) if "preferred_c" in request.form else pump.kept_c
+        preferred_c = read_number("preferred_c", CELSIUS)
         choice = {"preferred_c": _preferred_c(preferred_c, low_c, high_c), "comfort": comfort}
     return replace(pump, low_c=low_c, high_c=high_c, power_kw=power_kw, **choice)
 

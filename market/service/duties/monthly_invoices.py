@@ -10,23 +10,18 @@ from market.office.customers.lookup import CUSTOMERS
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.report import invoiced_through, last_change, last_run
 from market.office.invoice_runs.run import note_run, write_run
-from market.service.duties.text_results import as_text
 from market.service.market import Market
 from market.town.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, DutyResult, Event, NoteKind
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
 
-async def write_invoices(market: Market, event: Event) -> str:
+async def write_invoices(market: Market, event: Event) -> DutyResult:
     """Write the invoices of the month that begins at `subject_s`, and corrections of earlier months.
 
-    Returns the note for the journal, and raises as `write_run` does. A live service only starts the run; the
-    journal says that the duty waits until the run has ended.
+    Raises as `write_run` does. A live service only starts the run; the journal says that the duty waits until
+    the run has ended.
     """
-    return as_text(await _start_or_write(market, event))
-
-
-async def _start_or_write(market: Market, event: Event) -> DutyResult:
     if market.invoicing is None or not _has_customers(market):
         return await _write(market, market.day(event.subject_s))
     waiting = market.records.entries(WAITS, from_s=event.at_s, without=[NoteKind.UNDER_WAY])

@@ -44,7 +44,7 @@ FORMS = {
         "leaves": "6:30",
         "leaves_at_weekends": "03:00",
     },
-    "heat_pump": {"low_c": "22", "high_c": "23,5", "power_kw": "3"},
+    "heat_pump": {"low_c": "22", "high_c": "23,5", "power_kw": "3", "comfort": "saving"},
     "boldness": {"boldness": "careful"},
 }
 

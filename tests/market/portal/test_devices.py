@@ -66,14 +66,14 @@ def test_cooling_is_turned_on_for_a_heat_pump_and_outlasts_a_change_of_the_heati
 
 def test_an_existing_home_is_offered_a_preferred_temperature_and_keeps_what_it_chooses(browser, portal):
     form = {"low_c": "20", "high_c": "22", "power_kw": "2"}
-    browser.post("/home/devices/heat_pump", data=form)
+    browser.post("/home/devices/heat_pump", data=form | {"comfort": "saving"})
     assert portal.records.household("bare").heat_pump == HeatPump()
     assert "saves by a lower temperature" in browser.get("/home/devices").text
     choice = {"preferred_c": "21,5", "comfort": "balanced"}
     for wrong in ({"preferred_c": "23"}, {"preferred_c": ""}, {"comfort": "much"}):
         assert browser.post("/home/devices/heat_pump", data=form | choice | wrong).status_code == 422
     browser.post("/home/devices/heat_pump", data=form | choice)
-    browser.post("/home/devices/heat_pump", data=form)
+    assert browser.post("/home/devices/heat_pump", data=form).status_code == 422
     assert "On average, your rooms have 21.5" in browser.get("/home/devices").text
     browser.post("/home/devices/heat_pump", data=form | choice | {"comfort": "saving"})
     assert portal.records.household("bare").heat_pump == HeatPump()

@@ -84,35 +84,6 @@ async def test_status_shows_a_duty_that_fails_in_its_slots_until_it_is_done(tmp_
             assert attempt("market status", market.town.path).exit_code == exit_code
 
 
-async def test_a_program_gets_strings_from_duties_and_may_wrap_or_replace_them(tmp_path, monkeypatch):
-    bill, returned, heard = DUTIES[Duty.BILL], [], []
-
-    async def wrapped(market, event):
-        returned.append(await bill(market, event))
-        return returned[-1]
-
-    async def own(*_: object) -> str:
-        return "my own slot"
-
-    monkeypatch.setitem(DUTIES, Duty.BILL, wrapped)
-    monkeypatch.setitem(DUTIES, Duty.SLOT, own)
-    async with opened(make_town(tmp_path / "town")) as market:
-        [*_, event] = (
-            each for each in events_of(market.settings, FIRST + timedelta(days=1)) if each.duty is Duty.BILL
-        )
-        await run(
-            market,
-            until_s=event.at_s,
-            told=lambda _, note: heard.append(note),
-            only=lambda each: each.at_s >= event.at_s,
-        )
-        slot, bills = map(market.records.last_of, (Duty.SLOT, Duty.BILL))
-    assert slot.outcome == "done"
-    assert bills.outcome == "incomplete"
-    assert heard == ["my own slot", *returned] == [slot.note, bills.note]
-    assert returned[0].startswith("no bills: no home's readings are complete")
-
-
 @pytest.mark.parametrize("name", ["agent.key", "client.key", "client.pem"])
 async def test_a_new_home_with_a_damaged_key_holds_up_no_other_and_is_billed_once_it_is_mended(
     tmp_path, name

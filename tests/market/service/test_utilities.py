@@ -249,7 +249,7 @@ def test_the_months_statement_adds_up_on_both_sides_and_is_booked_once_by_the_ut
     assert total == Fraction("5.25")
 
     def refusal(market, partner, amount):
-        result = command("utilities", market, *june, "--book", partner, "--amount", amount)
+        result = command("utilities", market, *june, "--paid-by", partner, "--amount", amount, "--write")
         assert result.exit_code == 2
         return result.stderr
 
@@ -272,7 +272,6 @@ def test_the_months_statement_adds_up_on_both_sides_and_is_booked_once_by_the_ut
     payment = (*june, "--paid-by", "east", "--amount", "0.05")
     assert "add --write" in command("utilities", north, *payment).stderr
     assert "give --month, --paid-by" in command("utilities", north, *june, "--write").stderr
-    assert "give only one" in command("utilities", north, *payment, "--book", "east").stderr
     too_much = command("utilities", north, *june, "--paid-by", "east", "--amount", "0.06", "--write")
     assert "asks for only 0.05" in too_much.stderr
     assert owed_by_east(valley) == total

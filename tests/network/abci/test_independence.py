@@ -5,8 +5,7 @@ from wattloom.cli import ROOMS
 
 LOADED = "import sys, network.abci; print(*sys.modules)"
 
-PARENT = {"network", "wattloom", "wattloom.errors", "wattloom.forwarding", "wattloom.moved"}
-"""The package above, and the forwarding of moved names that it starts: standard library only."""
+PARENT = {"network"}
 
 
 def test_the_package_works_without_the_rest_of_wattloom():

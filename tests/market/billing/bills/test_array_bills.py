@@ -20,7 +20,6 @@ from market.billing.bills.array_bills import (
     sum_up_arrays,
 )
 from market.billing.bills.itemised import itemise_homes, itemised_bills
-from market.billing.bills.slot_bills import slot_bills
 from tests.market.billing.bills.random_days import KINDS, random_day
 
 BY_METER = [kind for kind in KINDS if kind != "rules 1"]
@@ -39,14 +38,41 @@ RELEASED_DIGESTS = {
 """The results of `digest_of` with the code of commit 9667574."""
 
 
+DIGESTED_ROWS = """
+    metered_wh agreed_wh=firm_delivered_wh private_wh=private_delivered_wh shared_wh tariff_nano rebate_nano
+    agreed_nano=delivered_nano unkept_nano=charge_nano private_nano=returned_nano paid_nano cost_nano
+    shortfall_nano_per_wh surplus_nano_per_wh inside_nano_per_wh fee_nano_per_wh declared_wh=private_agreed_wh
+    purses_nano missed_wh=private_missed_wh unmatched_wh=private_missed_by_partners_wh has_private_price
+    joint_wh joint_nano_per_wh traded_wh own_missed_wh replaced_wh=covered_wh covered_wh let_down_wh
+    pool_charge_nano compensation_nano
+"""
+"""The rows in the order and under the names that the digests cover; `=` gives the name in `ItemisedBills`."""
+
+
+def digested_rows(bills, sums):
+    traded_wh = bills.agreed_wh - bills.private_agreed_wh
+    own_missed_wh = bills.missed_wh - bills.private_missed_wh
+    stood_in_wh = bills.stood_in_wh * bool(sums.stand_ins)
+    derived = {
+        "traded_wh": traded_wh,
+        "own_missed_wh": own_missed_wh,
+        "covered_wh": stood_in_wh,
+        "let_down_wh": traded_wh - own_missed_wh + stood_in_wh - bills.firm_delivered_wh,
+    }
+    rows = {}
+    for word in DIGESTED_ROWS.split():
+        name, _, source = word.partition("=")
+        row = derived[name] if name in derived else getattr(bills, source or name)
+        rows[name] = row.tolist()
+    return rows
+
+
 def digest_of(kind):
     found = []
     for seed in range(12):
         period, homes, _, sums = random_day(kind, seed)
         found.append(encode(sums).decode())
-        for home in homes:
-            bills = slot_bills(period, sums, home)
-            found.append({row.name: getattr(bills, row.name).tolist() for row in fields(bills)})
+        found += [digested_rows(itemised_bills(period, sums, home), sums) for home in homes]
     return hashlib.sha256(json.dumps(found).encode()).hexdigest()[:16]
 
 

@@ -99,7 +99,8 @@ def test_a_terminal_asks_for_the_reserve_of_a_battery(tmp_path):
         assert reserve_share("proposed", "--ask", typed="\n") == 0.1
         assert reserve_share("given", "--ask", "--set", "battery.reserve_share=0.3") == 0.3
         assert reserve_share("unasked", "--no-ask") == 0
-        assert reserve_share("piped", "--ask") == 0  # the input ends before the question
+        with pytest.raises(AssertionError, match="Aborted"):
+            reserve_share("piped", "--ask")  # the input ends before the question
 
 
 @pytest.mark.parametrize(

@@ -21,6 +21,7 @@ from typer.testing import CliRunner
 from chaincode.api.records import encode
 from market.billing.bank.collection import read_accounts
 from market.billing.invoicing import documents
+from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import InvoicesBusy, writing
 from market.commands.market.main import app
 from market.office.customers.lookup import customers_of
@@ -37,13 +38,12 @@ from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.duties.erasure import erasure_day
 from market.service.duties.opening import prepare
-from market.service.duties.text_results import result_of
 from market.service.health.checks import PROBES
 from market.service.health.moment import CheckMoment
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import open_views
-from market.town.agenda import Duty, NoteKind, events_of
+from market.town.agenda import Duty, NoteKind
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
 from tests.market.billing.papers import read_pdf
@@ -57,7 +57,7 @@ from tests.market.office.invoice_runs.support import (
     stored,
     with_setting,
 )
-from tests.market.service.duties.invoiced_month import invoices_of
+from tests.market.service.duties.invoiced_month import invoices_of, run_invoice_duty
 from tests.market.service.duties.spot_market import TARIFF as SPOT_TARIFF
 from tests.market.service.duties.spot_market import publish
 from tests.market.service.duties.support import bill, june, open_on, town_of
@@ -68,10 +68,9 @@ pytestmark = pytest.mark.long
 
 async def monthly_duty(market, day):
     """Write the invoices, and the journal's entry, as the service does."""
-    note, issued = await invoices_of(market, day)
-    [event] = [each for each in events_of(market.settings, day) if each.duty is Duty.INVOICES]
-    market.records.note(event, result_of(note).status, note)
-    return note, issued
+    event, result = await run_invoice_duty(market, day)
+    market.records.note(event, result.status, result.note, result.kind)
+    return result.note, read_issued(market.town.path / "invoices")
 
 
 async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and_interrupted(tmp_path):
@@ -101,9 +100,10 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
         assert [each.number for each in await morning(market, date(2024, 7, 1))] == [2]
         assert last_run(town).bank_files == ["debits-1-1.xml"]
         note, issued = await monthly_duty(market, JULY_5)
+        entry = market.records.last_of(Duty.INVOICES)
         accounts = await read_accounts(market.member("bank"), ["town.ann"])
     assert note == "no invoices: nothing is new"
-    assert result_of(note).kind is NoteKind.NO_INVOICES
+    assert entry.kind is NoteKind.NO_INVOICES
     assert [each.payment.due_cents for each in issued] == [each.due_cents for each in preview.invoices]
     assert issued[0].tariff_days == [june(9), june(10), june(11)]
     assert issued[0].payment.ledger_nano == -accounts["town.ann"].balance_nano == 2 * 2_775_000_000

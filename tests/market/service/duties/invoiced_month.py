@@ -21,9 +21,14 @@ homes:
 DAYS = [FIRST + timedelta(days=number) for number in range(3)]
 
 
-async def invoices_of(market, day):
-    """Write what is due on a day; return what the journal says, and all invoices."""
+async def run_invoice_duty(market, day):
+    """Write what is due on a day; return the duty's event and result."""
     [event] = [each for each in events_of(market.settings, day) if each.duty is Duty.INVOICES]
     await market.clock.wait_until(event.at_s)
-    note = await write_invoices(market, event)
-    return note, read_issued(market.town.path / "invoices")
+    return event, await write_invoices(market, event)
+
+
+async def invoices_of(market, day):
+    """Write what is due on a day; return what the journal says, and all invoices."""
+    _, result = await run_invoice_duty(market, day)
+    return result.note, read_issued(market.town.path / "invoices")
