@@ -49,7 +49,7 @@ def unnamed(breaks: Iterable[str], kind: str, today: Facts, changelog: str) -> d
 def advice(missing: dict[Name, list[str]]) -> str:
     """Say which lines the changelog needs."""
     lines = [
-        "Programs that follow the last release's manual would fail. Undo the change, unless users gain by it.",
+        "Programs that follow the last release's manual would fail. Undo that, unless users gain by it.",
         'If they do, complete these lines and add them to "Changes that affect programs" under "Unreleased"',
         "in CHANGELOG.md:",
     ]
