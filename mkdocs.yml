@@ -54,7 +54,6 @@ nav:
           - how-to/utility/consortium.md
           - how-to/utility/move-to-network.md
           - how-to/utility/renew-keys.md
-          - how-to/utility/billing.md
       - Communities that only bill:
           - tutorials/austria.md
           - tutorials/austria.de.md

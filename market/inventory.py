@@ -125,10 +125,7 @@ def _loss(file: Path) -> str:
 
 
 def _entry_of(path: Path) -> Path | None:
-    """Return the path of a file's inventory entry, or None if the file is not in a market's folder.
-
-    For example, the files of `wattloom bill invoices` have no entries.
-    """
+    """Return the path of a file's inventory entry, or None if the file is not in a market's folder."""
     for folder in (path, *path.parents):
         if folder.name in FOLDERS and (folder.parent / "market.toml").exists():
             return folder.parent / INVENTORY / path.relative_to(folder.parent)

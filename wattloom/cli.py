@@ -57,7 +57,7 @@ LARGE_GROUPS: Final = {"bill": "market.commands.bill.group", "market": "market.c
 SUMMARIES: Final = {
     "account": "Show an account's balance, credit limit, and free, locked and held funds.",
     "auction": "Simulate one day of trading by auction on a new ledger.",
-    "bill": "Bill an energy community that shares its surplus, and check bills.",
+    "bill": "Check, prove and audit bills, draw an invoice again, and record payments.",
     "compare": "Simulate one day three ways: grid only, auction and ADMM.",
     "demo": "Simulate one day of trading by ADMM on a new ledger.",
     "grid": "Buy demand response and reserve from homes, and state limits, as a grid operator.",

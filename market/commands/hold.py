@@ -132,7 +132,7 @@ def open_term(folder: Folder, member: As, passphrase_file: PassphraseFile = None
 
 @app.command()
 def trades(folder: Folder) -> None:
-    """Print the private trades that both homes have declared, for `wattloom bill settle --private`.
+    """Print the private trades that both homes have declared, as JSON.
 
     A trade with a home of another organisation is listed once that organisation has confirmed it.
     """

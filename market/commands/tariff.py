@@ -11,7 +11,7 @@ import numpy as np
 import typer
 
 from market.billing.bills.inputs import alone, two_way_wh, warn_of_netting
-from market.commands.meter_file_options import Connections
+from market.commands import meter_file_options as options
 from market.communities.measurements import read_homes
 from market.data.curves.plausibility import parse_connections
 from market.local_time import day_after, day_start_s, local_time
@@ -237,7 +237,17 @@ def bill(
         ),
     ] = None,
     as_json: AsJson = False,
-    connection_kw: Connections = None,
+    connection_kw: options.Connections = None,
+    layout: options.Layouts = None,
+    time_zone: options.TimeZone = None,
+    label: options.LabelOption = None,
+    unit: options.UnitOption = None,
+    dates: options.Dates = None,
+    counter: options.Counter = None,
+    direction: options.Direction = None,
+    read: options.Meanings = None,
+    home_columns: options.HomeColumns = False,
+    part: options.Part = None,
 ) -> None:
     """Bill homes that neither trade nor share, from their readings.
 
@@ -246,14 +256,31 @@ def bill(
     terms = read_tariff(tariff)
     first, days = days_of(period)
     warn_of_end(tariff, first)
+    answers = options.answers_of(
+        time_zone,
+        label,
+        unit,
+        dates,
+        counter,
+        direction=direction,
+        meanings=read,
+        home_columns=home_columns,
+        part=part,
+        layouts=layout,
+    )
+    connections_kw = parse_connections(connection_kw or ())
     measured = read_homes(
         readings,
+        answers,
         day=first,
         days=days,
         zone=terms.zone,
         leave_out_faults=True,
-        connections_kw=parse_connections(connection_kw or ()),
+        connections_kw=connections_kw,
     )
+    named = {meter.home_id for meter in measured.homes} | set(measured.faults)
+    for unknown in sorted(set(connections_kw) - named):
+        warn(f"--connection-kw {unknown}: {readings} has no such home")
     for sentence in measured.notes:
         warn(sentence)
     if home in measured.faults:

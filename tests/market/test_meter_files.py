@@ -1,4 +1,4 @@
-"""The same meter files, by the commands `readings check` and `bill make`, and in a market's folder."""
+"""The same meter files, by the commands `readings check` and `tariff bill`, and in a market's folder."""
 
 import json
 import zipfile
@@ -12,7 +12,6 @@ from typer.testing import CliRunner
 from chaincode.registry.records import Home, HomeId
 from market.commands import readings
 from market.commands import tariff as tariffs
-from market.commands.bill import main as bill
 from market.commands.market import main as market
 from market.households.household import Household
 from market.town.readings.day_readings import readings_of
@@ -38,9 +37,9 @@ def run(commands, *arguments, exit_code=0):
     return result
 
 
-def bill_make(file, *options, exit_code=0):
+def tariff_bill(file, *options, exit_code=0):
     tariff = write_tariff(file.parent, zone="Etc/GMT-1")
-    return run(bill, "make", file, "--tariff", tariff, "--period", FIRST, *options, exit_code=exit_code)
+    return run(tariffs, "bill", file, "--tariff", tariff, "--period", FIRST, *options, exit_code=exit_code)
 
 
 def billed_kwh(result):
@@ -98,7 +97,7 @@ def test_bills_and_market_have_the_same_energy_of_a_file_in_any_form(tmp_path, t
     file = write(tmp_path)
     checked = json.loads(run(readings, "check", file, "--json").stdout)
     assert [each["home_id"] for each in checked["homes"]] == ["AT1", "AT2"]
-    assert billed_kwh(bill_make(file, "--json")) == {"AT1": 12, "AT2": 12}
+    assert billed_kwh(tariff_bill(file, "--json")) == {"AT1": 12, "AT2": 12}
     assert by_inbox(town, file) == ([], {"ann": 12, "bob": 12})
 
 
@@ -109,15 +108,10 @@ def test_a_faulty_home_is_named_everywhere_and_holds_up_no_other(tmp_path, town)
     checked = CliRunner().invoke(readings.app, ["check", str(file)])
     assert "AT1" in checked.stdout
     assert cause in checked.output
-    (tmp_path / "key.yaml").write_text("{rounds: [fixed], parts: {AT1: 1, AT2: 1}}")
-    made = bill_make(file, "--json", "--key", tmp_path / "key.yaml")
+    made = tariff_bill(file, "--json")
     assert billed_kwh(made) == {"AT1": 12}
     assert f"AT2 is left out: {file}, {cause}" in made.stderr
-    alone = run(tariffs, "bill", file, "--tariff", tmp_path / "tariff.yaml", "--period", FIRST, "--json")
-    assert billed_kwh(alone) == {"AT1": 12}
-    assert cause in alone.stderr
-    assert "not billed: AT2" in bill_make(file).stdout
-    assert cause in bill_make(file, "--home", "AT2", exit_code=2).stderr
+    assert cause in tariff_bill(file, "--home", "AT2", exit_code=2).stderr
     assert by_inbox(town, file) == (["june.csv is used in part"], {"ann": 12})
     assert cause in run(market, "status", town.path).stdout
 
@@ -126,7 +120,7 @@ def test_a_warning_reaches_the_clerk_everywhere_until_its_note_is_deleted(tmp_pa
     file = tmp_path / "june.csv"
     file.write_text(nem12(*two_days("AT1"), *two_days("AT2")).removesuffix(f"{END}\r\n"))
     assert "may be cut off" in run(readings, "check", file).output
-    assert "may be cut off" in bill_make(file).stderr
+    assert "may be cut off" in tariff_bill(file).stderr
     assert "may be cut off" in run(market, "readings", town.path, file).stderr
     assert by_inbox(town, file) == (["june.csv has warnings"], {"ann": 12, "bob": 12})
     [told] = json.loads(run(market, "status", town.path, "--json").stdout)["meter_files"]
@@ -153,8 +147,8 @@ ANSWERS = ("--time-zone", "+01:00", "--unit", "kWh", "--read", "Kanal 7=use")
 
 def test_a_question_reaches_the_clerk_and_the_town_remembers_the_answer(tmp_path, town):
     file = unknown_layout(tmp_path, "june.csv", 0.5)
-    assert "Kanal 7" in bill_make(file, exit_code=2).stderr
-    assert billed_kwh(bill_make(file, "--json", *ANSWERS)) == {"AT1": 12, "AT2": 12}
+    assert "Kanal 7" in tariff_bill(file, exit_code=2).stderr
+    assert billed_kwh(tariff_bill(file, "--json", *ANSWERS)) == {"AT1": 12, "AT2": 12}
     assert by_inbox(town, file) == (["june.csv is refused"], {})
     status = run(market, "status", town.path).stdout
     assert "Kanal 7" in status
@@ -164,7 +158,10 @@ def test_a_question_reaches_the_clerk_and_the_town_remembers_the_answer(tmp_path
     refused.rename(town.inbox / "june.csv")
     assert by_inbox(town, unknown_layout(tmp_path, "later.csv", 0.25)) == ([], {"ann": 6, "bob": 6})
     assert "june.csv" not in run(market, "status", town.path).stdout
-    assert billed_kwh(bill_make(file, "--json", "--layout", town.path / "layouts")) == {"AT1": 12, "AT2": 12}
+    assert billed_kwh(tariff_bill(file, "--json", "--layout", town.path / "layouts")) == {
+        "AT1": 12,
+        "AT2": 12,
+    }
 
 
 def test_a_layout_that_is_given_with_a_file_is_kept_for_later_ones(tmp_path, town):
@@ -211,13 +208,13 @@ def test_a_refused_file_stops_no_other_that_is_named_with_it(tmp_path, town):
 
 def test_a_school_is_billed_without_a_warning_once_its_connection_is_given(tmp_path):
     file = write_readings(tmp_path / "june.csv", meters=["school"], kwh="60.5")
-    assert "--connection-kw school=KW" in bill_make(file).stderr
+    assert "--connection-kw school=KW" in tariff_bill(file).stderr
     assert "--connection-kw school=KW" in run(readings, "check", file).output
     assert "warning" not in run(readings, "check", file, "--connection-kw", "school=80").output
-    made = bill_make(file, "--json", "--connection-kw", "school=80")
+    made = tariff_bill(file, "--json", "--connection-kw", "school=80")
     assert billed_kwh(made) == {"school": 1452}
     assert made.stderr == ""
-    assert "has no such home" in bill_make(file, "--connection-kw", "shcool=80").stderr
+    assert "has no such home" in tariff_bill(file, "--connection-kw", "shcool=80").stderr
 
 
 @pytest.mark.parametrize("option", ["--battery-kwh", "--battery-kw"])

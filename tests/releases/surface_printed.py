@@ -127,7 +127,6 @@ def files(shell: Shell) -> None:
     shell.record("tariff list --json")
     shell.record("tariff show --json", "de-energy-sharing-2026 --at 2026-03-02")
     shell.record("tariff bill --json", f"homes.csv {TARIFF} --period 2026-03-02")
-    shell.record("bill make --json", f"homes.csv {TARIFF} --period 2026-03-02")
 
 
 def ledger(shell: Shell) -> None:

@@ -14,7 +14,6 @@ from tests.releases.surface_changelog import advice, unnamed, unreleased
 QUICK = ("files", "ledger")
 
 NOT_RUN = {
-    "wattloom bill collect --json": "needs a billed day; tests/market/billing reads it with `bill received`",
     "wattloom history --json": "needs a plug-in; the stored part `private` has the page that it prints",
     "wattloom home check --json": "needs devices",
     "wattloom market approvals --json": "needs a request under four eyes",

@@ -1,7 +1,6 @@
 """The monthly collection: record bank payments and payouts on the ledger, each exactly once."""
 
 import asyncio
-import secrets
 from collections.abc import Container, Iterable, Sequence
 
 from chaincode.accounts import keys
@@ -33,13 +32,6 @@ class Collection(Record, frozen=True, kw_only=True):
 
     reference: Reference
     owed_nano: dict[PartyId, PositiveAmountNano]
-
-
-async def make_collection(client: LedgerClient, homes: Iterable[str]) -> Collection:
-    """Return the debts of the homes with a negative balance; `client` must be a settlement agent."""
-    accounts = await read_accounts(client, homes)
-    owed_nano = {home: -each.balance_nano for home, each in accounts.items() if each.balance_nano < 0}
-    return Collection(reference=secrets.token_hex(16), owed_nano=owed_nano)
 
 
 async def record_received(client: LedgerClient, collected: Collection) -> list[str]:

@@ -1,17 +1,10 @@
 """The inputs of bills: readings, private trades, and the grid operator's split of shared energy."""
 
-from collections.abc import Container, Iterable, Mapping, Sequence
-from datetime import date, tzinfo
-from pathlib import Path
+from collections.abc import Container, Iterable, Sequence
 
 import numpy as np
 
-from chaincode.api.records import MalformedRecord, decode
-from chaincode.metering.sharing import NANO_KWH_PER_WH
-from identity import files
-from market.billing.bills.key import BillingError
-from market.communities.measurements import MeasuredDays, MeasuredHome, read_homes
-from market.data.curves.recording import Answers
+from market.communities.measurements import MeasuredDays, MeasuredHome
 from market.data.meter_file import NO_REGISTERS
 from market.holds.declarations import PrivateTrade
 from market.local_time import Ints
@@ -19,41 +12,6 @@ from market.tariffs.invoice_lines import Delivered
 from market.tariffs.tariff import Tariff
 from market.units import WH_PER_KWH
 from wattloom.terminal import warn
-
-
-def read_billable(
-    file: Path,
-    answers: Answers,
-    first: date,
-    days: int,
-    zone: tzinfo,
-    *,
-    connections_kw: Mapping[str, float],
-    leave_out_gaps: bool = False,
-) -> MeasuredDays:
-    """Read the meter data of the homes that can be billed; print warnings, and why others are left out.
-
-    Raises
-    ------
-    DataError : the file is not clear, or no home of it can be billed
-    """
-    measured = read_homes(
-        file,
-        answers,
-        day=first,
-        days=days,
-        zone=zone,
-        leave_out_gaps=leave_out_gaps,
-        leave_out_faults=True,
-        connections_kw=connections_kw,
-    )
-    for home in sorted(
-        set(connections_kw) - {each.home_id for each in measured.homes} - set(measured.faults)
-    ):
-        warn(f"--connection-kw {home}: {file} has no such home")
-    for sentence in measured.notes:
-        warn(sentence)
-    return measured
 
 
 def per_slot(trades: Iterable[PrivateTrade], homes: Sequence[str], slots: range) -> Ints:
@@ -101,41 +59,6 @@ def paid_per_slot(trades: Iterable[PrivateTrade], slots: range) -> dict[str, Int
             before = paid_nano.setdefault(trade.party_id, np.zeros_like(bought_wh))
             before += bought_wh * (trade.price_nano_per_wh or 0)
     return {home: row for home, row in paid_nano.items() if home not in unknown}
-
-
-def read_trades(file: Path) -> list[PrivateTrade]:
-    """Read the output of `wattloom hold trades`. May raise `BillingError`."""
-    try:
-        return decode(files.read_public(file), list[PrivateTrade])
-    except MalformedRecord as error:
-        raise BillingError(f"{file}: holds no trades of `wattloom hold trades`: {error}") from error
-
-
-def read_split(
-    file: Path, measured: MeasuredDays, *, connections_kw: Mapping[str, float] | None = None
-) -> Ints:
-    """Return the grid operator's figures for each home's net energy from neighbours.
-
-    The file is one of readings: `load` is energy from neighbours, `pv` energy to them. Returns (N, T) in
-    1e-9 kWh, in the order of the measured homes; raises `BillingError` and `DataError`.
-    """
-    split = read_homes(
-        file,
-        day=measured.day,
-        days=measured.days,
-        zone=measured.zone,
-        leave_out_faults=True,
-        connections_kw=connections_kw,
-    )
-    if split.slot_s != measured.slot_s:
-        raise BillingError(f"{file}: has slots of {split.slot_s} s, the readings have {measured.slot_s} s")
-    shares = {each.home_id: alone(split, each).metered_wh * NANO_KWH_PER_WH for each in split.homes}
-    lacking = [each.home_id for each in measured.homes if each.home_id not in shares]
-    if faults := [split.faults[home] for home in lacking if home in split.faults]:
-        raise faults[0]
-    if lacking:
-        raise BillingError(f"{file}: lacks {', '.join(lacking[:5])}; it must name every home that is billed")
-    return np.array([shares[each.home_id] for each in measured.homes])
 
 
 def alone(measured: MeasuredDays, home: MeasuredHome) -> Delivered:

@@ -45,7 +45,6 @@ def make_statements(
     salts: Mapping[str, str] | None = None,
     private_wh: Ints | None = None,
     private_nano: Mapping[str, Ints] | None = None,
-    official_nano_kwh: Ints | None = None,
 ) -> list[Statement]:
     """Return the statement of each home, with a new salt unless its reading has one.
 
@@ -56,7 +55,6 @@ def make_statements(
     salts : by party id, of readings whose hash is on the ledger; see `signed_readings`
     private_wh : (N, T), net energy bought from neighbours in private
     private_nano : by party id, (T,), what purses have paid for that; see `inputs.paid_per_slot`
-    official_nano_kwh : (N, T), what the grid operator says each home got from neighbours (positive) or sold
     """
     paid = private_nano or {}
     return [
@@ -67,9 +65,6 @@ def make_statements(
             metered_wh=Int64Array(metered_wh[row].tolist()),
             private_wh=Int64Array(() if private_wh is None else private_wh[row].tolist()),
             private_nano=Int64Array(paid[home].tolist()) if home in paid else UNSET,
-            official_nano_kwh=None
-            if official_nano_kwh is None
-            else Int64Array(official_nano_kwh[row].tolist()),
         )
         for row, home in enumerate(homes)
     ]

@@ -107,7 +107,6 @@ class Issuer:
     accounts : by party id, as they stand now; what homes have locked or spent is not paid out
     after_number : all numbers up to this one are in use, even if their invoices were lost
     carry_below_cents : a correction below this amount is carried over to the home's next invoice
-    pays_rest : whether a home that has left gets a correction for earnings that have become free since
     unpaid_nano : returns the ledger's part of an invoice's unpaid amount, or with True, the same for all
         invoices of that home; it is asked only for credit notes
     holds_estimates : whether the ledger pays for estimated days only after the deadline for readings has
@@ -134,7 +133,6 @@ class Issuer:
         today: date,
         after_number: int = 0,
         carry_below_cents: int = 0,
-        pays_rest: bool = True,
         meters_of: MetersOf | None = None,
         unpaid_nano: Callable[[int, bool], int] | None = None,
         holds_estimates: bool = False,
@@ -159,7 +157,6 @@ class Issuer:
         self._today = today
         self._carry_below_cents = carry_below_cents
         self._meters_of = meters_of
-        self._pays_rest = pays_rest
         self._terms = terms or InvoiceTerms()
         self._through = through
         self._unpaid_nano = unpaid_nano
@@ -354,7 +351,7 @@ class Issuer:
         is_credited = bool(difference.income_vat_cents or (has_notes and difference.income_cents))
         is_retaxed = is_taxed_otherwise(before.latest.invoice, figures.invoice)
         needs_document = has_other_days or is_large or is_credited or is_retaxed
-        if needs_document or (self._pays_rest and self._has_rest(home, month.first, figures)):
+        if needs_document or self._has_rest(home, month.first, figures):
             self._corrected[home].append(MonthFigures.of(month, figures))
         elif is_noted:
             self._small[home].append(
@@ -610,45 +607,6 @@ def _estimated_earnings_nano(month: HomeMonth) -> int:
     """Return the part of a month's net earnings on the ledger that comes from estimated days."""
     estimated_nano = sum(max(-each.ledger_nano, 0) for each in month.days if each.estimated)
     return min(estimated_nano, max(-month.reconciliation.ledger_nano, 0))
-
-
-def make_month(
-    first: date,
-    *,
-    tariff: Tariff,
-    customers: Customers,
-    billed: Sequence[BilledPeriod],
-    accounts: Mapping[str, Account],
-    issued: Sequence[IssuedInvoice],
-    today: date,
-    closed: Container[date] = (),
-    after_number: int = 0,
-    meters_of: MetersOf | None = None,
-    unpaid_nano: Callable[[int, bool], int] | None = None,
-) -> MonthOfInvoices:
-    """Return one month's new invoices and corrections, however small; none if nothing has changed.
-
-    Parameters
-    ----------
-    first, billed, closed : `first`, `billed` and `left_out` of a `Month`; for the others see `Issuer`
-
-    Raises
-    ------
-    NoPrice : the tariff does not cover the month
-    """
-    issuer = Issuer(
-        customers,
-        issued=issued,
-        accounts=accounts,
-        today=today,
-        after_number=after_number,
-        pays_rest=False,
-        meters_of=meters_of,
-        unpaid_nano=unpaid_nano,
-    )
-    made = issuer.add(Month(first, tariff, billed, left_out=closed))
-    issuer.finish_corrections()
-    return replace(made, new=issuer.new)
 
 
 def _is_there(customer: Customer, day: date) -> bool:

@@ -8,7 +8,7 @@ from network.ledger_options import with_ledger
 from wattloom.terminal import Commands
 
 MODULE_OF: Final = {"check": f"{__package__}.check"}
-"""The module of each such command. The others read meter files, for which a family has no libraries."""
+"""The module of each such command. The others need libraries that a family does not install."""
 
 
 def group_of(names: Iterable[str]) -> Commands:

@@ -1,5 +1,6 @@
 """Three homes whose February the ledger bills day by day: two draw energy, and one sells some of it."""
 
+from dataclasses import replace
 from datetime import date, timedelta
 
 import numpy as np
@@ -14,7 +15,8 @@ from market.billing.bills.billed import read_billed
 from market.billing.bills.key import SharingKey, make_period
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.customers import Customer, Customers, Mandate, Utility
-from market.billing.invoicing.issuer import make_month
+from market.billing.invoicing.issuer import Issuer
+from market.billing.invoicing.months import Month
 from market.local_time import day_start_s
 from market.studies.auction.in_memory import MemoryMarket
 from market.tariffs.files import read_tariff
@@ -121,9 +123,9 @@ class Hamlet:
             for home in HOMES
         }
 
-    async def month(self, issued=(), **changes):
-        """Make the month's invoices from what the ledger has."""
-        terms = {"tariff": self.tariff, "customers": CUSTOMERS, "today": TODAY} | changes
-        return make_month(
-            FIRST, billed=await self.billed(), accounts=await self.accounts(), issued=issued, **terms
-        )
+    async def month(self, issued=(), *, tariff=None, customers=CUSTOMERS, today=TODAY, closed=(), **options):
+        """Make the month's invoices and corrections from what the ledger has."""
+        issuer = Issuer(customers, issued=issued, accounts=await self.accounts(), today=today, **options)
+        made = issuer.add(Month(FIRST, tariff or self.tariff, await self.billed(), left_out=closed))
+        issuer.finish_corrections()
+        return replace(made, new=issuer.new)

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from market.billing.bank.collection import make_collection, read_accounts, record_received
+from market.billing.bank.collection import Collection, read_accounts, record_received
 from market.households.household import Household
 from market.service.payments import count_payments
 from market.town.folder import SETTINGS, Town
@@ -55,7 +55,8 @@ async def test_the_service_removes_revenue_once_it_is_paid(tmp_path):
         await morning_after(market, FIRST)
         await market.clock.wait_until(start_s(FIRST + timedelta(days=5)))  # the bills' money has moved
         bank, parties = market.member("bank"), ["town.utility", "town.ann", "town.bob"]
-        await record_received(bank, await make_collection(bank, ["town.ann"]))
+        owed_nano = -(await read_accounts(bank, ["town.ann"]))["town.ann"].balance_nano
+        await record_received(bank, Collection(reference="june", owed_nano={"town.ann": owed_nano}))
         await count_payments(market)
         utility, ann, bob = (each.balance_nano for each in (await read_accounts(bank, parties)).values())
         assert (utility, ann) == (-bob, 0)

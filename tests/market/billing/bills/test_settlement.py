@@ -7,7 +7,6 @@ from chaincode.api import Int64Array
 from chaincode.metering.records import GainCap
 from market.billing.bills.key import BillingError
 from market.billing.bills.settlement import settle
-from market.billing.bills.signed_readings import SignedReading, read_signed, vouch
 from network.client import Refused
 
 
@@ -29,17 +28,3 @@ async def test_nothing_is_billed_if_a_statement_that_the_cap_changes_cannot_be_s
     pair.end_days()
     with pytest.raises(BillingError, match="changes 1 statements"):
         await settle(pair.grid, [replace(ann, gain_cap=GainCap()), bob])
-
-
-def test_a_folder_without_signed_readings_is_refused(tmp_path):
-    with pytest.raises(BillingError, match="has no readings"):
-        read_signed(tmp_path, "community")
-
-
-async def test_signed_readings_of_two_periods_are_not_committed_together(pair):
-    first = SignedReading(
-        lfdi="", slot_start_s=0, slot_s=900, net_wh=[1], salt="", digest="0" * 64, signature=""
-    )
-    readings = {"community.ann": first, "community.bob": replace(first, slot_start_s=900)}
-    with pytest.raises(BillingError, match="several periods"):
-        await vouch(pair.grid, readings)

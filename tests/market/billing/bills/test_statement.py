@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Amount, Party
 from chaincode.api import Int64Array
-from chaincode.api.records import encode
+from chaincode.api.records import decode, encode
 from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
@@ -25,9 +25,9 @@ from chaincode.metering.records import (
 from chaincode.registry import keys as registry_keys
 from chaincode.registry.records import Home, Installation, Meter
 from chaincode.testing import caller
-from market.billing.bills.key import BillingError, SharingKey, make_period
+from market.billing.bills.key import SharingKey, make_period
 from market.billing.bills.settlement import make_statements, settle
-from market.billing.bills.signed_readings import read_signed, salts_of, vouch
+from market.billing.bills.signed_readings import SignedReading, commit
 from market.billing.bills.statement import audit, check_bill
 from market.studies.auction.in_memory import MemoryMarket
 from market.tariffs.files import read_tariff
@@ -174,8 +174,8 @@ async def test_a_statement_that_does_not_fit_the_period_is_found_wrong(village, 
 async def test_what_the_grid_operator_says_settles_and_is_checked(village):
     official = np.zeros((23, 96), dtype=np.int64)
     official[0, 50], official[10, 50] = -100 * 10**6, 100 * 10**6
-    ref = village.statements[0].period
-    told = make_statements(ref, HOMES, village.metered_wh, official_nano_kwh=official)
+    rows = zip(village.statements, official.tolist(), strict=True)
+    told = [replace(each, salt="ab" * 16, official_nano_kwh=Int64Array(row)) for each, row in rows]
     amounts = await settle(village.grid, told)
     alone = int(village.metered_wh[10].sum()) * 300_000
     assert alone - amounts[HOMES[10]] == 100 * (300_000 - 180_000 - 20_000)
@@ -221,16 +221,13 @@ async def test_a_bill_bears_the_reading_that_the_homes_meter_has_signed(tmp_path
     meters.run("prepare", tmp_path / "meter", "--chain-id", "test")
     slots = [word for wh in village.metered_wh[0] for word in ("--net-wh", wh)]
     told = meters.run("reading", tmp_path / "meter", "--slot-start-s", START_S, "--slot-s", 900, *slots)
-    (tmp_path / "signed").mkdir()
-    (tmp_path / "signed" / "h00.json").write_text(told)
-    signed = read_signed(tmp_path / "signed", "community")
-    await vouch(village.market.client(AGENT), signed)
-    salts = salts_of(signed, HOMES, village.metered_wh)
+    signed = decode(told.encode(), SignedReading)
+    vouched = Vouched(party_id=HOMES[0], digest=signed.digest, signature=bytes.fromhex(signed.signature))
+    await commit(village.market.client(AGENT), START_S, [vouched])
+    salts = {HOMES[0]: signed.salt}
     ref = village.statements[0].period
     for _ in range(2):  # again, as after a correction of others
         statements = make_statements(ref, HOMES, village.metered_wh, salts=salts)
         await settle(village.grid, statements)
     check = await check_bill(village.home(), statements[0])
     assert (check.bill.quality, check.wrong) == ("signed", [])
-    with pytest.raises(BillingError, match="h00: its meter has signed a different reading"):
-        salts_of(signed, HOMES, village.metered_wh + 1)

@@ -48,10 +48,10 @@ def noon_wh(market, home="ann"):
 def test_a_bill_from_a_file_follows_the_tariff(tmp_path, tariff, columns, options, cents, warning):
     file = write_registers(tmp_path / "meter.csv", FIRST, columns, ann=(5, 1))
     (tmp_path / "tariff.yaml").write_text(tariff)
-    command = ["bill", "make", file, "--tariff", tmp_path / "tariff.yaml", "--period", FIRST, "--json"]
+    command = ["tariff", "bill", file, "--tariff", tmp_path / "tariff.yaml", "--period", FIRST, "--json"]
     result = CliRunner().invoke(app, [*map(str, command), *options])
     bill = json.loads(result.stdout)["ann"]
-    assert bill["total_cents"] == bill["without_sharing_cents"] == cents
+    assert bill["total_cents"] == cents
     assert warning in result.stderr
     assert ("netted" in result.stderr) == bool(warning)
 

@@ -1,4 +1,4 @@
-"""Bills of a community without a ledger: sharing, tariff and local time together."""
+"""Sharing keys, and the bills that they give together with a tariff and its local time."""
 
 from datetime import date
 from decimal import Decimal
@@ -7,11 +7,13 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from chaincode.metering.records import Rule
-from market.billing.bills.community import share
+from chaincode.metering.billing import NO_TRADE, HomeEnergy, prices_of
+from chaincode.metering.records import Period, Rule
+from market.billing.bills.array_bills import stack_homes, sum_up_arrays
+from market.billing.bills.itemised import itemised_bills
 from market.billing.bills.key import BillingError, EarlierPrice, SharingKey, make_period, read_key
 from market.tariffs.files import read_tariff
-from market.tariffs.invoice_lines import make_invoice
+from market.tariffs.invoice_lines import Delivered, make_invoice
 from tests.market.billing.samples import write_tariff
 
 
@@ -19,6 +21,21 @@ def period(folder, day, *, zone="UTC", days=1, slot_s=3_600, **key):
     tariff = read_tariff(write_tariff(folder, zone=zone))
     terms = make_period(tariff, SharingKey(**key), first=day, days=days, slot_s=slot_s, organisation="north")
     return tariff, terms
+
+
+def share(terms, homes, metered_wh):
+    """Return each home's energy from neighbours and from the utility, if the period has these terms."""
+    names = ("slot_start_s", "slot_s", "slots", "shortfall_nano_per_wh", "surplus_nano_per_wh", "sharing")
+    fields = {name: getattr(terms, name) for name in (*names, "wait_s", "correct_s")}
+    opened = Period(organisation="north", utility="north.grid", by_meter=True, **fields)
+    idle = [NO_TRADE] * terms.slots
+    energy = [HomeEnergy(home, row.tolist(), idle) for home, row in zip(homes, metered_wh, strict=True)]
+    sums = sum_up_arrays(opened, stack_homes(opened, energy, prices_of(opened)))
+    bills = [itemised_bills(opened, sums, home) for home in energy]
+    return [
+        Delivered(terms.slot_start_s, terms.slot_s, row, bill.shared_wh, bill.shared_nano)
+        for row, bill in zip(metered_wh, bills, strict=True)
+    ]
 
 
 def test_half_of_what_sharing_saves_goes_to_each_side(tmp_path):
@@ -85,6 +102,8 @@ def test_a_key_is_a_file(tmp_path):
     [
         ("rounds: [fixed]", "give both or neither"),
         ("rounds: [even]", r"rounds\[0\]"),
+        ("rounds: [equal]", "'equal' is unknown; write one of fixed, use"),
+        ("{rounds: [fixed], parts: {bob: 1, ann: 0.5}}", r"key.yaml, line 1, parts.ann: is '0.5'; write"),
         ("round: [use]", "round: is unknown"),
         ("inside_cents_per_kwh: 180000", "write cents per kWh"),
         ("inside_cents_per_kwh: 18\ninside_percent: 60", "cannot be combined"),
