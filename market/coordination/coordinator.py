@@ -47,9 +47,9 @@ class Round:
     barrier: float | None = None
     dual: float | None = None
 
-    def meets(self, tolerance: float, *, leftover_kwh: float = 0.0) -> bool:
+    def meets(self, tolerance: float) -> bool:
         """Tell whether this is a round of exchange ADMM with both residuals within the tolerance."""
-        return self.dual is not None and max(self.imbalance_kwh - leftover_kwh, self.dual) <= tolerance
+        return self.dual is not None and max(self.imbalance_kwh, self.dual) <= tolerance
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -152,7 +152,7 @@ class Conversation:
         imbalance = float(np.linalg.norm(sums["trade"]))
         moved = max(0.0, float(sums["moved"][0]) - imbalance**2 / self.homes)
         self.rounds.append(Round(kind, imbalance, dual=rho * relaxation * moved**0.5))
-        return self.rounds[-1].meets(self.settings.tolerance, leftover_kwh=self.settings.leftover_kwh)
+        return self.rounds[-1].meets(self.settings.tolerance)
 
     def outcome(self, price: FloatArray, *, rho: float, fell_back: bool) -> CoordinationResult:
         """Return the outcome with the last round's prices."""
@@ -184,16 +184,12 @@ def _exchange_admm(conversation: Conversation) -> Generator[Question, Totals, Co
     price = conversation.price
     shift = np.zeros(conversation.slots)
     relaxation = 0.0
-    settings = conversation.settings
-    for left in reversed(range(ADMM_MOST_ITERATIONS)):
+    for _ in range(ADMM_MOST_ITERATIONS):
         sums = yield from conversation.ask(
             QuestionKind.ITERATE, price=price, shift=shift, relaxation=relaxation, rho=ADMM_RHO
         )
         if conversation.record_iteration(
             QuestionKind.ITERATE, sums, rho=ADMM_RHO, relaxation=ADMM_RELAXATION
-        ) or (
-            not left
-            and conversation.rounds[-1].meets(settings.last_tolerance, leftover_kwh=settings.leftover_kwh)
         ):
             return conversation.outcome(price, rho=ADMM_RHO, fell_back=True)
         relaxation, shift = ADMM_RELAXATION, ADMM_RELAXATION * sums["trade"] / conversation.homes

@@ -129,17 +129,11 @@ class HomeGroup:
 
 
 class Homes:
-    """A community's homes in one process; homes of one structure are solved together.
-
-    Attributes
-    ----------
-    broken : (N,), the homes that had no finite answer to the last question
-    """
+    """A community's homes in one process; homes of one structure are solved together."""
 
     def __init__(self, homes: Sequence[Home], settings: CoordinationSettings = DEFAULT_SETTINGS) -> None:
         self.slots = homes[0].slots
         self.count = len(homes)
-        self.broken = np.zeros(self.count, dtype=np.bool_)
         alike: dict[bytes, list[tuple[int, HomeSolver]]] = {}
         for index, solver in enumerate(map(HomeSolver, homes)):
             alike.setdefault(solver.standard.structure, []).append((index, solver))
@@ -185,7 +179,7 @@ class Homes:
                 found = group.answer(question.kind, parts)
                 rows = [found[name] for name in answer_fields(question.kind, self.slots)]
                 addends[indices] = np.concatenate(rows, axis=1)
-        broken = self.broken = np.asarray(~np.isfinite(addends).all(axis=1))
+        broken = np.asarray(~np.isfinite(addends).all(axis=1))
         addends[broken] = 0.0
         return addends, np.repeat(broken[:, None], VETOES, axis=1)
 

@@ -75,8 +75,6 @@ class CoordinationSettings:
     rho : $/kWh^2, the penalty parameter of the checking rounds; the dual residual is measured with it
     tolerance : the tolerance for both residuals, kWh and $
     most_rounds : number of rounds after which over-relaxed exchange ADMM takes over
-    leftover_kwh : an imbalance up to this counts as cleared, too
-    last_tolerance : the tolerance for both residuals in the last allowed round of exchange ADMM
     """
 
     start_price_per_kwh: float = 0.1
@@ -89,8 +87,6 @@ class CoordinationSettings:
     rho: float = 0.01
     tolerance: float = 1e-6
     most_rounds: int = 40
-    leftover_kwh: float = 0.0
-    last_tolerance: float = 0.0
 
 
 DEFAULT_SETTINGS = CoordinationSettings()

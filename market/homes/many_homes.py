@@ -41,11 +41,11 @@ def is_fixed(home: Home) -> bool:
     )
 
 
-def faults_alone(homes: Sequence[Home], *, with_flows: bool) -> list[str]:
+def faults_alone(homes: Sequence[Home]) -> list[str]:
     """Return for each home why it has no plan without trade; "" if it has one."""
 
     def solve(some: Sequence[Home]) -> object:
-        return FlowSolver(some).alone_kwh if with_flows else CommunitySolver.of(some).stand_alone()
+        return FlowSolver(some).alone_kwh
 
     return faults_of(homes, solve)
 

@@ -45,7 +45,7 @@ class HomeBattery(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
 
 
 class Boldness(StrEnum):
-    """How far an agent relies on forecasts when it makes firm trades."""
+    """How far an agent relies on forecasts when it plans to trade."""
 
     CAREFUL = "careful"
     BALANCED = "balanced"

@@ -203,10 +203,9 @@ class Market:
         slots = self.slots_of(day)
         homes = self.homes if homes is None else homes
         found = np.zeros((len(homes), len(slots)), dtype=np.int64)
-        trading = self.settings.trading
-        has_only_auctions = trading.kind == "peer-to-peer" and trading.settlement == "metered"
+        has_auctions = self.settings.trading.kind == "peer-to-peer"
         try:
-            bought_wh = await (self._follow_trades(day) if has_only_auctions else self._read_trades(day))
+            bought_wh = await (self._follow_trades(day) if has_auctions else self._read_trades(day))
         except Refused as refusal:
             if refusal.code != "NOT_FOUND":
                 raise

@@ -6,9 +6,9 @@ from contextlib import AsyncExitStack, suppress
 from typing import Final
 
 from market.service.duties.completed_days import bill_completed_days
-from market.service.duties.firm_session import SessionAwaited
 from market.service.duties.gate_orders import ORDERING, keep_ordering, order_before
 from market.service.duties.grid_limits import check_limits
+from market.service.duties.joint_session import SessionAwaited
 from market.service.duties.monthly_invoices import write_held_back, write_invoices
 from market.service.duties.morning import run_morning
 from market.service.duties.opening import keep_up, open_days, prepare
@@ -151,7 +151,7 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             market.records.note(event, WAITS, str(awaited), NoteKind.AWAITS_PRICES)
             return str(awaited)
         except SessionAwaited as awaited:
-            market.records.note(event, WAITS, str(awaited), NoteKind.AWAITS_SESSION, awaited.left_out)
+            market.records.note(event, WAITS, str(awaited), NoteKind.AWAITS_SESSION)
             return str(awaited)
         except Exception as error:  # noqa: BLE001 - a flaw in one duty must not end the market
             check_stop()  # a clean-up that fails hides the cancellation

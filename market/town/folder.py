@@ -360,10 +360,10 @@ class Town:
             raise KeyFileError(f"{self.keys / SALT_KEY}: is cut off; restore it from a backup")
         return hmac.new(secret, subject.encode(), hashlib.sha256).hexdigest()[:32]
 
-    def session_of(self, day: date, attempt: int = 1) -> str:
+    def session_of(self, day: date) -> str:
         """Return the ID of a day's session; other organisations cannot guess it and take it first."""
         name = f"{self.settings.organisation}-{day}"
-        return f"{name}-{self.secret_of(name if attempt == 1 else f'{name}-{attempt}')[:8]}"
+        return f"{name}-{self.secret_of(name)[:8]}"
 
     def has_issuing_authority(self) -> bool:
         """Tell whether the market's CA is only an issuing CA, which cannot certify administrators."""

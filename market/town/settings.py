@@ -163,8 +163,6 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
         next day that is opened.
     coordination : How the homes find their joint plans for the next day. `"second-order"` computes them in
         the service, and `"admm"` iterates on the ledger. With `"none"`, neighbours only share energy.
-    settlement : With `"metered"`, sessions only plan, and homes pay their tariff less a rebate. With
-        `"firm"`, sessions make binding trades.
     cap_gains : Whether a home's gain from trades is capped at what its metered energy can be worth. This
         prevents homes from turning their credit into cash.
     stand_ins : Whether the homes of a peer-to-peer market cover each other's missed trades, and are
@@ -190,7 +188,6 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
 
     kind: MarketKind = "sharing"
     coordination: Literal["second-order", "admm", "none"] = "second-order"
-    settlement: Literal["metered", "firm"] = "metered"
     cap_gains: bool = False
     stand_ins: bool = True
     battery_resale: bool = False
@@ -497,7 +494,6 @@ printed_reference = true      # customers quote the printed invoice number in th
 [trading]
 $kind # $kind_comment
 $coordination # how they find plans; "admm": slowly, on the ledger; "none": they only share
-settlement = "metered"        # the tariff for metered energy, less a rebate; "firm": plans are binding trades
 cap_gains = true              # trades gain no more than the metered energy is worth: credit buys energy alone
 stand_ins = true              # peer-to-peer: neighbours cover missed trades, and you keep no charge for them
 battery_resale = false        # true: batteries may buy from the grid to sell to neighbours

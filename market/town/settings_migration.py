@@ -16,6 +16,7 @@ from wattloom.logs import log
 RETIRED: Final[dict[tuple[str, str], str]] = {
     # Keep these rows sorted.
     ("ledger", "closed_to_homes"): "a home can read only its own records and the public ones",
+    ("trading", "settlement"): "sessions only plan; if they made firm trades, later days have other bills",
 }
 """The section and name of each setting that no longer exists, and what every market does in its place."""
 

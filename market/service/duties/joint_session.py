@@ -27,7 +27,6 @@ from market.households.consent import Purpose
 from market.local_time import local_time
 from market.office.partners.charter_words import spot_session_time
 from market.office.partners.charters import CharterError, require_same_units
-from market.service.duties.firm_session import SessionAwaited
 from market.service.duties.masked_session import answer_for_hosted, describe, first_terms, passing_deadlines
 from market.service.market import Market
 from market.town.agenda import DutyResult, NoteKind
@@ -35,6 +34,11 @@ from market.transactive.hosted_plan import Beginning, begin_joint
 from market.transactive.sessions import circle_seats, enter_joint, read_joint
 from market.transactive.waiting import read_circle, until_ended
 from network.client import ClientError, Refused, whole
+from wattloom.errors import WattloomError
+
+
+class SessionAwaited(WattloomError):
+    """A session cannot begin yet, because the joint session opens later."""
 
 
 class PlansAlone(Exception):

@@ -1,4 +1,4 @@
-"""Day-ahead sessions, in which homes plan the next day together or agree on firm trades for it."""
+"""Day-ahead sessions, in which homes plan the next day together."""
 
 import asyncio
 import dataclasses
@@ -13,19 +13,15 @@ from chaincode.metering.joint_records import Community
 from chaincode.metering.records import Period, is_peer_to_peer
 from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
 from chaincode.transactive.errors import GateClosed, PriceCapTooHigh
-from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form
 from identity.errors import KeyFileError
 from market.agents.forecast.outlook import day_problems_between_ticks
-from market.agents.plan.day_ahead import without_grid_resale
 from market.executor import Executor
 from market.homes.home import Home
 from market.homes.many_homes import BATCH, faults_alone, is_fixed
 from market.households.aliases import with_name
 from market.households.household import Household
-from market.service.duties.firm_session import TOO_FEW, require_ended, trade_firmly
 from market.service.duties.joint_session import PlansAlone, community_to_plan_with, plan_jointly
 from market.service.duties.masked_session import plan_day
-from market.service.duties.settlement_mode import plans_only
 from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
 from market.town.agenda import DutyResult, Event, NoteKind
@@ -37,10 +33,13 @@ from wattloom.logs import log
 ASKED_AT_ONCE: Final = 1_000
 
 NOTHING_KNOWN: Final = DutyResult("no session: nothing is known of the homes yet")
+TOO_FEW: Final = DutyResult("no session: fewer than two homes trade")
+UNDER_RULES_1: Final = DutyResult("no session: neighbours share after delivery")
+"""The note for a day that was opened under rules 1, which have no session that only plans."""
 
 
 async def agree_on_day(market: Market, event: Event) -> DutyResult:
-    """Let homes plan or trade the next day; return a note for the journal, which names the homes left out."""
+    """Let homes plan the next day; return a note for the journal, which names the homes left out."""
     left_out: dict[str, str] = {}
     without_key: dict[str, str] = {}
     try:
@@ -73,40 +72,26 @@ async def _agree(
         instead = "share after delivery" if shares else "trade in the order book"
         return DutyResult(f"no session: neighbours {instead}")
     day = market.day(event.subject_s)
-    slots = market.slots_of(day)
     period = await market.period(day)
     if period is None:
         return NOTHING_KNOWN
-    metered = plans_only(market.settings.trading, period)
-    # Either may have to wait, so both come before the costly forecasts and solves.
-    community = await community_to_plan_with(market, period) if metered else None
-    if not metered:
-        await require_ended(market, slots.start)
+    if not period.by_meter:
+        return UNDER_RULES_1
+    # This may have to wait, so it comes before the costly forecasts and solves.
+    community = await community_to_plan_with(market, period)
     willing = [each for each in market.homes if each.is_hosted and _takes_part(each, day, period)]
-    if not metered and len(willing) > (most := min(MAX_HOMES, MAX_NUMBERS[Form.EXCHANGE] // len(slots))):
-        return DutyResult(
-            f"no session: firm trades are for at most {most} homes, and {len(willing)} would trade; "
-            "neighbours share after delivery. Metered settlement under rules 2 takes more"
-        )
     client_ids, faults = await asyncio.to_thread(client_ids_of, market, [each.home for each in willing])
     mandates = await mandates_of(market, client_ids)
     without_key |= faults
-    at_home = _agents_at_home(market, day, period) if metered else []
+    at_home = _agents_at_home(market, day, period)
     homes = await _day_problems(market, event, willing, mandates, left_out)
     if homes is None:
         if len(at_home) < 2:
             return NOTHING_KNOWN
         return await _plan(market, period, community, [], at_home, left_out)
-    # Not needed with ADMM, because nobody loses at clearing prices.
-    if not metered and market.settings.trading.coordination != "admm":
-        homes = list(map(without_grid_resale, homes))
-    left_out |= await _unsolvable(market.executor, homes, metered=metered)
+    left_out |= await _unsolvable(market.executor, homes)
     homes = [each for each in homes if each.home_id not in left_out]
-    if metered:
-        return await _plan(market, period, community, homes, at_home, left_out)
-    if len(homes) < 2:
-        return DutyResult(TOO_FEW)
-    return await trade_firmly(market, period, homes, left_out, mandates)
+    return await _plan(market, period, community, homes, at_home, left_out)
 
 
 def _takes_part(home: Household, day: date, period: Period) -> bool:
@@ -162,18 +147,18 @@ async def _plan(
         except PlansAlone as reason:
             results.append(reason.result())
     is_too_few = len(hosted) + len(at_home) < 2
-    own = DutyResult(TOO_FEW) if is_too_few else await plan_day(market, period, hosted, at_home, failed)
+    own = TOO_FEW if is_too_few else await plan_day(market, period, hosted, at_home, failed)
     return DutyResult.join([own, *results])
 
 
-async def _unsolvable(executor: Executor, homes: Sequence[Home], *, metered: bool) -> dict[str, str]:
+async def _unsolvable(executor: Executor, homes: Sequence[Home]) -> dict[str, str]:
     """Return the homes that cannot be planned alone, with reasons; they would break the joint solve."""
-    solved = [each for each in homes if not (metered and is_fixed(each))]
+    solved = [each for each in homes if not is_fixed(each)]
     found = dict[str, str]()
 
     async def check(first: int) -> None:
         some = solved[first : first + BATCH]
-        reasons = await executor.run("session", partial(faults_alone, with_flows=metered), some)
+        reasons = await executor.run("session", faults_alone, some)
         for home, reason in zip(some, reasons, strict=True):
             if reason:
                 found[home.home_id] = with_name(reason, home.home_id)

@@ -1,4 +1,4 @@
-"""How a market's days are settled: with sharing or peer-to-peer, and by metered energy or firm trades."""
+"""How a market's days are settled: with sharing or peer-to-peer, and at which prices."""
 
 from collections.abc import Mapping
 from datetime import date, timedelta
@@ -19,14 +19,8 @@ from chaincode.metering.records import GainCap, OpenPeriod, Period, PeriodRef, i
 from market.agents.forecast.community import find_record
 from market.billing.bills.key import NO_SHARING, BillingError, SharingKey
 from market.service.market import Market
-from market.tariffs.charges import CENT_PER_KWH
 from market.town.settings import TradingSettings
 from wattloom.logs import log
-
-
-def plans_only(trading: TradingSettings, period: Period) -> bool:
-    """Tell whether a day's session makes plans instead of firm trades; never for a day under rules 1."""
-    return trading.settlement == "metered" and bool(period.by_meter)
 
 
 async def key_to_open(market: Market, day: date) -> SharingKey:
@@ -60,7 +54,7 @@ async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod
     if trading.kind == "peer-to-peer":
         return period
     key = market.town.sharing_key().on(market.day(period.slot_start_s))
-    is_wanted = trading.settlement == "metered" and trading.coordination != "none"
+    is_wanted = trading.coordination != "none"
     has_price = key.inside_cents_per_kwh is not None or key.inside_percent is not None
     if period.sharing is None or not is_wanted or has_price:
         return period
@@ -70,18 +64,11 @@ async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod
 
 
 async def with_gain_cap(market: Market, period: OpenPeriod) -> OpenPeriod:
-    """Return the request to open a day with a cap on gains, if settings and rules allow.
-
-    The price of a firm session includes what a Wh saves in peak charges, so the cap leaves a margin for them.
-    """
+    """Return the request to open a day with a cap on gains, if settings and rules allow."""
     trading = market.settings.trading
     if not trading.cap_gains or (await market.utility.describe()).rules_version < GAINS_CAPPED:
         return period
-    day = market.day(period.slot_start_s).toordinal()
-    peaks = [peak for peak in market.tariff.peak if peak.covers(day) and trading.settlement == "firm"]
-    per_kw = max(sum(peak.per_kw_month for peak in peaks), 0)
-    margin = int(per_kw * 100 * CENT_PER_KWH) * 3_600 // period.slot_s
-    return replace(period, gain_cap=GainCap(margin_nano_per_wh=margin))
+    return replace(period, gain_cap=GainCap())
 
 
 async def with_stand_ins(market: Market, period: OpenPeriod) -> OpenPeriod:
@@ -119,8 +106,7 @@ def _describe(trading: TradingSettings, period: Period) -> str:
         return "bills follow rules 1: a trade counts as energy even if it is not delivered"
     if trading.coordination == "none":
         return f"bills follow the meter, and {sharing}"
-    sessions = "only plan" if plans_only(trading, period) else "make firm trades"
-    return f"bills follow the meter: sessions {sessions}, and {sharing}"
+    return f"bills follow the meter: sessions only plan, and {sharing}"
 
 
 def _price(period: Period) -> str:

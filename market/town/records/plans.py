@@ -100,17 +100,8 @@ class PlanRecords(RecordsPart):
         return runs is not None
 
     def session_faults(self) -> list[SessionFault]:
-        """Return the stored records of homes that caused a session of firm trades to fail."""
+        """Return the records that releases up to 0.10.0 made of homes that let a firm session fail."""
         return list(map(SessionFault._make, self._database.rows(select(session_faults))))
-
-    def put_session_faults(self, faults: Sequence[SessionFault]) -> None:
-        """Store which homes caused a session to fail."""
-        self._put(session_faults, [each._asdict() for each in faults])
-
-    def forget_session_faults(self, *, before_s: int) -> None:
-        """Delete the faults of days that begin before a time."""
-        with self._database.writing() as connection:
-            connection.execute(delete(session_faults).where(session_faults.c.day_start_s < before_s))
 
     def forget_plan(self, home: str) -> None:
         """Erase the plan and the appliances' runs of a home whose agent has moved away."""

@@ -18,16 +18,13 @@ from market.agents.batch import step
 from market.agents.bounds import BOUNDS, decode_household, require_bounds, steerable
 from market.agents.forecast.outlook import day_problems
 from market.agents.home_problem import build_home_problem
-from market.agents.plan import day_ahead
-from market.agents.plan.day_ahead import plan_together, without_grid_resale
 from market.agents.ports import Telemetry
 from market.agents.store import MemoryStore
 from market.coordination.homes import run_in_process
-from market.coordination.questions import NotConverged
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import MustRun
-from market.homes.home import Community, SlotTariff
+from market.homes.home import SlotTariff
 from market.homes.many_homes import ManyHomes
 from market.households.devices import CarWish, DeviceState, HeatPump, HomeCar, Outlook
 from market.households.household import HomeBattery, Household
@@ -189,52 +186,21 @@ def test_a_home_whose_answer_fails_within_a_session_trades_nothing(ledger, solve
     assert list(failed) == ["bob"]
 
 
-@pytest.mark.long
-def test_firm_trades_are_found_without_a_home_whose_answer_fails(ledger):  # noqa: F811
-    homes, failed = problems_with_one_that_has_no_solution(ledger), {}
-    load, sun, battery = homes[0].devices[:3]
-    homes[0] = with_fields(
-        homes[0], devices=(load, with_fields(sun, available_kwh=np.full(24, 2.0)), battery)
-    )
-    assert planned_together(homes, failed).homes == [0, 2]
-    assert list(failed) == ["bob"]
-
-
-def planned_together(homes, failed):
-    community = Community(
-        name="town",
-        slots=24,
-        slot_s=3_600,
-        slot_start_s=at(24),
-        homes=tuple(homes),
-        synthetic=True,
-        description="",
-    )
-    return plan_together(
-        homes, community, slot_start_s=at(24), inside_per_kwh=np.full(24, 0.14), failed=failed
-    )
-
-
-def beside_two_neighbours(other, *, peak_per_kw=0.0):
+def beside_two_neighbours(other):
     """Return the problems of a home with a roof, of another with cold rooms, and of one without devices."""
     outlook = Outlook(range(at(24), at(48), 3_600), CALENDAR.zone, np.zeros(24))
     ann, cleo = (Household(home=name, meter=name, connection_kw=3.0) for name in ("ann", "cleo"))
     return [
-        without_grid_resale(
-            build_home_problem(
-                home,
-                SlotTariff(0.2, peak_per_kw, 0.06, home.connection_kw, neighbour_charge_per_kwh=0.04),
-                outlook,
-                load_kwh=np.full(24, 0.5),
-                sun_kwh=np.array(SUN_WH) / 1_000 * (home.home == "ann"),
-                state=DeviceState(indoor_c=5.0),
-            )
+        build_home_problem(
+            home,
+            SlotTariff(0.2, 0.0, 0.06, home.connection_kw, neighbour_charge_per_kwh=0.04, peak_at_meter=True),
+            outlook,
+            load_kwh=np.full(24, 0.5),
+            sun_kwh=np.array(SUN_WH) / 1_000 * (home.home == "ann"),
+            state=DeviceState(indoor_c=5.0),
         )
         for home in (ann, other, cleo)
     ]
-
-
-HOT = HeatPump(low_c=30, high_c=30, power_kw=100)
 
 
 def test_a_home_without_a_finite_sensitivity_slows_nobodys_prices(monkeypatch):
@@ -250,30 +216,3 @@ def test_a_home_without_a_finite_sensitivity_slows_nobodys_prices(monkeypatch):
 def test_a_heat_pump_that_is_too_weak_slows_nobodys_prices():
     weak = bob(heat_pump=HeatPump(power_kw=0.5))
     assert not run_in_process(beside_two_neighbours(weak)).outcome.fell_back
-
-
-@pytest.mark.long
-def test_a_home_buys_no_grid_energy_from_neighbours_to_pass_its_connection():
-    opening = planned_together(beside_two_neighbours(bob(heat_pump=HOT)), {})
-    assert opening.homes == [0, 1, 2]
-    assert opening.anchors_kwh[2].min() > -1e-3
-
-
-@pytest.mark.long
-def test_firm_trades_are_found_without_a_home_that_lifts_the_price_above_the_cap():
-    homes, failed = beside_two_neighbours(bob(heat_pump=HOT), peak_per_kw=0.01), {}
-    assert planned_together(homes, failed).homes == [0, 2]
-    assert list(failed) == ["bob"]
-
-
-@pytest.mark.long
-def test_firm_trades_are_found_without_the_costliest_home_if_the_prices_do_not_converge(monkeypatch):
-    def stall_beside_bob(sides, settings):
-        if sides.count == 3:
-            raise NotConverged(problem="3000 iterations of exchange ADMM did not suffice")
-        return run_in_process(sides, settings)
-
-    monkeypatch.setattr(day_ahead, "run_in_process", stall_beside_bob)
-    homes, failed = beside_two_neighbours(bob(heat_pump=HOT)), {}
-    assert planned_together(homes, failed).homes == [0, 2]
-    assert list(failed) == ["bob"]

@@ -23,7 +23,7 @@ from market.service.views import open_views
 from market.town.clock import ReplayClock
 from market.town.folder import Town
 from market.town.ledger import running_ledger
-from tests.market.replay.days import settled_by, write_days
+from tests.market.replay.days import write_days
 
 PASSWORD = "three plain words"
 QUICK_HASH = partial(generate_password_hash, method="scrypt:256:8:1")
@@ -60,11 +60,10 @@ def with_ledger(portal):
             thread.submit(runner.close).result()
 
 
-def billed_town(folder, settlement):
-    """Return a town whose first day was planned or traded, and billed, by the market's own service."""
+def billed_town(folder):
+    """Return a town whose first day was planned and billed by the market's own service."""
     data = write_days(folder / "data", days=10)
     replayed = open_town(folder / "town", data, days=1, tariff=str(data / "tariff.yaml"), most_homes=10)
-    replayed = replace(replayed, town=settled_by(replayed.town, settlement))
     with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
         thread.submit(asyncio.run, replay(replayed, speed=0, on_duty=lambda *_: None)).result()
     return replayed.town
@@ -72,7 +71,7 @@ def billed_town(folder, settlement):
 
 @pytest.fixture(scope="package")
 def made_town(tmp_path_factory):
-    return billed_town(tmp_path_factory.mktemp("made"), "metered")
+    return billed_town(tmp_path_factory.mktemp("made"))
 
 
 @pytest.fixture(scope="module")

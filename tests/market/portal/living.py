@@ -14,17 +14,17 @@ from market.service.views import keeping_views, open_views
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
 from tests.market.portal.conftest import patient_portal
-from tests.market.replay.days import settled_by, write_days
+from tests.market.replay.days import write_days
 
 
 @contextmanager
-def living_town(path, settlement="metered", **days):
+def living_town(path, **days):
     """Yield a portal at 10:00 on Saturday, 8 June 2024, and a function that lets so many hours pass.
 
     `days` are arguments of `write_days` for other days; the town opens a week after their start.
     """
     example = open_example(path / "town", homes=3, data=write_days(path / "data", **{"days": 10, **days}))
-    town, clock, stack = settled_by(example.town, settlement), ReplayClock(example.start_s), AsyncExitStack()
+    town, clock, stack = example.town, ReplayClock(example.start_s), AsyncExitStack()
     records, views, accounts = (
         stack.enter_context(closing(each))
         for each in (town.records(), open_views(town), Accounts(town.accounts_url))

@@ -10,8 +10,8 @@ SUNDAY = date(2024, 6, 9)
 
 
 @pytest.fixture
-def living(tmp_path, request):
-    with living_town(tmp_path, getattr(request, "param", "metered")) as living:
+def living(tmp_path):
+    with living_town(tmp_path) as living:
         yield living
 
 

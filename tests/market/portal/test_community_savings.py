@@ -4,6 +4,7 @@
 import asyncio
 import re
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from dataclasses import replace
 from datetime import date, datetime, timedelta
 
@@ -18,25 +19,26 @@ from market.replay.run import replaying
 from market.replay.town import open_town
 from market.service.duties.bills import bill_day
 from market.town.folder import Town
+from tests.market.firm_days import firm_trades
 from tests.market.portal.support import (
     own_portal,  # noqa: F401 - a fixture
     put_days,
 )
-from tests.market.replay.days import JUNE, TARIFF, settled_by, write_days
+from tests.market.replay.days import JUNE, TARIFF, write_days
 
 EURO = 10**9
 FEE = "  - {name: Grid, part: grid, energy_from: neighbours, cents_per_kwh: 3}\nfeed_in:"
 AGREE = "I agree: follow the live balance"
 
 
-async def two_days_and_a_correction(folder, settlement, key):
+async def two_days_and_a_correction(folder, key):
     """Replay four homes, three with batteries, on the last day of June and the first of July."""
     data = write_days(folder / "data", days=11, homes=4, start=datetime(2024, 6, 22, tzinfo=JUNE.tzinfo))
     meters = data / "homes.csv"
     meters.write_text(re.sub(r"(T1[12]:.*,h[12],.*),0.000", r"\1,1.100", meters.read_text()))
     (data / "tariff.yaml").write_text(TARIFF.replace("feed_in:", FEE))
     replayed = open_town(folder / "town", data, days=2, tariff=str(data / "tariff.yaml"), most_homes=4)
-    path = settled_by(replayed.town, settlement).path
+    path = replayed.town.path
     if key:
         (path / "sharing.yaml").write_text(key)
         (path / "market.toml").write_text(
@@ -59,13 +61,13 @@ async def two_days_and_a_correction(folder, settlement, key):
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("settlement", "key"),
-    [("metered", ""), ("firm", "rounds: [fixed]\nparts: {home0002: 1, home0004: 9}\n")],
+    ("sessions", "key"),
+    [(nullcontext, ""), (firm_trades, "rounds: [fixed]\nparts: {home0002: 1, home0004: 9}\n")],
     ids=["metered", "firm with fixed parts"],
 )
-def test_each_month_has_the_costs_of_the_replay(tmp_path, own_portal, sign_in, settlement, key):
-    with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
-        lived = two_days_and_a_correction(tmp_path / "replay", settlement, key)
+def test_each_month_has_the_costs_of_the_replay(tmp_path, own_portal, sign_in, sessions, key):
+    with sessions(), ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
+        lived = two_days_and_a_correction(tmp_path / "replay", key)
         replayed, days, corrected = thread.submit(asyncio.run, lived).result()
     for start_s, day in days.items():  # the portal's own town was billed earlier in June
         own_portal.records.put_community_day(start_s, day)

@@ -42,13 +42,12 @@ def test_without_consent_devices_are_neither_read_nor_steered_until_it_is_given_
     assert portal.records.plans()["home0001"].actions
 
 
-@pytest.mark.parametrize("living", ["firm"], indirect=True)
 def test_without_consent_an_agent_trades_nothing_and_the_others_go_on(sign_in, portal, go_on):  # noqa: F811
     assert withdraw(sign_in("home0003", Role.GUEST), "trading").status_code == 403
     assert "It does not trade" in withdraw(sign_in("home0002"), "trading").text
     go_on(2)
-    trades = [portal.views.trades(f"town.home000{each}", portal.slots_of(SUNDAY)) for each in (2, 3)]
-    assert [any(each.session.energy_wh) for each in trades] == [False, True]
+    plans_wh = portal.records.day_plans(portal.slots_of(SUNDAY).start)
+    assert [any(plans_wh.get(home, ())) for home in ("home0002", "home0003")] == [False, True]
 
 
 @pytest.mark.parametrize("role", [Role.STAFF, Role.AUDITOR])

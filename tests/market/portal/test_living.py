@@ -66,13 +66,11 @@ def test_a_home_without_a_plan_reads_why_and_is_steered_no_more(sign_in, portal,
 def test_a_careful_agent_agrees_on_less(tmp_path):
     bought_wh = {}
     for boldness in ("bold", "careful"):
-        with living_town(tmp_path / boldness, "firm") as (portal, go_on):
+        with living_town(tmp_path / boldness) as (portal, go_on):
             portal.records.change_household("home0001", car=None, heat_pump=None)
             portal.records.change_household("home0002", boldness=boldness)
             go_on(2)
-            bought_wh[boldness] = portal.views.trades(
-                "town.home0002", portal.slots_of(SUNDAY)
-            ).session.energy_wh[12]
+            bought_wh[boldness] = portal.records.day_plans(portal.slots_of(SUNDAY).start)["home0002"][12]
     assert 0 < bought_wh["careful"] == pytest.approx(bought_wh["bold"] / 2, abs=2)
 
 

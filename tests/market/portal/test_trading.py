@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from market.portal.app import create_app
+from tests.market.firm_days import firm_trades
 from tests.market.portal.conftest import billed_town
 from tests.market.portal.support import exported
 from wattloom import DAY_S
@@ -12,8 +13,9 @@ from wattloom import DAY_S
 
 @pytest.fixture(scope="module")
 def town(tmp_path_factory):
-    """A town whose sessions make firm trades."""
-    return billed_town(tmp_path_factory.mktemp("firm"), "firm")
+    """A town whose sessions have made firm trades, as those of earlier releases could."""
+    with firm_trades():
+        return billed_town(tmp_path_factory.mktemp("firm"))
 
 
 @pytest.fixture

@@ -4,8 +4,6 @@ from datetime import datetime, timedelta, timezone
 from math import cos, pi
 from pathlib import Path
 
-from market.town.folder import Town
-
 TARIFF = """
 name: Test
 source: none
@@ -44,12 +42,3 @@ def write_days(folder: Path, *, days: int, homes: int = 3, start: datetime = JUN
     (folder / "weather.csv").write_text("\n".join(["slot_start,temp_c", *weather]) + "\n")
     (folder / "tariff.yaml").write_text(TARIFF)
     return folder
-
-
-def settled_by(town: Town, settlement: str) -> Town:
-    """Return a new town with `settlement` in its settings."""
-    settings = town.path / "market.toml"
-    text = settings.read_text()
-    assert 'settlement = "metered"' in text
-    settings.write_text(text.replace('settlement = "metered"', f'settlement = "{settlement}"'))
-    return Town(town.path)

@@ -17,7 +17,7 @@ from market.service.views import open_views
 from market.town.agenda import Duty
 from market.town.folder import Town
 from market.town.settings import TEMPLATE, SettingsError
-from tests.market.replay.days import settled_by, write_days
+from tests.market.replay.days import write_days
 
 
 class Stopped(Exception):
@@ -110,10 +110,8 @@ def test_a_town_with_cars_and_heat_pumps_pays_the_same_if_each_duty_is_done_twic
     assert paid("twice") == once
 
 
-@pytest.mark.parametrize("settlement", ["metered", "firm"])
-def test_agents_keep_a_reserve_and_trade_for_no_home_that_is_away(tmp_path, data, settlement):
+def test_agents_keep_a_reserve_and_trade_for_no_home_that_is_away(tmp_path, data):
     town = open_town(tmp_path / "town", data, days=1, tariff=str(data / "tariff.yaml"), most_homes=10)
-    settled_by(town.town, settlement)
     records = town.town.records()
     sunny, away, other = records.households()
     battery = replace(sunny.battery, reserve_share=0.4)
@@ -123,9 +121,10 @@ def test_agents_keep_a_reserve_and_trade_for_no_home_that_is_away(tmp_path, data
     stored_wh = [wh for start_s in sorted(readings) for wh in readings[start_s][sunny.home].stored_wh]
     once_full = stored_wh[next(at for at, wh in enumerate(stored_wh) if wh >= 2_000) :]
     assert min(once_full) == 2_000 < max(once_full)
+    slots = town.town.settings.slots_of(town.first)
+    assert records.day_plans(slots.start).keys() == {sunny.home, other.home}
     records.close()
     database = open_views(town.town)
-    slots = town.town.settings.slots_of(town.first)
     traded = [
         any(trades.session.energy_wh + trades.orders.energy_wh)
         for trades in (Views(database).trades(f"town.{home.home}", slots) for home in (sunny, away, other))
@@ -133,7 +132,7 @@ def test_agents_keep_a_reserve_and_trade_for_no_home_that_is_away(tmp_path, data
     [session] = Views(database).sessions(slots.start, slots.stop)
     database.close()
     assert session.homes == 2
-    assert traded == [settlement == "firm", False, settlement == "firm"]
+    assert traded == [False] * 3
 
 
 @pytest.mark.long

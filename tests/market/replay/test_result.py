@@ -4,7 +4,7 @@ import asyncio
 import json
 import subprocess
 import sys
-from contextlib import closing
+from contextlib import closing, nullcontext
 from datetime import datetime
 
 import pytest
@@ -19,8 +19,8 @@ from market.replay.in_memory import Sessions
 from market.replay.result import TownResult
 from market.replay.run import replay
 from market.replay.town import open_town
-from market.town.folder import Town
-from tests.market.replay.days import JUNE, settled_by, write_days
+from tests.market.firm_days import firm_trades
+from tests.market.replay.days import JUNE, write_days
 from tests.market.replay.support import MORE_CHARGES
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 
@@ -65,13 +65,14 @@ def test_batteries_in_memory_keep_their_budget_of_writes(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("settlement", ["metered", "firm"])
-def test_the_sums_of_a_replay_are_those_of_its_invoices(tmp_path, settlement):
+@pytest.mark.parametrize("sessions", [nullcontext, firm_trades])
+def test_the_sums_of_a_replay_are_those_of_its_invoices(tmp_path, sessions):
     data = write_days(tmp_path / "data", days=12, start=datetime(2024, 6, 21, tzinfo=JUNE.tzinfo))
     (data / "tariff.yaml").write_text((data / "tariff.yaml").read_text() + MORE_CHARGES)
     folder = opened(tmp_path / "town", data, days=3, invoices_on=(5, 2)).town.path
-    (settled_by(Town(folder), settlement).path / "customers.yaml").write_text(HOMES)
-    lived(opened(folder, data, days=3))
+    (folder / "customers.yaml").write_text(HOMES)
+    with sessions():
+        lived(opened(folder, data, days=3))
     june = ["--data", str(data), "--to", str(folder), "--days", "2", "--json"]
     command = [sys.executable, "-m", "wattloom", "market", "replay", *june]
     told = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)

@@ -10,14 +10,13 @@ from market.service.duties.registration import gather, usual_mandate
 from market.service.duties.sessions import agree_on_day
 from market.town.agenda import Duty, events_of
 from tests.market.agents.plan.support import HOMES
-from tests.market.replay.days import settled_by
 from tests.market.service.town import FIRST, OPENS, make_town, opened, start_s
 from wattloom import DAY_S
 
 
 @pytest.fixture
-async def market(tmp_path, request):
-    town = settled_by(make_town(tmp_path / "town", HOMES), getattr(request, "param", "metered"))
+async def market(tmp_path):
+    town = make_town(tmp_path / "town", HOMES)
     async with opened(town) as market:
         yield market
 
@@ -46,8 +45,7 @@ async def bought_at_noon_wh(market):
     event = next(each for each in events_of(market.settings, OPENS) if each.duty is Duty.SESSION)
     await market.clock.wait_until(event.at_s)
     await agree_on_day(market, event)
-    agreed = market.trades if market.settings.trading.settlement == "firm" else market.plans
-    return (await agreed(FIRST))[:, 12].tolist()
+    return (await market.plans(FIRST))[:, 12].tolist()
 
 
 async def test_a_home_that_takes_its_key_before_it_is_registered_stops_no_duty(market):
@@ -66,13 +64,11 @@ async def test_no_session_counts_on_a_revoked_agent(market):
     assert market.clock.seconds() % 3_600 == 0  # nobody has waited for it to join
 
 
-@pytest.mark.parametrize("market", ["metered", "firm"], indirect=True)
 async def test_an_agent_with_a_low_limit_trades_up_to_it(market):
     await limit(market, "eve", limit_wh=200)
     assert await bought_at_noon_wh(market) == pytest.approx([-700, 500, 200], abs=2)
 
 
-@pytest.mark.parametrize("market", ["firm"], indirect=True)
-async def test_an_agent_buys_nothing_above_its_highest_price(market):
-    await limit(market, "eve", highest_nano_per_wh=1)
-    assert await bought_at_noon_wh(market) == pytest.approx([-500, 500, 0], abs=2)
+def test_nobody_else_can_name_a_days_session_before_it_opens(tmp_path):
+    one, other = (make_town(tmp_path / name) for name in ("one", "other"))
+    assert one.session_of(FIRST) != other.session_of(FIRST)

@@ -18,7 +18,6 @@ from market.agents.alone import relive_alone
 from market.agents.forecast.outlook import day_problems
 from market.agents.ledger import StandaloneLedger
 from market.communities.synthetic import synthetic_community
-from market.coordination.homes import run_in_process
 from market.homes.many_homes import ManyHomes
 from market.homes.shards import plan_in_shards
 from market.households.household import HomeBattery, Household
@@ -147,7 +146,6 @@ LONG_WORK = {
     ),
     "plans alone": lambda it: ManyHomes(it.models).alone_kwh,
     "a joint plan": lambda it: plan_in_shards(ManyHomes(it.models), [], penalty_per_kwh=1.0),
-    "firm trades": lambda it: run_in_process(it.models),
 }
 
 

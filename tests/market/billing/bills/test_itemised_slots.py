@@ -10,8 +10,7 @@ from msgspec.structs import replace as changed
 from chaincode.api import Int64Array
 from chaincode.metering.billing import Billing, leave_out
 from chaincode.metering.sharing import NANO_KWH_PER_WH
-from market.billing.bills.community import whole_wh
-from market.billing.bills.itemised import itemised_bills
+from market.billing.bills.itemised import itemised_bills, whole_wh
 from market.tariffs.private_energy import Shortfall
 from tests.market.billing.metered_day import NOON, billed_day, example_tariff
 

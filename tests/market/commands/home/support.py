@@ -14,7 +14,7 @@ HOME = "home0001"
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory):
-    return billed_town(tmp_path_factory.mktemp("made"), "metered")
+    return billed_town(tmp_path_factory.mktemp("made"))
 
 
 @pytest.fixture

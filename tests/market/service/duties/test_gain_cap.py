@@ -129,11 +129,10 @@ def test_a_proof_cannot_hide_the_cap(day):
     ("old", "new", "cap"),
     [
         ("cap_gains = true", "", None),
-        ('settlement = "metered"', "", GainCap()),
-        ('settlement = "metered"', 'settlement = "firm"', GainCap(margin_nano_per_wh=500_000)),
+        ("cap_gains = true", "cap_gains = true", GainCap()),
     ],
 )
-async def test_the_setting_opens_days_with_a_cap_that_leaves_firm_trades_the_peak_price(
+async def test_the_setting_opens_days_with_a_cap_that_has_no_margin_for_the_peak_price(
     tmp_path, old, new, cap
 ):
     town = make_town(tmp_path / "town")

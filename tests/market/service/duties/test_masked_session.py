@@ -17,7 +17,7 @@ from market.homes.flows import FlowSolver
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.portal.console import market_day
-from market.service.duties import masked_session, sessions
+from market.service.duties import masked_session
 from market.service.duties.opening import prepare
 from market.service.health.checks import town_checks
 from market.service.health.files import check_home_keys
@@ -30,7 +30,7 @@ from market.transactive import masking
 from market.transactive.participant import Standing
 from market.transactive.waiting import read_masked
 from network.client import Client
-from tests.market.replay.days import settled_by
+from tests.market.firm_days import firm_trades
 from tests.market.service.duties.own_agents import move_home, plan_at_home
 from tests.market.service.duties.support import NAMES, NOON_S, changed, energy_wh
 from tests.market.service.town import FIRST, OPENS, make_town, start_s
@@ -42,11 +42,11 @@ ALIKE = 0.995
 
 
 @asynccontextmanager
-async def overheard(tmp_path, monkeypatch, settlement="metered", *, in_circles=True):
+async def overheard(tmp_path, monkeypatch, *, in_circles=True):
     """Yield a market just before noon, all of whose traffic passes a wiretap, and that."""
     monkeypatch.setattr(masked_session, "TIMEOUT_S", 3_600)
     homes = [Household(home=name, meter=name) for name in NAMES]
-    town = settled_by(make_town(tmp_path / "town", homes), settlement)
+    town = make_town(tmp_path / "town", homes)
     town = town if in_circles else changed(town, "mask_in_circles = true", "mask_in_circles = false")
     clock, records = ReplayClock(NOON_S - 600), town.records()
     before = {
@@ -139,16 +139,20 @@ async def test_all_traffic_and_blocks_hold_no_plan_unless_masks_are_off(
         assert exposed(series, plans_wh) == exposed(series, flows_wh) == ([] if has_masks else [0, 1, 2])
 
 
-@pytest.mark.parametrize("settlement", ["metered", pytest.param("firm", marks=pytest.mark.long)])
-async def test_hosted_homes_plans_stay_off_the_ledger_unless_they_trade_firmly(
-    tmp_path, monkeypatch, settlement
-):
-    async with overheard(tmp_path, monkeypatch, settlement) as (market, tap):
+async def test_hosted_homes_plans_stay_off_the_ledger(tmp_path, monkeypatch):
+    async with overheard(tmp_path, monkeypatch) as (market, tap):
         await noon(market, {})
-        plans_wh = await (market.plans if settlement == "metered" else market.trades)(FIRST)
+        plans_wh = await market.plans(FIRST)
         assert np.abs(plans_wh).sum(axis=1).min() > 2_000
-        found = exposed(await everything(market, tap), plans_wh)
-        assert found == ([] if settlement == "metered" else list(range(6)))
+        assert exposed(await everything(market, tap), plans_wh) == []
+
+
+@pytest.mark.long
+async def test_the_search_for_plans_finds_those_of_a_session_without_masks(tmp_path, monkeypatch):
+    with firm_trades():
+        async with overheard(tmp_path, monkeypatch) as (market, tap):
+            await noon(market, {})
+            assert exposed(await everything(market, tap), await market.trades(FIRST)) == list(range(6))
 
 
 async def test_the_ledger_finds_the_plan_that_hosted_homes_do_not_find_among_themselves(
@@ -176,16 +180,12 @@ async def test_the_journal_says_if_plans_have_not_converged(tmp_path, monkeypatc
 
 async def test_a_town_beyond_the_limits_of_its_session_is_reported(tmp_path, monkeypatch):
     monkeypatch.setattr(masked_session, "MAX_MASKED_HOMES", 4)
-    monkeypatch.setattr(sessions, "MAX_HOMES", 4)
-    async with overheard(tmp_path / "metered", monkeypatch) as (market, _):
+    async with overheard(tmp_path, monkeypatch) as (market, _):
         revoked = ClientId(client_id=market.town.agent("ann").client_id)
         await market.member("ann").submit("registry:revoke_agent", revoked)
         _, note = await noon(market, {})
         assert re.match(r"4 homes plan to share .* takes 4 homes: 1 more only follow the price", note)
         assert (await market.plans(FIRST)).any(axis=1).tolist() == [False, True, True, True, True, False]
-    async with overheard(tmp_path / "firm", monkeypatch, "firm") as (market, _):
-        _, note = await noon(market, {})
-        assert note.startswith("no session: firm trades are for at most 4 homes, and 6 would trade")
 
 
 async def test_hosted_homes_plan_on_beside_noise_and_the_operator_sees_who_fell_out(tmp_path, monkeypatch):
@@ -261,16 +261,15 @@ async def test_a_service_that_is_stopped_in_mid_session_goes_on_from_its_records
         assert np.abs(plans_wh.sum(axis=0)).max() < 20 < 2_000 < np.abs(plans_wh[-1]).sum()
 
 
-@pytest.mark.parametrize("settlement", ["metered", "firm"])
-async def test_homes_without_a_plan_are_named_and_the_others_share(tmp_path, monkeypatch, settlement):
-    async with overheard(tmp_path, monkeypatch, settlement) as (market, _):
+async def test_homes_without_a_plan_are_named_and_the_others_share(tmp_path, monkeypatch):
+    async with overheard(tmp_path, monkeypatch) as (market, _):
         battery, change = HomeBattery(capacity_kwh=5, power_kw=0.1), market.records.change_household
         change("ann", battery=HomeBattery(capacity_kwh=5, power_kw=2, efficiency=1e-300))
         change("bob", battery=HomeBattery(capacity_kwh=5_000, power_kw=2))  # which its type refuses
         change("cleo", battery=battery, connection_kw=0.1)  # within bounds, but its load does not fit
         _, note = await noon(market, {})
         assert re.match(r"3 homes .* [1-9].* kWh; left out, because no plan is found: ann, bob, cleo$", note)
-        plans_wh = await (market.plans if settlement == "metered" else market.trades)(FIRST)
+        plans_wh = await market.plans(FIRST)
         assert plans_wh.any(axis=1).tolist() == [False] * 3 + [True] * 3
         [check] = [each for each in market.tasks.checks() if each.key == "market.steering"]
         assert (check.state, check.sentence) == ("warning", "no plan is found for ann, bob, cleo")

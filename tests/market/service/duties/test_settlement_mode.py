@@ -26,12 +26,11 @@ from tests.releases.shell import ask, run, unpack
 @pytest.mark.parametrize(
     ("old", "new"),
     [
-        ('settlement = "metered"', 'settlement = "firm"'),
         ('coordination = "second-order"', 'coordination = "none"'),
         ("# sharing =", "sharing ="),
     ],
 )
-async def test_firm_trades_sharing_alone_and_a_fixed_price_have_no_community_price(tmp_path, old, new):
+async def test_sharing_alone_and_a_fixed_price_have_no_community_price(tmp_path, old, new):
     town = make_town(tmp_path / "town")
     (town.path / "sharing.yaml").write_text("inside_cents_per_kwh: 12\n")
     async with opened(town) as market:
@@ -81,8 +80,10 @@ def test_a_town_of_release_861bf0a_changes_over_with_the_next_day_that_opens_and
     town = Town(Path("town"))
     with closing(open_views(town)) as database, closing(town.records()) as records:
         views = Views(database)
-        before, after = (town.settings.slots_of(date(2024, 7, day)) for day in (9, 10))
-        assert any(views.trades("town.home0002", before).session.energy_wh)
+        traded, before, after = (town.settings.slots_of(date(2024, 7, day)) for day in (3, 9, 10))
+        assert any(views.trades("town.home0002", traded).session.energy_wh)  # by the old release
+        assert views.last_bill("town.home0002", traded.start, traded.stop)
+        assert not any(views.trades("town.home0002", before).session.energy_wh)
         assert views.last_bill("town.home0002", before.start, before.stop)
         period, statements = views.period(after.start), records.statements(after.start, after.stop)
         assert len(period.plan_nano_per_wh) == 24
