@@ -4,7 +4,7 @@ import shutil
 import threading
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from functools import cached_property
 from types import MappingProxyType
@@ -295,13 +295,9 @@ class Engine(ABC):
         """Return the refusal that proves a transaction never was or will be executed; None if unsure."""
         return self._application.lasting_refusal(transaction)
 
-    def admit_query(self, raw: bytes, *, state_alone: Container[bytes] = ()) -> Question:
+    def admit_query(self, raw: bytes) -> Question:
         """Find out which member signed a query, and return it ready to run; raise its refusal."""
-        return self._application.admit_query(raw, state_alone=state_alone)
-
-    def has_dropped(self, contract: str, key: str) -> bool:
-        """Tell whether this node keeps a dropped record of a key."""
-        return self._application.has_dropped(contract, key)
+        return self._application.admit_query(raw)
 
     def where_to_ask(self) -> str:
         """Return a message that says why this node lacks a dropped record or a history, and where to ask."""

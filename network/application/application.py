@@ -4,7 +4,7 @@ This module follows a block from its proposal to its commit. `committed` reads t
 against it, `execution` runs a block's transactions, and `queries` answers queries.
 """
 
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -362,17 +362,14 @@ class Application(CommittedState):
         """
         return self.admit_query(raw).run()
 
-    def admit_query(self, raw: bytes, *, state_alone: Container[bytes] = ()) -> Question:
-        """Authenticate a signed query and return it ready to run, or raise its refusal.
-
-        The certificates in `state_alone` get no dropped records of built-in contracts.
-        """
+    def admit_query(self, raw: bytes) -> Question:
+        """Authenticate a signed query and return it ready to run, or raise its refusal."""
         tx = self.admission.read(raw)
         if tx.function == HISTORY_QUERY:
             return queries.admit_history_query(self, tx)
         if tx.function == FAILED_TIMERS_QUERY:
             return queries.admit_timers_query(self, tx, self.timer_monitor)
-        return queries.admit_contract_query(self, tx, self._runner, state_alone=state_alone)
+        return queries.admit_contract_query(self, tx, self._runner)
 
     def _open_dropped(self) -> None:
         """Clear the dropped records on a pruned node; otherwise mark them complete if none is missing."""

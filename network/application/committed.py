@@ -30,9 +30,6 @@ from network.application.execution import (
     LedgerFacts,
 )
 from network.application.rules import RuleBook, installed_rules, open_state
-from network.state.dropped import (
-    DroppedReader,
-)
 from network.state.proofs import StateProof
 from network.state.store import META, Store
 from network.transactions import (
@@ -131,11 +128,6 @@ class CommittedState:
             return False
         contracts = self.contracts_to_try()
         return contracts is not None and can_be_tried(contracts, tx.function)
-
-    def has_dropped(self, contract: str, key: str) -> bool:
-        """Tell whether this node keeps a dropped record of a key."""
-        with self.store.snapshot() as snapshot:
-            return DroppedReader(snapshot).get(contract, key) is not None
 
     def find_client(self, creator: bytes) -> Client | None:
         """Return the client of a certificate or an agent's key; None before its first transaction."""

@@ -1,6 +1,6 @@
 """Signed queries: each is authenticated first, and later answered from the committed state."""
 
-from collections.abc import Callable, Container
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -54,16 +54,13 @@ class Question:
     client: Client | None = None
 
 
-def admit_contract_query(
-    committed: CommittedState, tx: SignedTransaction, runner: TrialRunner, *, state_alone: Container[bytes]
-) -> Question:
+def admit_contract_query(committed: CommittedState, tx: SignedTransaction, runner: TrialRunner) -> Question:
     """Admit a call of a contract's query function; see `Application.admit_query`."""
     with committed.overlay() as overlay:
         client = committed.judge(overlay, tx, kind=Kind.QUERY, time_s=committed.time_s())
     recall = Recall()
-    seen = None if tx.creator in state_alone and not committed.is_plugin_call(tx) else recall
     missed: set[str] = set()
-    answer = partial(_answer, committed, tx, client.caller(), overlay.changes, seen, missed)
+    answer = partial(_answer, committed, tx, client.caller(), overlay.changes, recall, missed)
     if committed.needs_trial(tx):
         return Question(tx.creator, partial(answer, runner), recall, tx.function, answer, missed, client)
     return Question(tx.creator, answer, recall, tx.function, missed_payloads=missed, client=client)
@@ -106,7 +103,7 @@ def _answer(
     tx: SignedTransaction,
     caller: Caller,
     introduced: Changes,
-    recall: Recall | None,
+    recall: Recall,
     missed: set[str],
     runner: TrialRunner | None = None,
 ) -> tuple[bytes, int]:

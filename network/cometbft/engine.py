@@ -3,7 +3,7 @@
 import threading
 import time
 from collections import OrderedDict
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain, islice
 
@@ -236,10 +236,10 @@ class CometEngine(Engine):
         self._require_time()
         return super().check(raw)
 
-    def admit_query(self, raw: bytes, *, state_alone: Container[bytes] = ()) -> Question:
+    def admit_query(self, raw: bytes) -> Question:
         """Authenticate a query; raise `EngineStopped` if the node has no block time yet."""
         self._require_time()
-        return super().admit_query(raw, state_alone=state_alone)
+        return super().admit_query(raw)
 
     def identify_reader(self, raw: bytes) -> SignedTransaction:
         """Authenticate a read request; raise `EngineStopped` if the node has no block time yet."""

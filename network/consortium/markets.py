@@ -95,9 +95,8 @@ def market_warnings(markets: Sequence[MarketReadiness] | None, rules: int) -> It
             )
     if silent := [each.organisation for each in markets if each.ready is None]:
         yield (
-            f"no release is known of the market of {', '.join(silent)}: it is stopped, or it or its gateway "
-            "runs 0.2.0 or earlier, or that gateway was not asked. Ask for its release before the vote: "
-            "0.1.0 (861bf0a) stalls from rules 2 on, and 0.2.0 works up to rules 3"
+            f"no release is known of the market of {', '.join(silent)}: it is stopped, or its gateway "
+            "was not asked. Ask for its release before the vote"
         )
 
 

@@ -17,8 +17,6 @@ from wattloom.rpc.calls import CALL, Turns
 CHECK_AGAIN_S: Final = 60.0
 """The interval at which a stream's reader is checked again, s; a removed member can read until then."""
 
-STATE_ALONE_S: Final = 60.0
-
 REMEMBERED_KEYS: Final = 50_000
 
 
@@ -112,27 +110,6 @@ class Callers:
         return caller
 
 
-class Provers:
-    """The members that have lately asked for a proof of a dropped record, by certificate.
-
-    A market of release 4b3a78b proves a record from its own copy only if the query for it is refused. Else it
-    asks for a proof of the state, fails, and begins again. So its next queries get the state alone.
-    """
-
-    def __init__(self) -> None:
-        self._until_s: dict[bytes, float] = {}
-
-    def add(self, creator: bytes) -> None:
-        """Remember a member for `STATE_ALONE_S` seconds."""
-        self._until_s.pop(creator, None)
-        self._until_s[creator] = monotonic() + STATE_ALONE_S
-        while (oldest := next(iter(self._until_s))) != creator and oldest not in self:
-            del self._until_s[oldest]
-
-    def __contains__(self, creator: object) -> bool:
-        return isinstance(creator, bytes) and monotonic() < self._until_s.get(creator, 0.0)
-
-
 class Reader:
     """The reader of blocks, events or proofs: a member, or anybody if the ledger is public.
 
@@ -156,11 +133,6 @@ class Reader:
         else:
             self.caller = callers.member(self._request.creator)
         self._check_at_s = monotonic() + CHECK_AGAIN_S
-
-    @property
-    def creator(self) -> bytes:
-        """The member's certificate, by its hash; empty for a stranger."""
-        return b"" if self._request is None else self._request.creator
 
     def member(self) -> Client:
         """Return the member who has signed; raise `ReaderUnknown` if nobody has."""

@@ -18,7 +18,7 @@ from network.application.queries import Question
 from network.application.rules import RuleBook, WrongRules
 from network.block_records import committed_transaction
 from network.engine import Engine, NewBlock
-from network.gateway.callers import Caller, Callers, MemberNames, Provers, Reader
+from network.gateway.callers import Caller, Callers, MemberNames, Reader
 from network.gateway.errors import (
     BadRequest,
     FollowerTooSlow,
@@ -216,7 +216,6 @@ class GatewayService:
         self._callers = Callers(limits, self._names)
         self._refusals = Turns()
         self._programs = Programs()
-        self._provers = Provers()
         self.trials = TrialQueue(engine)
         self._submissions = Submissions(engine, limits, self.trials)
         self.feed = BlockFeed(engine, self._new_block, self._engine_stopped)
@@ -238,8 +237,7 @@ class GatewayService:
         """
         if request.unless_stalled:
             _require_current(self._engine)
-        state_alone = () if request.wants_dropped else self._provers
-        question = self._engine.admit_query(request.transaction, state_alone=state_alone)
+        question = self._engine.admit_query(request.transaction)
         if question.client and not may_ask(question.client, question.function) and not self._is_public():
             raise Withheld
         caller = self._callers.member(question.creator)
@@ -359,8 +357,6 @@ class GatewayService:
         self._count_question(caller)
         if reader.home is not None and not may_prove(reader.home, request.contract, request.key):
             raise Withheld
-        if reader.creator and self._engine.has_dropped(request.contract, request.key):
-            self._provers.add(reader.creator)
         if request.height >= self._engine.latest()[0]:  # the next header holds this height's root
             self.feed.waker.wake(request.reader)
         async with caller.turns.next():

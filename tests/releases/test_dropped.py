@@ -9,7 +9,6 @@ import threading
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-import grpc
 import pytest
 
 from chaincode.api.records import decode
@@ -23,16 +22,13 @@ from market.town.proofs import prove_bills
 from network import failpoints
 from network.application import backfill
 from network.block_records import read_record
-from network.client import Client, Refused, sign_offline
-from network.client._failover import failure_of
-from network.gateway import GatewayThread, callers
+from network.client import Client, Refused
+from network.gateway import GatewayThread
 from network.replay import LedgerRejected
 from network.solo.sequencer import SoloEngine
 from network.solo.verify import verify_ledger
 from network.state.dropped import Kept, kept_now, read_kept, write_kept
 from network.state.store import DROPPED
-from network.wire import gateway_pb2 as wire
-from network.wire.gateway_pb2_grpc import GatewayStub
 from tests.market.service.duties.support import lose_copies
 from tests.network.community import as_pruned_node
 from tests.network.waiting import TIMEOUT_S
@@ -175,44 +171,6 @@ async def test_a_pruned_node_says_where_to_ask_and_both_clients_ask_there(recove
                 assert refusal_of(neighbour, function, argument).code == "FORBIDDEN"
     with town.ledger().read_store() as store, store.snapshot() as view:
         assert view.count(DROPPED) == 0
-
-
-def test_a_market_of_4b3a78b_is_refused_after_it_has_asked_for_a_proof_and_so_takes_its_copy(
-    recovered, answers, monkeypatch
-):
-    function, argument, answer = next(each for each in answers if each[0] == "metering:read_period")
-    with (
-        serving(recovered) as (engine, endpoint),
-        client_of(recovered, endpoint) as client,
-        grpc.secure_channel(
-            endpoint.addresses[0], grpc.ssl_channel_credentials(endpoint.ca_certificate)
-        ) as line,
-    ):
-
-        def as_then(member):
-            query = sign_offline(
-                recovered.member(member),
-                chain_id=engine.chain_id,
-                function=function,
-                arguments=argument,
-                clock=endpoint.clock,
-            )
-            try:
-                return json.loads(
-                    GatewayStub(line).Evaluate(wire.EvaluateRequest(transaction=query.raw)).data
-                )
-            except grpc.RpcError as error:
-                return failure_of(error).code
-
-        assert as_then("auditor") == answer
-        monkeypatch.setattr(callers, "STATE_ALONE_S", 10 * TIMEOUT_S)
-        key = "metering", f"period/town/{argument['slot_start_s']}"
-        assert client.prove_state([key]).values == []
-        assert (as_then("auditor"), as_then("utility")) == ("ARCHIVED", answer)
-        assert client.evaluate(function, argument, dict) == answer
-        monkeypatch.setattr(callers, "STATE_ALONE_S", 0)
-        client.prove_state([key])
-        assert as_then("auditor") == answer
 
 
 def test_while_it_recovers_the_ledger_makes_blocks_and_has_callers_wait_or_tells_its_progress(

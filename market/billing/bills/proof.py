@@ -45,7 +45,7 @@ from market.local_time import Ints, local_time
 from market.tariffs.errors import TariffError
 from market.tariffs.history import followed_by
 from market.tariffs.invoice_lines import rounded_upwards, with_producer_vat
-from market.tariffs.sealed import FixedPrices, bills_both_registers, digest_of, unseal
+from market.tariffs.sealed import FixedPrices, digest_of, unseal
 from market.tariffs.tariff import Tariff
 from market.units import NANO
 from network.chain import merkle
@@ -108,12 +108,14 @@ class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
     off_ledger: bool = False
 
 
+FORMAT: Final = 6
+"""The format of a new proof."""
+
+
 class BillProof(Record, frozen=True, kw_only=True):
     """The content of a proof file; `total_nano` and `invoice` are the amounts shown to the home, if any.
 
-    A file has the oldest format that can express it, so that earlier releases can check it. It needs format 2
-    for `archived` rows, 3 for a capped gain, 4 for energy that was shared with other utilities' homes, 5
-    for a day on which neighbours stand in or both registers are billed, and 6 for a day `at_usual_price`.
+    Each format has only added to the one before, so all of them are read in the same way.
     """
 
     kind: Literal["bill-proof"] = "bill-proof"
@@ -200,35 +202,13 @@ def make_proof(
         if wanted.is_in(state):
             archived = wanted.archived
             return BillProof(
-                format=_oldest_format(periods, state, archived),
+                format=FORMAT,
                 periods=periods,
                 state=state,
                 archived=archived or UNSET,
             )
         time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
     raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
-
-
-def _oldest_format(
-    periods: Sequence[ProvenPeriod], state: StateProof, archived: Sequence[ProvenRow]
-) -> Literal[1, 2, 3, 4, 5, 6]:
-    """Return the oldest format that can express a proof, so that earlier releases can check it."""
-    proven_sums = _proven_sums(state, archived)
-    if any(sums.stand_ins and sums.stand_ins.usual_margin_nano_per_kwh for sums in proven_sums):
-        return 6
-    has_registers = any(bills_both_registers(period.tariff) for period in periods)
-    if has_registers or any(sums.stand_ins for sums in proven_sums):
-        return 5
-    if any(sums.joint for sums in proven_sums):
-        return 4
-    if any(period.statement.gain_cap for period in periods):
-        return 3
-    return 2 if archived else 1
-
-
-def _proven_sums(state: StateProof, archived: Sequence[ProvenRow]) -> list[Sums]:
-    rows = [(each.key, each.value) for each in state.values] + [(e.row.key, e.row.value) for e in archived]
-    return [decode(value.encode(), Sums) for key, value in rows if key.startswith("sums/")]
 
 
 @dataclass(slots=True)

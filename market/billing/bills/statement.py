@@ -52,7 +52,7 @@ class Statement(Record, frozen=True, kw_only=True):
     private_nano : what purses have paid for that; left out for none, and where it is unknown
     official_nano_kwh : what the grid operator says that the home got from neighbours, if that settles
     estimated : set if some of `metered_wh` is an estimate
-    gain_cap : the period's, if it changes this bill; so earlier releases read and check all other statements
+    gain_cap : the period's, if it changes this bill
     two_way_wh : the smaller of import and export, if the tariff bills both registers and there is any. The
         invoice bills it; the ledger has only its hash
     netted_wh : the total of such energy if the tariff nets it. It changes no amount, and no hash covers it
@@ -79,7 +79,7 @@ class Statement(Record, frozen=True, kw_only=True):
         return replace(self, netted_wh=sum(two_way_wh))
 
     def portable(self) -> "Statement":
-        """Return the statement for its home: without `netted_wh`, which earlier releases would refuse."""
+        """Return the statement for its home: without `netted_wh`, which no hash covers."""
         return replace(self, netted_wh=UNSET)
 
     @property

@@ -110,9 +110,8 @@ def test_a_correction_that_keeps_the_net_energy_is_invoiced_and_booked(street):
 
 
 def test_the_proof_covers_both_registers(street):
-    proof_format = 6 if street.market.town.settings.trading.kind == "peer-to-peer" else 5
     proof, genesis_hash, result = checked_proof(street.browser("ann"))
-    assert (proof.format, result.wrong, result.unproven) == (proof_format, [], [])
+    assert (result.wrong, result.unproven) == ([], [])
     assert result.invoice_cents == total_cents(15, 12, bought_kwh=3)
     last = proof.periods[-1]
     for other_wh in (UNSET, Int64Array(last.statement.two_way_wh.values[::-1])):
@@ -139,7 +138,7 @@ def test_a_tariff_that_says_nothing_nets_and_the_invoice_says_how_much(tmp_path)
         preview = _recent_bills(town, street.market.records, proposed, june(5))
     assert issued.invoice.total_cents == total_cents(3, 0, bought_kwh=3)
     assert "The meter counted 2.000 kWh more in each direction." in printed(issued)
-    assert (proof.format, result.wrong) == (1, [])
+    assert result.wrong == []
     assert proof.periods[-1].statement.netted_wh is UNSET
     assert not {"netted_wh", "two_way_wh"} & statement.keys()
     assert preview.after_cents - preview.before_cents == total_cents(4, 4)

@@ -206,7 +206,6 @@ def test_a_family_sees_the_energy_from_other_utilities_and_proof_and_audit_cover
     share_first_day(valley)
     east, books = valley.east, joint_homes.Books()
     books.add_day(METERS, METERS)
-    assert prove().format == 1
     assert "lack the energy shared" in audited(east)[0].wrong[0]
     morning(valley, SECOND)
     with signed_in(east, Role.HOME, "home0") as browser:
@@ -217,7 +216,6 @@ def test_a_family_sees_the_energy_from_other_utilities_and_proof_and_audit_cover
     assert sum(line["amount_nano"] for line in bill["lines"]) == bill["total_nano"]
     proof = prove()
     result = check_proof(proof, valley.run(east.utility.describe()).genesis_hash)
-    assert proof.format == 4
     assert result.wrong == []
     assert dict(_lines(result))["joint rebate"] == str(FIRST)
     assert "corrected" not in dict(_lines(result))

@@ -355,7 +355,6 @@ async def check_week_with_agents(ledger, standing_in):
     for home, proof in proofs.items():
         verdict = check_proof(proof, genesis_hash)
         assert verdict.wrong == []
-        assert (proof.format == 6) == (home[0] in standing_in)
         assert proof.invoice.total_cents == verdict.invoice_cents == invoice_cents(costs[home]), home
     for name in standing_in:  # the week has tested what it should
         assert sum(outcome.covered_wh for outcome in outcomes[name]) > 500

@@ -134,7 +134,7 @@ def test_a_read_model_that_is_built_afterwards_has_what_bills_are_computed_from(
 
 def test_a_later_proof_shows_what_the_earlier_one_does_although_a_neighbour_is_erased(seen):
     early, late = (check_proof(each, seen.hash) for each in (seen.early, seen.proof))
-    assert (seen.early.format, seen.proof.format) == (1, 2)
+    assert (bool(seen.early.archived), bool(seen.proof.archived)) == (False, True)
     assert (late.wrong, late.unproven, late.invoice_cents) == ([], [], seen.invoice.invoice.total_cents)
     assert (late.bills, late.total_nano, late.rebate_nano) == (
         early.bills,

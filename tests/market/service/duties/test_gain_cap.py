@@ -108,9 +108,8 @@ def test_audit_and_proofs_agree_with_all_bills(day):
 
 
 @pytest.mark.long
-def test_only_a_bill_that_the_cap_changes_needs_this_release_to_be_checked(day):
+def test_only_a_bill_that_the_cap_changes_states_it(day):
     assert [home for home, each in day.statements.items() if b"gain_cap" in encode(each)] == ["bob"]
-    assert {home: each.format for home, each in day.proofs.items()} == {"ann": 1, "bob": 3, "cleo": 1}
 
 
 @pytest.mark.long
