@@ -8,7 +8,6 @@ from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
-from urllib.request import ProxyHandler, build_opener
 
 import psutil
 
@@ -45,7 +44,7 @@ def run() -> list[dict[str, Any]]:
         agent.start()
         url = f"{agent.until_step(lambda step: step.set_points and not step.faults).page_url}/today"
         process = psutil.Process(agent.process.pid)
-        _look_at(url)  # the first look compiles the templates
+        harness.read_page(agent.folder.path, url)  # the first look compiles the templates
         started_s = _cpu_s(process)
         page_s = 0.0
         began = time.monotonic()
@@ -53,7 +52,7 @@ def run() -> list[dict[str, Any]]:
             rig.house.set(load_w=400 + second * 37 % 900)  # keeps the set points changing
             rig.house.step(POLL_S)
             before_s = _cpu_s(process)
-            _look_at(url)
+            harness.read_page(agent.folder.path, url)
             page_s += _cpu_s(process) - before_s
             time.sleep(max(began + second + POLL_S - time.monotonic(), 0))
         cpu_s = _cpu_s(process) - started_s
@@ -67,11 +66,6 @@ def run() -> list[dict[str, Any]]:
         "percent_without_it": round(100 * (cpu_s - page_s) / lasted_s, 2),
     }
     return [figures]
-
-
-def _look_at(url: str) -> None:
-    with build_opener(ProxyHandler({})).open(url, timeout=60) as page:
-        page.read()
 
 
 def _cpu_s(process: psutil.Process) -> float:

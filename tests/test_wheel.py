@@ -14,7 +14,6 @@ import tomllib
 import zipfile
 from importlib.metadata import packages_distributions
 from pathlib import Path
-from urllib.request import ProxyHandler, build_opener
 
 import grimp
 import pytest
@@ -27,7 +26,7 @@ from market.at_home.status import status_of
 from market.commands.market.example import PASSWORD
 from market.town.clock import ReplayClock
 from tests.market.at_home.checks.rig import running
-from tests.market.at_home.harness import Program, pairing_code
+from tests.market.at_home.harness import Program, pairing_code, read_page
 from tests.market.portal.demos import running_demo
 from tests.market.portal.visitor import signed_in
 from tests.market.service.town import FIRST, OPENS, bill_of, make_town, start_s
@@ -271,8 +270,7 @@ def follow_the_familys_path(wattloom, folder, url, code):
         agent.until(lambda: (status := status_of(HomeFolder(folder / "home"))).last_step and status.bills)
         agent.until(lambda: "1 of 1" in command("home status home", (0, 1)))
         status = json.loads(command("home status home --json", (0, 1)))
-        with build_opener(ProxyHandler({})).open(status["last_step"]["page_url"]) as page:
-            assert b"Checked and right" in page.read()
+        assert "Checked and right" in read_page(folder / "home", status["last_step"]["page_url"])
         agent.stop()
     finally:
         agent.kill()

@@ -22,6 +22,7 @@ from wattloom.formats import FORMAT_FILE, FolderFormat
 HOME_FOLDER: Final = FolderFormat("home")
 
 SETTINGS: Final = "home.toml"
+CODE_FILE: Final = "page-code"
 
 LOCK, LOCK_TRIES = "agent.lock", 5
 

@@ -127,8 +127,7 @@ class AgentProcess(ABC, Generic[SiteT]):
         try:
             with serve(self._source()) as page:
                 self._page_url = page.url
-                code = f", with the code in {page.code_file}" if page.code_file else ""
-                tell(f"the agent of {self._name} runs; its page is at {page.url}{code}")
+                tell(f"the agent of {self._name} runs; its page is at {page.link or page.url}")
                 history = self._jobs.repeat("history", self._import_days, HISTORY_S)
                 await until_first(*self._other_jobs(), history, self._steer(), stop.wait())
         finally:
@@ -233,7 +232,7 @@ class AgentProcess(ABC, Generic[SiteT]):
         file = self._link.folder.status_file
         last = self._last_step(status, doing)
         # No fsync, because frequent syncs wear out memory cards.
-        with replacing(file, draft_name=f"{file.stem}.new", mode=0o666, sync=False) as draft:
+        with replacing(file, draft_name=f"{file.stem}.new", sync=False) as draft:
             draft.write(msgspec.json.encode(last))
 
     def _last_step(self, status: AgentStatus, doing: str) -> LastStep:

@@ -46,7 +46,7 @@ REMARKS: Final = {
     "preferred_c": "heat is moved in time around this temperature",
     "comfort": '"balanced", "steady", or "saving" to save by a lower temperature',
     "cooling": 'in cooling mode; comfort is "saving", "balanced" or "steady"',
-    "listen": "address of your page; 0.0.0.0:8380 opens it to your network, behind an access code",
+    "listen": "address of your page; 0.0.0.0:8380 opens it to your network",
     "names": "host names under which you open it, such as pi.local",
 }
 

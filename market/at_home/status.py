@@ -13,7 +13,7 @@ from market.agents.ports import SetPoints, Telemetry
 from market.at_home.alone.saving import DAYS_NOTE, DaySaving
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.checks.results import CheckReport, load_report
-from market.at_home.folder import HomeFolder
+from market.at_home.folder import CODE_FILE, HomeFolder
 from market.at_home.store import HAS_LEFT
 from market.households.kinds import KINDS
 from market.local_time import local_time, time_zone
@@ -139,8 +139,8 @@ def status_of(folder: HomeFolder) -> HomeStatus:
     )
 
 
-def in_words(status: HomeStatus) -> dict[str, str]:
-    """Format an agent's status for `wattloom home status`, as text by label."""
+def in_words(status: HomeStatus, folder: HomeFolder | None = None) -> dict[str, str]:
+    """Format an agent's status for `wattloom home status`, as text by label; `folder` locates the code."""
     home = f"{status.home}, at {status.portal}" if status.portal else "without a market"
     lines = {"home": home, "tariff": status.tariff}
     if status.holidays:
@@ -153,6 +153,8 @@ def in_words(status: HomeStatus) -> dict[str, str]:
         if step.release:
             lines["release"] = step.release
         lines["page"], lines["devices"] = step.page_url, step.doing
+        if folder is not None and (folder.path / CODE_FILE).exists():
+            lines["access code"] = f"in {folder.path / CODE_FILE}"
         if step.telemetry is not None:
             lines["power"] = _power(step.telemetry)
         if step.unchecked:

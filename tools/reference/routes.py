@@ -26,7 +26,7 @@ fields (OpenAPI 3.1). Parameters go into the query, as in `/today.json?period=we
 `2026-05-04`, and months as `2026-05`. A chart's `week` has 7 days, and its `month` has 30."""
 
 AGENT: Final = """\
-If [the agent's page](agent-at-home.md#the-page) asks for an access code, programs send it in the header
+Programs send the access code of [the agent's page](agent-at-home.md#the-page) in the header
 `Authorization: Bearer CODE`. A `POST` takes a form. Its answer is 303 on success, and 422 for a wrong
 field."""
 

@@ -3,6 +3,7 @@
 from contextlib import suppress
 from datetime import date
 from http import HTTPStatus
+from pathlib import Path
 from typing import Final, cast
 
 from flask import Blueprint, Flask, Response, abort, jsonify, redirect, render_template, request, url_for
@@ -41,11 +42,11 @@ bp = Blueprint("today", __name__)
 private = Blueprint("private_trades", __name__)
 
 
-def create_page(source: PageBackend, settings: PageSettings, *, code: str | None) -> Flask:
-    """Build the Flask application of one home's page; with a `code`, every visitor must present it."""
+def create_page(source: PageBackend, settings: PageSettings, *, code: str, folder: Path) -> Flask:
+    """Build the Flask application of one home's page, which asks for `code`; `folder` is the agent's."""
     app = unguarded_page(source)
     app.jinja_env.globals.update(portal_url=source.portal_url)
-    access.protect(app, settings, code)
+    access.protect(app, settings, code, folder / access.SIGN_OUTS_FILE)
     return app
 
 

@@ -14,23 +14,23 @@ from typing import Final, NamedTuple
 import uvicorn
 from flask import Flask
 
+from market.at_home.folder import CODE_FILE
 from market.at_home.page.access import PageError, access_code
 from market.at_home.page.app import create_page
 from market.at_home.page.settings import PageSettings
 from market.at_home.page.status import PageBackend
 from market.portal.asgi import Message, Receive, Send, show_page
 
-CODE_FILE: Final = "page-code"
 MAX_CONNECTIONS: Final = 100
 CLOSING_S: Final = 2
 """Timeout for open requests at shutdown, s."""
 
 
 class Page(NamedTuple):
-    """The page's URL, and the file with its access code if it needs one."""
+    """The page's URL, and a link that also signs the browser in; the add-on's page needs no such link."""
 
     url: str
-    code_file: Path | None
+    link: str | None
 
 
 Serve = Callable[[PageBackend], AbstractContextManager[Page]]
@@ -49,10 +49,9 @@ class _Uvicorn(uvicorn.Server):
 @contextmanager
 def serving_page(source: PageBackend, settings: PageSettings, folder: Path) -> Iterator[Page]:
     """Serve the page of the home in a folder; raise `WattloomError` if its address or code cannot be used."""
-    code_file = folder / CODE_FILE if settings.needs_code else None
-    app = create_page(source, settings, code=None if code_file is None else access_code(code_file))
-    with serving(app, settings) as url:
-        yield Page(url, code_file)
+    code = access_code(folder / CODE_FILE)
+    with serving(create_page(source, settings, code=code, folder=folder), settings) as url:
+        yield Page(url, f"{url}/sign-in?code={code}")
 
 
 @contextmanager

@@ -16,11 +16,8 @@ class PageSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
     Fields
     ------
-    listen : IP address and port; port 0 takes a free one. With any address other than loopback, such as
-        `0.0.0.0:8380`, the page asks for the access code
-    names : further host names of the page, such as `["wattloom.home.arpa"]`. If you list any name, the page
-        asks for the access code. Set this for a reverse proxy, and set `["localhost"]` on a computer that
-        other people use
+    listen : IP address and port; port 0 takes a free one. `0.0.0.0:8380` opens the page to the home network
+    names : further host names of the page, such as `["wattloom.home.arpa"]`; set this for a reverse proxy
     """
 
     listen: str = "127.0.0.1:8380"
@@ -52,9 +49,9 @@ class PageSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
         return int(self.listen.rpartition(":")[2])
 
     @property
-    def needs_code(self) -> bool:
-        """Whether an access code is needed, as other computers can reach the page directly or by proxy."""
-        return bool(self.names) or not ip_address(self.host).is_loopback
+    def is_local(self) -> bool:
+        """Whether only this computer can reach the page: it listens on loopback, and no proxy is named."""
+        return not self.names and ip_address(self.host).is_loopback
 
 
 def is_address(host: str) -> bool:

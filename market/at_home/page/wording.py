@@ -111,7 +111,7 @@ def remedy(code: int) -> str:
         401: gettext("Sign in with the access code. Programs send it as a bearer token."),
         403: gettext("This form came from another site. Nothing was changed."),
         421: gettext(
-            "The page is not served under this name, or through a proxy. "
+            "The page is not served under this name. "
             "Add the name to “names” in the table [page] of home.toml."
         ),
         500: gettext("Try again in a minute. If this stays, read the agent's log."),

@@ -215,7 +215,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     home = HomeFolder(folder)
     found = status_of(home)
     problems = found.problems
-    facts = msgspec.to_builtins(found) | {"problems": problems} if as_json else in_words(found)
+    facts = msgspec.to_builtins(found) | {"problems": problems} if as_json else in_words(found, home)
     show_facts(facts, as_json=as_json)
     for sentence in () if as_json else problems:
         warn(sentence)

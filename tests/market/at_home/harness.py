@@ -21,7 +21,7 @@ from http.cookiejar import CookieJar
 from pathlib import Path
 from unittest.mock import patch
 from urllib.parse import urlencode
-from urllib.request import HTTPCookieProcessor, ProxyHandler, build_opener
+from urllib.request import HTTPCookieProcessor, ProxyHandler, Request, build_opener
 
 import msgspec
 from msgspec.structs import replace
@@ -147,6 +147,14 @@ class Program:
             return find()
 
         return eventually(found, what)
+
+
+def read_page(folder, url):
+    """Return the HTML at a URL of the agent in a folder, with the access code that is stored there."""
+    code = (folder / "page-code").read_text().strip()
+    asked = Request(url, headers={"Authorization": f"Bearer {code}"})
+    with build_opener(ProxyHandler({})).open(asked, timeout=60) as page:
+        return page.read().decode()
 
 
 class AgentProgram(Program):

@@ -2,13 +2,12 @@
 
 import json
 from contextlib import closing
-from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
 from market.households.household import HomeBattery
 from market.town.agenda import Duty
-from tests.market.at_home.harness import fast_town
+from tests.market.at_home.harness import fast_town, read_page
 from tests.market.at_home.simulated_link import COUNTED
 from tests.market.at_home.support import entry_of, store_days_for_a_baseline
 
@@ -56,8 +55,7 @@ def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
         agent.start()
         for hour in (15, 17):
             page_url = until_hour(hour).page_url
-        with build_opener(ProxyHandler({})).open(page_url) as page:
-            assert "Draw less when asked" in page.read().decode()
+        assert "Draw less when asked" in read_page(agent.folder.path, page_url)
         for hour in (19, 21.25):
             until_hour(hour)
         town.grid("call standby --minutes 60")

@@ -124,7 +124,7 @@ async def test_a_new_agent_plans_its_battery_from_the_recorded_week(rig, tmp_pat
 
     def serve(page):
         pages.append(page)
-        return nullcontext(SimpleNamespace(url="", code_file=None))
+        return nullcontext(SimpleNamespace(url="", link=None))
 
     def has_battery_plan():
         plan = pages and pages[0].store.plans().get("home")

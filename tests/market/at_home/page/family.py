@@ -1,6 +1,7 @@
 """A home whose figures are simple enough to check by hand, as the agent's process hands it to its page."""
 
 from datetime import date, datetime, timedelta
+from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from msgspec.structs import replace
@@ -20,6 +21,9 @@ from market.tariffs.files import read_tariff
 from market.transactive.participant import Standing
 
 CALENDAR = SlotCalendar(ZoneInfo("Europe/Berlin"), 3600)
+CODE = "7K2MQ9XD41TR0ABC"
+NO_FOLDER = Path(__file__).with_name("no-such-folder")
+"""For pages from which nobody signs out."""
 DAY = date(2026, 6, 10)  # a Wednesday
 TARIFF = read_tariff("de-energy-sharing-2026")
 HOUSEHOLD = Household(
@@ -139,5 +143,15 @@ class Family:
         self.bills = [bill(DAY - timedelta(days=ago), rebate_nano=ago * 250_000_000) for ago in (1, 2)]
         return self
 
-    def browser(self, code=None, **settings):
-        return create_page(self.source, PageSettings(**settings), code=code).test_client()
+    def stranger(self, code=CODE, folder=NO_FOLDER, **settings):
+        return create_page(self.source, PageSettings(**settings), code=code, folder=folder).test_client()
+
+    def browser(self):
+        return signed_in(self.source)
+
+
+def signed_in(source):
+    """Return a browser that has opened the link which `home run` prints."""
+    browser = create_page(source, PageSettings(), code=CODE, folder=NO_FOLDER).test_client()
+    browser.get(f"/sign-in?code={CODE}")
+    return browser

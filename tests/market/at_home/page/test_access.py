@@ -10,9 +10,8 @@ import pytest
 from market.at_home.page.access import PageError, access_code
 from market.at_home.page.server import serving_page
 from market.at_home.page.settings import PageSettings
-from tests.market.at_home.page.family import Family
+from tests.market.at_home.page.family import CODE, Family
 
-CODE = "7K2MQ9XD41TR0ABC"
 CHARGE = {"wish": "now", "energy_kwh": "5"}
 
 
@@ -22,29 +21,27 @@ def family():
 
 
 @pytest.mark.parametrize(
-    ("host", "without_code", "with_code"),
+    ("host", "status"),
     [
-        ("localhost:8380", 200, 200),
-        ("127.0.0.1:8380", 200, 200),
-        ("[::1]:8380", 200, 200),
-        ("192.0.2.7:8380", 421, 200),
-        ("Wattloom.Home.Arpa", 421, 200),
-        ("rebound.example:8380", 421, 421),
-        ("localhost.rebound.example", 421, 421),
-        ("127.0.0.1.rebound.example", 421, 421),
+        ("localhost:8380", 200),
+        ("127.0.0.1:8380", 200),
+        ("[::1]:8380", 200),
+        ("192.0.2.7:8380", 200),
+        ("Wattloom.Home.Arpa", 200),
+        ("rebound.example:8380", 421),
+        ("localhost.rebound.example", 421),
+        ("127.0.0.1.rebound.example", 421),
     ],
 )
-def test_only_known_names_are_answered(family, host, without_code, with_code):
+def test_only_known_names_are_answered(family, host, status):
     headers = {"Host": host, "Authorization": f"Bearer {CODE}"}
-    assert family.browser().get("/today.json", headers=headers).status_code == without_code
-    named = family.browser(CODE, names=("wattloom.home.arpa",))
-    assert named.get("/today.json", headers=headers).status_code == with_code
+    named = family.stranger(names=("wattloom.home.arpa",))
+    assert named.get("/today.json", headers=headers).status_code == status
 
 
-def test_a_proxy_does_not_open_a_page_that_has_no_code(family):
-    answer = family.browser().get("/today", headers={"X-Forwarded-For": "192.0.2.7"})
-    assert answer.status_code == 421
-    assert "in the table [page]" in answer.text
+def test_an_unknown_name_gets_the_remedy_and_not_even_prices(family):
+    assert "in the table [page]" in family.stranger().get("/today", headers={"Host": "pi.example"}).text
+    assert family.stranger().get("/evcc/grid", headers={"Host": "pi.example"}).status_code == 421
 
 
 @pytest.mark.parametrize(
@@ -61,28 +58,34 @@ def test_another_site_cannot_charge_the_car(family, headers):
     assert family.household.car_wish is None
 
 
-def test_with_a_code_nothing_is_shown_or_changed_without_it(family):
-    browser = family.browser(CODE)
-    assert browser.get("/today").location == "/sign-in"
+def test_nothing_is_shown_or_changed_without_the_code_even_on_this_computer(family):
+    browser = family.stranger()
     for typed in ("", CODE[:-1], "Ü" * 16):
         assert browser.post("/sign-in", data={"code": typed}).status_code == 401
+        assert browser.get("/sign-in", query_string={"code": typed}).status_code == 401
+    assert browser.get("/today").location == "/sign-in"
     for headers in ({}, {"Authorization": "Bearer wrong"}, {"Authorization": "Basic YTpi"}):
-        for path in ("/today.json", "/evcc/grid"):
-            assert browser.get(path, headers=headers).status_code == 401
+        assert browser.get("/today.json", headers=headers).status_code == 401
         assert browser.post("/today/car", data=CHARGE, headers=headers).status_code == 401
     assert family.household.car_wish is None
 
 
-def test_a_browser_stays_signed_in_until_it_signs_out_or_the_code_changes(family):
-    browser = family.browser(CODE)
+def test_a_browser_stays_signed_in_until_it_signs_out_or_the_code_changes(family, tmp_path):
+    browser, phone = family.stranger(folder=tmp_path), family.stranger(folder=tmp_path)
     browser.post("/sign-in", data={"code": " 7k2m-q9xd-4Itr-oabc "})
+    assert phone.get(f"/sign-in?code={CODE}").location == "/today"
     assert browser.post("/today/car", data=CHARGE).status_code == 303
-    for code, status in ((CODE, 200), (CODE[::-1], 401)):
-        restarted = family.browser(code)
-        restarted.set_cookie("wattloom-home", browser.get_cookie("wattloom-home").value)
-        assert restarted.get("/today.json").status_code == status
+    cookie = browser.get_cookie("wattloom-home").value
+
+    def status_of_a_copy(code):
+        restarted = family.stranger(code, tmp_path)
+        restarted.set_cookie("wattloom-home", cookie)
+        return restarted.get("/today.json").status_code
+
+    assert [status_of_a_copy(CODE), status_of_a_copy(CODE[::-1])] == [200, 401]
     browser.post("/sign-out")
-    assert browser.get("/today.json").status_code == 401
+    assert browser.get("/today.json").status_code == status_of_a_copy(CODE) == 401
+    assert phone.get("/today.json").status_code == 200
 
 
 def test_the_code_is_made_once_and_kept_private_and_a_weak_one_is_refused(tmp_path):
@@ -95,17 +98,18 @@ def test_the_code_is_made_once_and_kept_private_and_a_weak_one_is_refused(tmp_pa
 
 
 @pytest.mark.parametrize(
-    ("table", "needs_code"),
+    ("table", "headers", "status"),
     [
-        ({}, False),
-        ({"listen": "[::1]:80"}, False),
-        ({"listen": "0.0.0.0:8380"}, True),
-        ({"listen": "192.0.2.7:8380"}, True),
-        ({"names": ["home.example"]}, True),
+        ({}, {}, 200),
+        ({"listen": "[::1]:80"}, {}, 200),
+        ({}, {"X-Forwarded-For": "192.0.2.7"}, 401),
+        ({"listen": "0.0.0.0:8380"}, {}, 401),
+        ({"listen": "192.0.2.7:8380"}, {}, 401),
+        ({"names": ("home.example",)}, {}, 401),
     ],
 )
-def test_all_that_reaches_beyond_this_computer_needs_the_code(table, needs_code):
-    assert msgspec.convert(table, PageSettings).needs_code is needs_code
+def test_evccs_prices_need_the_code_if_other_computers_can_reach_them(family, table, headers, status):
+    assert family.stranger(**table).get("/evcc/grid", headers=headers).status_code == status
 
 
 @pytest.mark.parametrize(
@@ -119,14 +123,15 @@ def test_a_wrong_setting_is_named(table):
 
 
 def test_the_server_asks_for_the_code_of_its_folder_and_ends_beside_a_silent_client(family, tmp_path):
-    settings = PageSettings(listen="127.0.0.1:0", names=("localhost",))
+    settings = PageSettings(listen="127.0.0.1:0")
     with socket.socket() as silent, serving_page(family.source, settings, tmp_path) as page:
         port = int(page.url.rpartition(":")[2])
         silent.connect(("127.0.0.1", port))
         client = HTTPConnection("127.0.0.1", port, timeout=60)
         client.request("GET", "/today.json")
         assert json.load(client.getresponse())["error"] == "Unauthorized"
-        token = page.code_file.read_text().strip()
+        token = (tmp_path / "page-code").read_text().strip()
+        assert page.link == f"{page.url}/sign-in?code={token.replace('-', '')}"
         client.request("GET", "/today.json", headers={"Authorization": f"Bearer {token}"})
         assert json.load(client.getresponse())["home"] == "ours"
         client.close()

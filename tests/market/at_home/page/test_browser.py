@@ -53,11 +53,11 @@ def test_no_page_has_a_barrier_or_is_too_wide(chromium, tmp_path, family, screen
         assert found.violations_count == 0, found.generate_report()
         assert page.evaluate("document.documentElement.scrollWidth") == screen["viewport"]["width"]
 
-    settings = PageSettings(listen="127.0.0.1:0", names=("localhost",))
+    settings = PageSettings(listen="127.0.0.1:0")
     with serving_page(family().source, settings, tmp_path) as served, opened(chromium, **screen) as page:
         page.goto(served.url)
         check()
-        page.locator("[name=code]").fill(served.code_file.read_text().strip())
+        page.locator("[name=code]").fill((tmp_path / "page-code").read_text().strip())
         page.keyboard.press("Enter")
         page.locator("details.numbers summary").click()
         check()
@@ -68,7 +68,7 @@ def test_the_page_renews_itself_keeps_what_is_typed_and_says_when_the_agent_is_g
     with opened(chromium, **PHONE) as page:
         page.clock.install()
         with serving_page(family.source, PageSettings(listen="127.0.0.1:0"), tmp_path) as served:
-            page.goto(served.url)
+            page.goto(served.link)
             page.get_by_label("More kWh").fill("12")
             family.report(dry_run=True)
             page.clock.fast_forward(30_000)

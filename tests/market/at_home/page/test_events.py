@@ -6,11 +6,9 @@ from msgspec import structs
 from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.agents.grid.services import note_skipped
 from market.agents.store import Plan
-from market.at_home.page.app import create_page
-from market.at_home.page.settings import PageSettings
 from network.client import Refused
 from tests.market.agents.grid_promises import RESERVE, grid_of
-from tests.market.at_home.page.family import Family, at
+from tests.market.at_home.page.family import Family, at, signed_in
 
 
 def test_the_page_at_home_says_why_and_skips_an_event():
@@ -23,7 +21,7 @@ def test_the_page_at_home_says_why_and_skips_an_event():
     named = {"event": f"evening/{at(18)}"}
 
     def browser(skip):
-        return create_page(replace(family.source, skip=skip), PageSettings(), code=None).test_client()
+        return signed_in(replace(family.source, skip=skip))
 
     def refuse(_ref):
         raise Refused("EVENT_TOO_LATE", {}, "")
