@@ -24,10 +24,9 @@ from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_weights import read_weights, write_weights
 from market.billing.invoicing.months import months_later
-from market.billing.invoicing.numbering import BANK, ISSUED, Gap
+from market.billing.invoicing.numbering import BANK, ISSUED, REMINDERS, Gap
 from market.billing.invoicing.terms import TERMS, read_terms, write_terms
 from market.billing.letters.outbox import MAIL, doubt_unsent
-from market.billing.letters.reminders import REMINDERS
 from market.local_time import local_time
 from market.office.homes.lost_homes import misnamed_homes
 from market.office.invoice_runs import late_decision_backup

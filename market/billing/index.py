@@ -23,7 +23,7 @@ from market.billing.bank.journal import Journal, JournalStep, read_step
 from market.billing.bank.orders import Order
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
-from market.billing.invoicing.numbering import BANK, BANK_RECORD, ISSUED, issued_numbers
+from market.billing.invoicing.numbering import BANK, BANK_RECORD, ISSUED, REMINDERS, issued_numbers
 from wattloom.logs import log
 
 T = TypeVar("T")
@@ -62,7 +62,7 @@ CREATE TABLE tallies (debt TEXT PRIMARY KEY, number INTEGER, tally BLOB)
 """
 """`entries` has the journal in pieces. A piece's `subject` is its bank movement, and `links` names the
 invoices of each subject. The `general` subjects concern the bank account as a whole. `open_books` fills the
-tables `settled` and `tallies`.
+tables `settled` and `tallies`, and `home_reminders` adds a table of its own.
 """
 
 IN_LIST: Final = "IN (SELECT value FROM json_each(?))"
@@ -324,15 +324,20 @@ def folder_stamps(folder: Path) -> list[str]:
 def _is_indexed(folder: Path) -> bool:
     """Tell whether a folder has an index. A market's own folder gets one when it has grown large enough."""
     file = folder.parent / INDEX
-    if folder.name != "invoices" or not (folder / ISSUED).is_dir():
+    if folder.name != "invoices" or not any((folder / each).is_dir() for each in (ISSUED, REMINDERS)):
         return False
     if file.exists():
         return os.access(file, os.W_OK) and os.access(folder.parent, os.W_OK)
     # An index that root had created would be closed to the service.
     is_own = folder.stat().st_uid == os.geteuid() and os.access(folder.parent, os.W_OK)
-    if is_own and (folder.parent / "market.toml").exists() and len(issued_numbers(folder)) >= MIN_DOCUMENTS:
+    if is_own and (folder.parent / "market.toml").exists() and _count_documents(folder) >= MIN_DOCUMENTS:
         file.touch(mode=files.PRIVATE)
     return file.exists()
+
+
+def _count_documents(folder: Path) -> int:
+    reminders = list((folder / REMINDERS).glob("*.json"))
+    return len(issued_numbers(folder)) + len(reminders)
 
 
 def _stamps(folder: Path, is_wanted: Callable[[str], object]) -> dict[str, str]:

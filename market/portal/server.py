@@ -19,7 +19,7 @@ from market.portal.asgi import Message, Receive, Send, refuse, show_page
 from market.portal.context import Portal
 from market.portal.formats import EXTENSION
 from market.portal.office.split_upload import LONGEST_SPLIT_UPLOAD
-from market.portal.office.uploads import LONGEST_UPLOAD
+from market.portal.office.uploads import LONGEST_OFFICE_FORM, LONGEST_UPLOAD, UPLOAD_PATHS
 from market.portal.people.access import current_account
 from market.portal.people.accounts import OFFICE, Account, Role
 from market.portal.people.throttle import network_of
@@ -90,8 +90,7 @@ class PortalServer:
             longest, folder = 0, None
             if await self._may_upload(scope):
                 town = cast("Portal", self._app.extensions[EXTENSION]).town
-                is_split = scope["path"] == READINGS and town.settings.is_official
-                longest = LONGEST_SPLIT_UPLOAD if is_split else LONGEST_UPLOAD
+                longest = _longest_request(scope["path"], is_official=town.settings.is_official)
                 folder = str(town.path)
             turns = self._turns_of(scope)
             await show_page(
@@ -108,7 +107,7 @@ class PortalServer:
         return self._turns.setdefault(visitor, asyncio.Semaphore(THREADS))
 
     async def _may_upload(self, scope: Message) -> bool:
-        """Tell whether a request is a POST by staff or with a token, which may carry a large upload."""
+        """Tell whether a request is a POST by staff or with a token, which may be larger than a form."""
         if scope["method"] == "POST" and scope["path"] == METER_FILES:
             return await asyncio.to_thread(self._has_token, scope["headers"])
         if scope["method"] != "POST" or not scope["path"].startswith(OFFICE_PAGES):
@@ -205,6 +204,13 @@ class PortalServer:
                     if queue.empty():
                         queue.put_nowait(newest)
                 await asyncio.sleep(1 / NOTIFIED_PER_S)
+
+
+def _longest_request(path: str, *, is_official: bool) -> int:
+    """Return how many bytes staff or a token may send to a path."""
+    if path == READINGS and is_official:
+        return LONGEST_SPLIT_UPLOAD
+    return LONGEST_UPLOAD if path in UPLOAD_PATHS or path == METER_FILES else LONGEST_OFFICE_FORM
 
 
 async def _gone(receive: Receive) -> None:

@@ -29,6 +29,7 @@ from market import inventory
 from market.billing.bills.key import BillingError
 from wattloom.formats import FolderFormat
 
+REMINDERS: Final = "reminders"
 ISSUED, BANK, GAP = "issued", "bank", "restored.json"
 
 INVOICES_FOLDER: Final = FolderFormat("invoices", version=10)

@@ -22,10 +22,8 @@ from market.billing.bank.waiting import read_waiting
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, Utility
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.numbering import last_lost
+from market.billing.invoicing.numbering import REMINDERS, last_lost
 from wattloom.formats import read_stated
-
-REMINDERS: Final = "reminders"
 
 GRACE: Final = timedelta(days=7)
 """The grace period after a due date; also the maximum age of the bank statements behind a reminder."""

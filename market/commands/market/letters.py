@@ -12,9 +12,10 @@ from typing import Annotated
 import typer
 
 from identity import files
+from market.billing.invoicing.numbering import REMINDERS
 from market.billing.invoicing.ranges import name_invoices
 from market.billing.letters.outbox import Mailing, MailState
-from market.billing.letters.reminders import REMINDERS, read_reminders
+from market.billing.letters.reminders import read_reminders
 from market.commands.market.bank import Folder, at_desk
 from market.office.bank.reminders import (
     ListedReminder,

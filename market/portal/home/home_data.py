@@ -3,6 +3,7 @@
 import io
 import zipfile
 from datetime import date, timedelta
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -13,7 +14,9 @@ from msgspec.structs import replace
 from market.agents.forecast.before_joining import read_history
 from market.billing.bank.arrears import lines_of
 from market.billing.bank.items import Receivables
-from market.billing.letters.reminders import pdf_of, read_reminders
+from market.billing.invoicing import documents
+from market.billing.letters.home_reminders import reminders_of
+from market.billing.letters.reminders import pdf_of
 from market.grid.baselines import own_baseline
 from market.households.household import Household
 from market.households.readings import Source
@@ -80,14 +83,8 @@ def export() -> Response:
         archive.writestr("README.txt", _explanation())
         for title, record in data.items():
             archive.writestr(f"{title}.json", msgspec.json.format(msgspec.json.encode(record, enc_hook=list)))
-        for file in portal.town.invoices.glob(f"????-??/{name}-*.*") if sees_customer() else ():
-            if file.stem.removeprefix(f"{name}-").isdecimal():  # else it is of another home
-                archive.write(file, f"invoices/{file.name}")
-        for reminder in read_reminders(portal.town.invoices) if sees_customer() else ():
-            if reminder.home == name:
-                archive.write(
-                    pdf_of(portal.town.invoices, reminder.number), f"reminders/{reminder.number}.pdf"
-                )
+        for title, file in _documents(portal.town.invoices, name) if sees_customer() else ():
+            archive.write(file, title)
     return download(packed.getvalue(), f"{name}.zip", "application/zip")
 
 
@@ -124,6 +121,14 @@ def _erasure(portal: Portal, household: Household) -> Erasure:
     people = sign_in_names(household.home)
     erased_on = max(erasure_day(last), today + timedelta(days=1))
     return Erasure(home=household.home, people=people, last_day=last, erased_on=erased_on)
+
+
+def _documents(folder: Path, home: str) -> list[tuple[str, Path]]:
+    """Return the files of a home's invoices and reminders, each with its name in the export."""
+    pdfs = [documents.pdf_of(folder, issued) for issued in documents.invoices_of(folder, home)]
+    found = [(f"invoices/{file.name}", file) for pdf in pdfs for file in (pdf, pdf.with_suffix(".csv"))]
+    found += [(f"reminders/{number}.pdf", pdf_of(folder, number)) for number in reminders_of(folder, home)]
+    return [(title, file) for title, file in found if file.is_file()]
 
 
 def _of_home(portal: Portal, household: Household) -> dict[str, object]:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from flask import Blueprint, g, request
+from flask import Blueprint, g
 from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import RequestEntityTooLarge
 
@@ -13,6 +13,7 @@ from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
+from market.portal.language import gettext
 from market.portal.office import (
     accounts,
     approvals,
@@ -43,7 +44,7 @@ from market.portal.office import (
     tokens,
     users,
 )
-from market.portal.office.uploads import LONGEST_UPLOAD, too_large
+from market.portal.office.uploads import is_upload, limit_request, too_large
 from market.portal.people.access import require_office
 from market.portal.people.permissions import CUSTOMER_DATA
 from market.town.records.points import MeteringPoint
@@ -84,14 +85,10 @@ PAGES: Final[tuple[Blueprint, ...]] = (
 
 bp = Blueprint("office", __name__, template_folder="templates")
 bp.before_request(require_office)
+bp.before_request(limit_request)
 bp.register_error_handler(ApprovalNeeded, approvals.show_request)
 for page in PAGES:
     bp.register_blueprint(page)
-
-
-@bp.before_request
-def _allow_uploads() -> None:
-    request.max_content_length = request.max_form_memory_size = LONGEST_UPLOAD
 
 
 @bp.app_template_global()
@@ -142,4 +139,6 @@ def _explain(error: ConsoleError) -> ResponseReturnValue:
 def _too_large(error: RequestEntityTooLarge) -> ResponseReturnValue:
     if g.get("account") is None:  # the console's page, with its menu, is only for those who have signed in
         return error
-    return _explain(too_large())
+    if is_upload():
+        return _explain(too_large())
+    return _explain(ConsoleError(gettext("The form is too large. Send fewer entries at once."), 413))

@@ -11,13 +11,21 @@ from typing import Final
 
 from flask import request
 from markupsafe import Markup
+from werkzeug.exceptions import RequestEntityTooLarge
 
 from market.portal.console.words import ConsoleError
 from market.portal.language import gettext
 
 LARGEST_MB: Final = 16
 LONGEST_UPLOAD: Final = (LARGEST_MB + LARGEST_MB // 2) << 20
-"""Bytes of a request to the office: the largest file in base64, and the rest of its form."""
+"""Bytes of a request with an upload: the largest file in base64, and the rest of its form."""
+LONGEST_OFFICE_FORM: Final = 2 << 20
+"""Bytes of any other request to the office, such as a tariff's text or a list of homes."""
+MAX_FIELDS: Final = 50_000
+"""Maximum number of fields in a form without a file, which may list each home of a large market twice."""
+UPLOAD_PATHS: Final = frozenset(
+    {"/office/bank/statement", "/office/community", "/office/import", "/office/meters", "/office/readings"}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +63,24 @@ def uploaded() -> Upload:
     if len(data) > LARGEST_MB << 20:
         raise too_large(LARGEST_MB)
     return Upload(safe_name(name), data)
+
+
+def limit_request() -> None:
+    """Set the size limit of a request to the office, and refuse a form with too many fields."""
+    # Werkzeug limits the fields of a multipart form itself, but not those of a URL-encoded one.
+    if is_upload():
+        request.max_content_length = request.max_form_memory_size = LONGEST_UPLOAD
+        return
+    request.max_content_length = request.max_form_memory_size = LONGEST_OFFICE_FORM
+    if request.mimetype == "application/x-www-form-urlencoded":
+        fields = request.get_data().count(b"&") + 1
+        if fields > MAX_FIELDS:
+            raise RequestEntityTooLarge
+
+
+def is_upload() -> bool:
+    """Tell whether the request is a form with a file, to a page that takes one."""
+    return request.path in UPLOAD_PATHS and request.mimetype == "multipart/form-data"
 
 
 def safe_name(name: str) -> str:

@@ -116,6 +116,7 @@ async def test_only_staff_may_send_so_much_and_only_to_this_route(app, sign_in):
     staff = sign_in("", Role.STAFF)
     assert await taken_bytes("/office/readings", staff) == 30 * MEGABYTE
     assert await taken_bytes("/office/import", staff) == LONGEST_UPLOAD + MEGABYTE
+    assert await taken_bytes("/office/tariff", staff) == 3 * MEGABYTE
     for browser in (None, sign_in("", Role.AUDITOR)):
         assert await taken_bytes("/office/readings", browser) == MEGABYTE
 

@@ -1,18 +1,22 @@
 """Reminders; `office.py` has the table of amounts, which are due on 18 March."""
 
 from datetime import date
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
 
 from market.backup import lost_invoices
+from market.billing import index
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import Receivables
 from market.billing.bank.open_books import open_cents
 from market.billing.bills.key import BillingError
 from market.billing.customers import Language
 from market.billing.invoicing.numbering import issued_numbers
-from market.billing.letters.reminders import due_reminders, pdf_of, read_reminders
+from market.billing.letters.home_reminders import reminders_of
+from market.billing.letters.reminder_pdf import write_reminder
+from market.billing.letters.reminders import due_reminders, pdf_of, read_reminder, read_reminders
 from market.office.bank.accounts import join
 from market.office.bank.reminders import preview_reminders, write_reminders
 from market.office.customers.lookup import customers_of
@@ -176,3 +180,31 @@ async def test_a_fee_that_a_restore_may_have_lost_is_not_asked_again(office, las
     lost_invoices.hold(office.town, made_at_s=1_775_030_000, now_s=1_775_030_001)
     lost_invoices.resume(office.town, last_invoice)
     assert await fees(office) == ({"tom": cents}, {"tom": cents}, numbers)
+
+
+@pytest.mark.parametrize("has_index", [False, True])
+async def test_a_homes_reminders_are_found_despite_a_neighbours_damaged_one(office, monkeypatch, has_index):
+    monkeypatch.setattr(index, "MIN_DOCUMENTS", 0 if has_index else 1_000)
+    await office.book(collected(), returned(), day="2026-03-31")
+    await write_reminders(office.desk(APRIL_1))
+    ann, tom = read_reminders(office.folder)
+    assert (reminders_of(office.folder, "ann"), reminders_of(office.folder, "tom")) == ([1], [2])
+    assert (office.folder.parent / index.INDEX).exists() is has_index
+
+    write_reminder(office.folder, ann)
+    toms = pdf_of(office.folder, tom.number).with_suffix(".json")
+    whole = toms.read_bytes()
+    toms.write_text("{")
+    assert (reminders_of(office.folder, "ann"), reminders_of(office.folder, "tom")) == ([1, 3], [])
+    toms.write_bytes(whole)
+    assert reminders_of(office.folder, "tom") == [2]
+
+
+async def test_with_an_index_no_neighbours_reminder_is_read(office, monkeypatch):
+    monkeypatch.setattr(index, "MIN_DOCUMENTS", 0)
+    await office.book(collected(), returned(), day="2026-03-31")
+    await write_reminders(office.desk(APRIL_1))
+    reminders_of(office.folder, "ann")
+    with patch("market.billing.letters.home_reminders.read_reminder", wraps=read_reminder) as reading:
+        assert reminders_of(office.folder, "tom") == [2]
+    assert [each.args[1] for each in reading.call_args_list] == [2]
