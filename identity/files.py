@@ -5,8 +5,9 @@ import os
 import shlex
 import stat
 import struct
+from contextlib import suppress
 from pathlib import Path
-from typing import IO, Final
+from typing import IO, BinaryIO, Final
 
 from identity.errors import KeyFileError
 
@@ -47,6 +48,21 @@ def replace(path: Path, content: bytes, *, mode: int) -> None:
         beside.replace(path)
     except OSError as error:
         raise KeyFileError(f"{path}: cannot be replaced ({error.strerror})") from error
+
+
+def write_private(path: Path, content: bytes) -> None:
+    """Write a command's output for its owner alone, in place, so that `path` may be a link or a pipe."""
+    with open_private(path) as file:
+        file.write(content)
+
+
+def open_private(path: Path) -> BinaryIO:
+    """Open a file as `write_private` writes it. An earlier file loses its content and its wider mode."""
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, PRIVATE)
+    if stat.S_ISREG(os.fstat(descriptor).st_mode):
+        with suppress(PermissionError):  # some file systems, such as FAT, have no modes
+            os.fchmod(descriptor, PRIVATE)
+    return os.fdopen(descriptor, "wb")
 
 
 def make_folder(folder: Path) -> None:

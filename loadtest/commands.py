@@ -25,6 +25,7 @@ from wattloom.terminal import (
     fail,
     host_and_port,
     require_file,
+    require_report,
     show_checks,
     show_json,
     show_progress,
@@ -546,7 +547,7 @@ def _prepare(out: Path, against: Path | None) -> Report | None:
     if against and against.with_suffix(".html").resolve() == out.resolve():
         fail(f"--against {against}: the new report would replace it; name another with --out")
     earlier = read_report(against) if against else None
-    require_file("--out", out)
+    require_report("--out", out, out.with_suffix(".json"))
     require_file("--out", out.with_suffix(".json"))
     return earlier
 

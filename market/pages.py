@@ -18,6 +18,7 @@ from matplotlib.figure import Figure
 from rich.table import Table
 from rich.text import Text
 
+from identity.files import write_private
 from wattloom import DAY_S
 
 Subject = TypeVar("Subject")
@@ -137,10 +138,10 @@ def write_page(
     """
     inline = {name: base64.b64encode(picture).decode("ascii") for name, picture in pictures.items()}
     page = folder / template.name
-    page.write_text(render_page(template, numbers=numbers, pictures=inline), encoding="utf-8")
-    page.with_suffix(".json").write_text(json.dumps(numbers, indent=1) + "\n", encoding="utf-8")
+    write_private(page, render_page(template, numbers=numbers, pictures=inline).encode())
+    write_private(page.with_suffix(".json"), f"{json.dumps(numbers, indent=1)}\n".encode())
     for name, picture in pictures.items():
-        page.with_name(name).write_bytes(picture)
+        write_private(page.with_name(name), picture)
     return page
 
 

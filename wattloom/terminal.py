@@ -34,6 +34,8 @@ BEYOND_CALENDAR = re.compile(r"date value out of range|year (-?\d+ is out of ran
 error.
 """
 
+MARK_WITHIN_BYTES = 2_048
+
 EXTRAS = {
     **dict.fromkeys(("dask", "distributed", "tornado"), "cluster"),
     **dict.fromkeys(("alembic", "pkcs11", "psycopg", "pymerkle", "sqlalchemy"), "identity"),
@@ -189,6 +191,34 @@ def require_file(option: str, path: Path) -> None:
             path.unlink()
     except OSError as error:
         fail(f"{option} {path}: cannot be written ({error.strerror}); name another file")
+
+
+def require_replaceable(option: str, path: Path, *, mark: str, beside: Iterable[Path] = ()) -> None:
+    """Like `require_file`, but also end the command if it would overwrite a file that it has not written.
+
+    Parameters
+    ----------
+    mark : a text that stands near the beginning of the command's earlier output
+    beside : further files of the output, which count as the command's own only if `path` does
+    """
+    require_file(option, path)
+    if path.is_file():
+        with path.open("rb") as earlier:
+            if mark.encode() in earlier.read(MARK_WITHIN_BYTES):
+                return
+    for each in (path, *beside):
+        if each.is_file() and each.stat().st_size:
+            fail(f"{each}: exists already, and would be lost; move it away, or choose another {option}")
+
+
+def require_report(option: str, page: Path, *beside: Path) -> None:
+    """End the command unless an HTML report can be written that replaces nothing but an earlier report."""
+    require_replaceable(option, page, mark=" · Wattloom</title>", beside=beside)
+
+
+def require_figures(option: str, path: Path) -> None:
+    """End the command unless results can be written as JSON, at most in place of other indented JSON."""
+    require_replaceable(option, path, mark='{\n  "')
 
 
 def require_folder(option: str, path: Path, *, new: bool = False) -> None:

@@ -30,7 +30,7 @@ from identity.service.folder import LedgerSettings, ServiceFolder, Settings
 from identity.tls import LOOPBACK
 from identity.wire import identity_pb2 as wire
 from wattloom.formats import relative_to
-from wattloom.terminal import fail, host_and_port, tell, warn
+from wattloom.terminal import fail, host_and_port, require_replaceable, tell, warn
 
 Service = Annotated[Path, typer.Argument(help="Folder of the identity service, such as service.")]
 Root = Annotated[
@@ -360,7 +360,9 @@ def list_certificates(
 
 
 def crl(
-    out: Annotated[Path, typer.Option("--out", help="PEM file to write or replace, such as revoked.pem.")],
+    out: Annotated[
+        Path, typer.Option("--out", help="PEM file, such as revoked.pem; an earlier list is replaced.")
+    ],
     tls_ca: TlsCa,
     service: Address = USUAL_ADDRESS,
     issuer: Annotated[
@@ -373,6 +375,7 @@ def crl(
 ) -> None:
     """Download the newest certificate revocation list (CRL)."""
     wanted = _digest("--issuer", issuer) if issuer else b""
+    require_replaceable("--out", out, mark="-----BEGIN X509 CRL-----")
     with _client(service, tls_ca) as client:
         loaded = x509.load_der_x509_crl(client.crl(wanted))
         files.replace(out, loaded.public_bytes(Encoding.PEM), mode=files.PUBLIC)

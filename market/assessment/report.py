@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from identity.files import write_private
 from market.assessment import plots
 from market.assessment.cases import simulate_cases
 from market.assessment.cautions import (
@@ -263,18 +264,18 @@ def write_report(assessment: Assessment, page: Path) -> None:
         for plot in (plots.savings_by_home, plots.savings_by_month, plots.mean_day, plots.daily_peaks)
     }
     html = render_page(TEMPLATE, report=assessment, pictures=pictures, batteries_alone=BATTERIES_ALONE)
-    page.write_text(html, encoding="utf-8")
+    write_private(page, html.encode())
     indent = 2 if assessment.homes <= MAX_INDENTED_HOMES else -1
     as_json = msgspec.json.format(msgspec.json.encode(assessment), indent=indent)
-    page.with_suffix(".json").write_bytes(as_json + b"\n")
+    write_private(page.with_suffix(".json"), as_json + b"\n")
     rows = [_row_of(assessment, meter) for meter in assessment.days_by_home | assessment.homes_left_out]
     note = "not in the customer list, or ignored"
     rows += [_row_of(assessment, meter) | {"note": note} for meter in assessment.meters_left_out]
-    page.with_suffix(".csv").write_bytes(write_table(list(rows[0]), rows))
+    write_private(page.with_suffix(".csv"), write_table(list(rows[0]), rows))
     ranking = [_area_row(assessment, rank, area) for rank, area in enumerate(assessment.areas, 1)]
     areas_file = page.with_name(f"{page.stem}-areas.csv")
     if ranking:
-        areas_file.write_bytes(write_table(list(ranking[0]), ranking))
+        write_private(areas_file, write_table(list(ranking[0]), ranking))
     else:
         areas_file.unlink(missing_ok=True)  # it would belong to an earlier report
 

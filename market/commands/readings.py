@@ -1,6 +1,7 @@
 """`wattloom readings`: see how a meter file is understood, and convert files into one of a community."""
 
 import csv
+import io
 from collections import Counter as Tally
 from collections.abc import Iterator
 from datetime import tzinfo
@@ -10,6 +11,7 @@ from typing import Annotated, Any
 import numpy as np
 import typer
 
+from identity.files import open_private
 from market.commands.meter_file_options import (
     ClockOption,
     Connections,
@@ -216,7 +218,7 @@ def _facts(home: Coverage, zone: tzinfo) -> dict[str, Any]:
 @app.command()
 def convert(
     files: Annotated[list[Path], typer.Argument(help="Meter files, such as ann.csv bob.csv.")],
-    to: Annotated[Path, typer.Option(help="CSV file to write with all homes.")] = Path("homes.csv"),
+    to: Annotated[Path, typer.Option(help="New CSV file for all homes.")] = Path("homes.csv"),
     time_zone: TimeZone = None,
     label: LabelOption = None,
     unit: UnitOption = None,
@@ -231,6 +233,9 @@ def convert(
     clock: ClockOption = None,
 ) -> None:
     """Merge meter files into one CSV file that every command reads without options."""
+    if to.is_file():
+        fail(f"--to {to}: exists already, and would be lost; remove it, or name another")
+    require_file("--to", to)
     answers = answers_of(
         time_zone,
         label,
@@ -251,11 +256,8 @@ def convert(
         fail(f"{twins[0]} is in several files; give each home's file the home's name")
     if formulas := [home_id for home_id in ids if home_id.startswith(FORMULA) and '"' in home_id]:
         fail(f"a spreadsheet would take the home {formulas[0]} for a formula; rename it")
-    if to.exists() and any(to.samefile(file) for file in files):
-        fail(f"--to {to}: is one of the files to convert, and would be lost; name another")
-    require_file("--to", to)
     has_connections = any(_needs_connection(home) for each in found for home in each.homes)
-    with to.open("w", encoding="utf-8", newline="") as out:
+    with io.TextIOWrapper(open_private(to), encoding="utf-8", newline="") as out:
         rows = csv.writer(out, lineterminator="\n")
         names = ["slot_start", "home_id", "load_kwh", "pv_kwh", "pv_capacity_kw"]
         rows.writerow(names + ["connection_kw"] * has_connections)

@@ -34,7 +34,7 @@ from market.studies.rationality import (
 from market.studies.reporting import ReportStep
 from market.transactive.terms import offered_terms
 from market.units import WH_PER_KWH
-from wattloom.terminal import Commands, require_folder, show, tell
+from wattloom.terminal import Commands, require_folder, require_report, show, tell
 
 GRID_ONLY, AUCTION, ADMM = "grid only", "auction", "ADMM"
 MAX_ITERATIONS = 1_000
@@ -284,6 +284,7 @@ def compare(
         else read_community(data, homes=homes, battery=battery)
     )
     require_folder("--out", out_folder)
+    require_report("--out", out_folder / "comparison.html", out_folder / "comparison.json")
     tell(f"seed {seed}; {community.description}")
     found = compare_scenarios(community, seed=seed, report_step=tell)
     page = write_comparison(found, out_folder)

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 import typer
 
 from market.studies import observed_receipts, observed_trades
-from wattloom.terminal import Commands, require_file, show_table, tell
+from wattloom.terminal import Commands, require_figures, show_table, tell
 
 STUDIES: dict[str, Callable[..., Iterator[dict[str, Any]]]] = {
     "receipts whose meter an observer names": observed_receipts.score_table,
@@ -30,7 +30,7 @@ def linkability(
 ) -> None:
     """Simulate an observer who tries to link receipts to meters, and trades to homes."""
     if figures is not None:
-        require_file("--figures", figures)
+        require_figures("--figures", figures)
     tables: dict[str, list[dict[str, Any]]] = {}
     for title, score_table in STUDIES.items():
         rows = tables[title] = []

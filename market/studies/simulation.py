@@ -33,7 +33,7 @@ from market.studies.benchmark import (
 from market.studies.papers.models import MODELS
 from market.studies.reporting import ReportStep
 from market.transactive.terms import offered_terms
-from wattloom.terminal import Commands, progress_of, require_file, show, whole_numbers
+from wattloom.terminal import Commands, progress_of, require_figures, show, whole_numbers
 
 TIGHT = "residuals 1e-6"
 SURPLUS_TARGET = 1e-3
@@ -291,7 +291,7 @@ def simulate(
     numbers = whole_numbers("--homes", homes, low=MIN_HOMES, high=MAX_HOMES)
     found = list[Measurement]()
     if json_file is not None:
-        require_file("--json", json_file)
+        require_figures("--json", json_file)
     with progress_of("loading compiled code") as report_step:
         smallest = min(numbers[-1], FIRST_HOMES)
         case = prepare_case(model, homes=smallest, slots=slots, seed=seed, report_step=report_step)

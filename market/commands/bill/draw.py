@@ -16,7 +16,8 @@ from wattloom.terminal import fail, warn
 def draw(
     invoice: Annotated[Path, typer.Argument(help="Stored invoice, such as town/invoices/issued/17.json.")],
     to: Annotated[
-        Path, typer.Option(help="PDF file to write or replace, such as town/invoices/2026-03/ann-17.pdf.")
+        Path,
+        typer.Option(help="New PDF file, or the invoice's own, such as town/invoices/2026-03/ann-17.pdf."),
     ],
     logo_folder: Annotated[
         Path | None,
@@ -37,6 +38,9 @@ def draw(
         fail(f"{invoice}: cannot be read: {error.strerror}")
     except MalformedRecord as error:
         fail(f"{invoice}: is not an invoice: {error}; name a file of the folder invoices/issued")
+    own_name = f"{issued.home}-{issued.number}.pdf"
+    if to.exists() and to.name != own_name:
+        fail(f"--to {to}: exists already, and would be lost; name a new file, or the invoice's {own_name}")
     if warning := missing_fonts([issued]):
         fail(warning, exit_code=1)
     logo_folder = logo_folder or invoice.resolve().parent.parent.parent

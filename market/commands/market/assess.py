@@ -13,7 +13,17 @@ from market.commands import meter_file_options as formats
 from market.commands.market.replay import require_battery_size, spare_collector
 from market.data.curves.plausibility import parse_connections
 from market.data.tables.large_tables import INSTALL_PYARROW, has_pyarrow
-from wattloom.terminal import AsJson, fail, require_folder, show_json, show_progress, show_table, tell, warn
+from wattloom.terminal import (
+    AsJson,
+    fail,
+    require_folder,
+    require_report,
+    show_json,
+    show_progress,
+    show_table,
+    tell,
+    warn,
+)
 
 if TYPE_CHECKING:
     from market.assessment.report import Assessment
@@ -109,6 +119,7 @@ def assess(
     for path in (*(file or ()), *lists):
         if path.resolve() in map(Path.resolve, own_files):
             fail(f"{path}: has the name of the report's own files; name another folder with --to")
+    require_report("--to", *own_files)
     answers = formats.answers_of(
         time_zone,
         label,

@@ -16,7 +16,15 @@ from market.studies.auction.report import as_table, write_study
 from market.studies.auction.study import StudyPlan, Sweep, run_study
 from market.studies.auction_day.strategies import StrategyName
 from market.studies.reporting import ReportStep
-from wattloom.terminal import Commands, require_folder, show, show_progress, tell, whole_numbers
+from wattloom.terminal import (
+    Commands,
+    require_folder,
+    require_report,
+    show,
+    show_progress,
+    tell,
+    whole_numbers,
+)
 
 app = Commands()
 
@@ -93,6 +101,7 @@ def auction(
     types = load_profiles(data, seed=seed)
     tariff = load_prices()
     require_folder("--out", out_folder)
+    require_report("--out", out_folder / "auction-study.html", out_folder / "auction-study.json")
     tell(f"seed {seed}; {types.source}; tariff {tariff.source}")
     with _reporting() as report_step:
         found = run_study(

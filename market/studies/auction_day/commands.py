@@ -13,6 +13,7 @@ from matplotlib.axes import Axes
 from rich.table import Table
 
 from chaincode.auction.matching import Pricing
+from identity.files import write_private
 from market.communities.folder import read_community
 from market.communities.synthetic import synthetic_community
 from market.homes.home import Community
@@ -40,8 +41,9 @@ from market.units import WH_PER_KWH
 from wattloom.terminal import (
     Commands,
     fail,
-    require_file,
+    require_figures,
     require_folder,
+    require_report,
     show,
     show_checks,
     show_progress,
@@ -141,7 +143,7 @@ def write_page(day: AuctionDay, path: Path) -> None:
         figures=auction_figures(day),
         saved_percent=saved_percent,
     )
-    path.write_text(text, encoding="utf-8")
+    write_private(path, text.encode())
 
 
 def _home(home: HomeAuctionDay) -> dict[str, Any]:
@@ -197,13 +199,13 @@ def auction(
     """
     community = synthetic_community(homes=homes) if data is None else read_community(data, homes=homes)
     tell(community.description)
-    require_file("--report", report)
-    require_file("--figures", figures)
+    require_report("--report", report)
+    require_figures("--figures", figures)
     if keep is not None:
         require_folder("--keep", keep, new=True)
     day = _run(community, keep, strategy, pricing, seed)
     write_page(day, report)
-    figures.write_text(json.dumps(as_json(day), indent=2) + "\n", encoding="utf-8")
+    write_private(figures, f"{json.dumps(as_json(day), indent=2)}\n".encode())
     _show(day)
     typer.echo(f"page {report}, figures {figures}" + (f", ledger {keep}" if keep else ""))
     if day.failed:

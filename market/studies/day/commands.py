@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from chaincode.transactive.messages import SessionView
+from identity.files import write_private
 from market.communities.folder import read_community
 from market.communities.synthetic import synthetic_community
 from market.homes.home import Community, Home
@@ -21,8 +22,9 @@ from market.studies.day.run import CoordinationName, run_day
 from wattloom.terminal import (
     Commands,
     fail,
-    require_file,
+    require_figures,
     require_folder,
+    require_report,
     show,
     show_checks,
     show_progress,
@@ -78,8 +80,8 @@ def demo(
     if len(community.homes) == 1:
         _show_alone(community.homes[0])
         return
-    require_file("--report", report)
-    require_file("--figures", figures)
+    require_report("--report", report)
+    require_figures("--figures", figures)
     if keep is not None:
         require_folder("--keep", keep, new=True)
     day = _run(community, keep, engine, coordination)
@@ -87,7 +89,7 @@ def demo(
     if coordination is CoordinationName.SECOND_ORDER and day.planning is None:
         tell("the homes found no prices off the ledger and traded in a plain session; see the log")
     write_page(day, report)
-    figures.write_text(json.dumps(as_json(day), indent=2) + "\n", encoding="utf-8")
+    write_private(figures, f"{json.dumps(as_json(day), indent=2)}\n".encode())
     typer.echo(f"page {report}, figures {figures}" + (f", ledger {keep}" if keep else ""))
     if day.failed:
         fail("failed: " + ", ".join(check.name for check in day.failed), exit_code=1)

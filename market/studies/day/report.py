@@ -9,6 +9,7 @@ import numpy as np
 from numpy.typing import NDArray
 from rich.table import Table
 
+from identity.files import write_private
 from market.pages import KNOWN, SHARED_TEMPLATES, headline, payment_table, render_page, saved_percent
 from market.studies.day.plots import day_figures
 from market.studies.day.result import DayCheck, DayResult, HomeDayResult, LedgerDay
@@ -137,4 +138,4 @@ def write_page(day: DayResult, path: Path) -> None:
         figures=day_figures(day, home),
         saved_percent=saved_percent,
     )
-    path.write_text(text, encoding="utf-8")
+    write_private(path, text.encode())

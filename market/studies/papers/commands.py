@@ -11,7 +11,7 @@ from market.studies.papers.models import MODELS, load_model
 from market.studies.papers.report import PapersReport
 from market.studies.papers.sessions import IterationLimits, experiment_communities
 from market.studies.reporting import compared_table
-from wattloom.terminal import Commands, progress_of, require_folder, show, tell
+from wattloom.terminal import Commands, progress_of, require_folder, require_report, show, tell
 
 app = Commands()
 
@@ -64,6 +64,7 @@ def reproduce(
         )
     ]
     require_folder("--out", out_folder)
+    require_report("--out", out_folder / "reproduction.html", out_folder / "reproduction.json")
     document = PapersReport()
     for configuration, community in studies:
         with progress_of(community.name) as report_step:

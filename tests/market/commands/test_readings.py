@@ -38,6 +38,16 @@ def test_no_file_is_converted_onto_itself(tmp_path):
     assert call("convert", file, "--to", tmp_path / "new.csv").exit_code == 0
 
 
+def test_a_conversion_replaces_no_customer_list_and_is_for_its_owner(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    file, customers = write(tmp_path / "meters.csv", range(24)), tmp_path / "homes.csv"
+    customers.write_text("home,name\nann,Ann\n")
+    assert "exists already" in call("convert", file).stderr
+    assert customers.read_text() == "home,name\nann,Ann\n"
+    assert call("convert", file, "--to", "merged.csv").exit_code == 0
+    assert (tmp_path / "merged.csv").stat().st_mode & 0o777 == 0o600
+
+
 def test_a_faulty_home_is_named_and_the_others_are_shown(tmp_path):
     file = write(tmp_path / "homes.csv", range(24))
     file.write_text(file.read_text() + "2025-06-01T00:00Z,bob,much\n")

@@ -101,6 +101,9 @@ def test_an_invoice_is_drawn_again_once_its_font_is_there(tmp_path, monkeypatch)
         assert "fonts-noto-cjk" in draw().output
     assert "ends in .pdf" in draw(to=stored).output
     assert "is not an invoice" in draw(invoice=pdf).output
+    (contract := tmp_path / "contract.pdf").write_bytes(b"signed")
+    assert "exists already" in draw(to=contract).output
+    assert contract.read_bytes() == b"signed"
     assert pdf.read_bytes() == b"as sent"
     assert draw().exit_code == 0
     assert re.search("Li ?王", read_pdf(pdf.read_bytes()))
