@@ -139,10 +139,11 @@ def test_a_market_with_batches_stand_ins_and_both_registers_shows_the_same(opene
 
 
 @pytest.mark.parametrize("release", FROM_RULES_8)
-def test_late_corrections_keep_their_invoices_and_the_clerks_decisions(opened):
+def test_late_corrections_keep_their_invoices_and_the_clerks_decisions(opened, release):
     seen = opened("late")
     assert list(looks.differences(seen, looks.late())) == []
-    assert seen["invoices"][-1] == [5, "ann", -36]
+    refund_cents = 19 if release in FROM_0_10 else 36  # 0.9.0 left the gain on energy that never flowed
+    assert seen["invoices"][-1] == [5, "ann", -refund_cents]
     assert seen["open corrections"] == {"bob": "confirmed", "tom": "waiting"}
 
 
