@@ -40,7 +40,7 @@ EXTRAS = {
     **dict.fromkeys(("dask", "distributed", "tornado"), "cluster"),
     **dict.fromkeys(("alembic", "pkcs11", "psycopg", "pymerkle", "sqlalchemy"), "identity"),
     **dict.fromkeys(("gevent", "hdrh", "locust", "psutil", "requests"), "loadtest"),
-    **dict.fromkeys(("a2wsgi", "flask", "uvicorn", "webauthn", "werkzeug"), "portal"),
+    **dict.fromkeys(("a2wsgi", "flask", "uvicorn", "webauthn", "werkzeug", "zxcvbn"), "portal"),
     **dict.fromkeys(
         (
             "babel",

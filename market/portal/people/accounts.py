@@ -46,6 +46,10 @@ from wattloom.errors import WattloomError
 
 INVITED_S: Final = 14 * DAY_S
 SHORTEST_PASSWORD, LONGEST_PASSWORD = 10, 200
+FEWEST_GUESSES: Final = 10**6
+"""A new password is refused if zxcvbn expects that an attacker finds it with fewer guesses."""
+RATED_CHARACTERS: Final = 32
+"""Only the beginning of a password is rated, because the time for that grows steeply with the length."""
 LINK_ID_DIGITS: Final = 12
 MAX_GUEST_LINKS: Final = 100
 """Maximum number of unused guest invitations per home. A further invitation deletes the oldest, so that a
@@ -658,3 +662,12 @@ def _check(name: str, password: str) -> None:
         raise AccountError("Choose a password with at least 10 characters, such as three words.")
     if name in password.casefold():
         raise AccountError("Your password holds your name. Choose one that is harder to guess.")
+    if _is_common(password):
+        raise AccountError("This password is too common. Choose another one, such as three unrelated words.")
+
+
+def _is_common(password: str) -> bool:
+    from zxcvbn import zxcvbn  # its word lists take memory, and few requests need them
+
+    guesses = zxcvbn(password[:RATED_CHARACTERS], ["wattloom"])["guesses"]
+    return bool(guesses < FEWEST_GUESSES)

@@ -51,3 +51,14 @@ def test_only_the_right_password_signs_in(accounts):
     assert accounts.sign_in("Ann", PASSWORD).home == "home0001"
     assert accounts.sign_in("ann", PASSWORD.upper()) is None
     assert accounts.sign_in("bob", PASSWORD) is None
+
+
+@pytest.mark.parametrize("common", ["password123", "1234567890", "Qwertzuiop", "Password1!", "a" * 200])
+def test_a_common_password_is_refused_when_it_is_chosen_or_changed(accounts, common):
+    code = accounts.invite(Role.HOME, "home0001", now_s=0)
+    with pytest.raises(AccountError, match="too common"):
+        accounts.accept(code, "ulf", common, now_s=0)
+    accounts.accept(code, "ulf", PASSWORD, now_s=0)
+    with pytest.raises(AccountError, match="too common"):
+        accounts.change_password("ulf", PASSWORD, common)
+    assert accounts.sign_in("ulf", PASSWORD) is not None
