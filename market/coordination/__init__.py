@@ -1,1 +1,1 @@
-"""Coordination off the ledger: homes find prices in few rounds, and a coordinator learns only sums."""
+"""Second-order coordination: homes find prices in few rounds, from sums of their answers."""

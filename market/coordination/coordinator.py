@@ -1,4 +1,4 @@
-"""The coordinator's side, as a generator: it yields questions, receives totals, and returns an outcome.
+"""The coordinator's side: it asks the homes questions, and finds prices from the sums of their answers.
 
 Newton's method along the central path of the community's problem: homes report how a step changes the sum
 of their trades, and how that depends on prices; the coordinator chooses prices at which the sum vanishes.
@@ -8,24 +8,20 @@ If the numbers break down, over-relaxed exchange ADMM takes over, which is slowe
 Boyd et al. 2011, 3.4.3 and 7.3.2, doi:10.1561/2200000016.
 """
 
-from collections.abc import Generator
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import TypeVar
 
 import numpy as np
 
 from market.coordination.questions import (
     DEFAULT_SETTINGS,
-    BadTotals,
+    Breakdown,
     CoordinationSettings,
     NotConverged,
     Parts,
-    Question,
     QuestionKind,
-    Totals,
     from_upper_triangle,
-    make_question,
-    read_totals,
 )
 from market.homes.checks import FloatArray
 
@@ -60,29 +56,19 @@ class CoordinationResult:
     ----------
     price_per_kwh : (T,), $
     rho : $/kWh^2, of the round of exchange ADMM that met the tolerance
-    homes : how many took part to the end
     exchanges : questions that all homes answered, discarded attempts included
     fell_back : exchange ADMM found the prices, not the second-order method
     """
 
     price_per_kwh: FloatArray
     rho: float
-    homes: int
     exchanges: int
     rounds: tuple[Round, ...]
     fell_back: bool
 
 
-PRICE_RISE_PER_START = 0.25
-"""Share of the first price by which each restart raises the starting price."""
-
-
-class HomesChanged(Exception):
-    """Fewer homes answered than before."""
-
-
-class Breakdown(Exception):
-    """A home or the coordinator has computed a number that is infinite or NaN."""
+Ask = Callable[[QuestionKind, Parts], Parts]
+"""Asks all homes a question, and returns the sums of their answers; may raise `Breakdown`."""
 
 
 class Conversation:
@@ -95,45 +81,24 @@ class Conversation:
     rounds : all rounds so far
     """
 
-    def __init__(self, slots: int, homes: int, settings: CoordinationSettings) -> None:
+    def __init__(self, ask: Ask, slots: int, homes: int, settings: CoordinationSettings) -> None:
+        self._ask = ask
         self.slots = slots
         self.homes = homes
         self.settings = settings
         self.price = np.zeros(slots)
         self.rounds: list[Round] = []
-        self._exchanges = self._starts = 0
+        self._exchanges = 0
 
-    def ask(self, kind: QuestionKind, **parts: FloatArray | float) -> Generator[Question, Totals, Parts]:
-        """Ask all homes, and return the sums of their answers by part.
-
-        Raises
-        ------
-        HomesChanged, Breakdown : the sums cannot be used
-        BadTotals : the sums do not match the question, or too many homes answered
-        """
-        totals = yield make_question(kind, self.slots, **parts)
+    def ask(self, kind: QuestionKind, **parts: FloatArray | float) -> Parts:
+        """Ask all homes, and return the sums of their answers by part; may raise `Breakdown`."""
         self._exchanges += 1
-        if not 0 < totals.homes <= self.homes:
-            raise BadTotals(problem=f"{totals.homes} homes answered, but only {self.homes} took part")
-        sums = read_totals(kind, totals, self.slots)
-        gone, self.homes = self.homes - totals.homes, totals.homes
-        if gone:
-            raise HomesChanged
-        if totals.vetoed.any():
-            raise Breakdown
-        return sums
+        return self._ask(kind, {name: np.atleast_1d(part) for name, part in parts.items()})
 
-    def start(self) -> Generator[Question, Totals, Parts]:
-        """Send the `START` question, with a higher starting price at each restart; return the sums.
-
-        At the same prices, the difference to earlier sums would be the answer of the home that left.
-        """
-        dearer = 1.0 + PRICE_RISE_PER_START * self._starts
-        self.price = np.full(self.slots, dearer * self.settings.start_price_per_kwh)
-        self._starts += 1
-        return (
-            yield from self.ask(QuestionKind.START, price=self.price, barrier=self.settings.start_barrier)
-        )
+    def start(self) -> Parts:
+        """Send the `START` question, and return the sums."""
+        self.price = np.full(self.slots, self.settings.start_price_per_kwh)
+        return self.ask(QuestionKind.START, price=self.price, barrier=self.settings.start_barrier)
 
     def record_interior(self, kind: QuestionKind, sums: Parts) -> float:
         """Record an interior round and return its barrier, $."""
@@ -156,36 +121,20 @@ class Conversation:
 
     def outcome(self, price: FloatArray, *, rho: float, fell_back: bool) -> CoordinationResult:
         """Return the outcome with the last round's prices."""
-        return CoordinationResult(price, rho, self.homes, self._exchanges, tuple(self.rounds), fell_back)
+        return CoordinationResult(price, rho, self._exchanges, tuple(self.rounds), fell_back)
 
 
 ADMM_RHO, ADMM_RELAXATION = 0.1, 1.6
 ADMM_MOST_ITERATIONS = 3000
 
 
-def fall_back_to_admm(conversation: Conversation) -> Generator[Question, Totals, CoordinationResult]:
-    """Iterate exchange ADMM, from a new start whenever homes have left.
-
-    Raises
-    ------
-    NotConverged : the tolerance is not met, or a home cannot solve its own problem
-    """
-    while True:
-        try:
-            return (yield from _exchange_admm(conversation))
-        except HomesChanged:
-            continue
-        except Breakdown:
-            raise NotConverged(problem="a home cannot solve its own problem") from None
-
-
-def _exchange_admm(conversation: Conversation) -> Generator[Question, Totals, CoordinationResult]:
-    yield from conversation.start()
+def _exchange_admm(conversation: Conversation) -> CoordinationResult:
+    conversation.start()
     price = conversation.price
     shift = np.zeros(conversation.slots)
     relaxation = 0.0
     for _ in range(ADMM_MOST_ITERATIONS):
-        sums = yield from conversation.ask(
+        sums = conversation.ask(
             QuestionKind.ITERATE, price=price, shift=shift, relaxation=relaxation, rho=ADMM_RHO
         )
         if conversation.record_iteration(
@@ -206,67 +155,59 @@ NEARLY_ZERO = 1e-6
 NEARLY_CLEARED_KWH, LOST_KWH = 1e-2, 1.0
 """Largest imbalance at which an ADMM check begins, and the one above which it has failed, kWh."""
 
-Found = TypeVar("Found")
-Steps = Generator[Question, Totals, Found]
-
 
 def coordinate(
-    slots: int, homes: int, settings: CoordinationSettings = DEFAULT_SETTINGS
-) -> Steps[CoordinationResult]:
+    ask: Ask, slots: int, homes: int, settings: CoordinationSettings = DEFAULT_SETTINGS
+) -> CoordinationResult:
     """Find prices at which the trades of `homes` homes over T slots clear.
 
-    When homes drop out, the others start again. If numbers break down or the rounds run out, exchange ADMM
-    takes over.
+    If numbers break down or the rounds run out, exchange ADMM takes over.
 
     Raises
     ------
-    BadTotals : the transport sent wrong totals
-    NotConverged : exchange ADMM did not meet the tolerance either
+    NotConverged : exchange ADMM did not meet the tolerance either, or a home cannot solve its own problem
     """
-    conversation = Conversation(slots, homes, settings)
-    while len(conversation.rounds) < settings.most_rounds:
-        try:
-            found = yield from _follow_the_path(conversation)
-        except HomesChanged:
-            continue
-        except Breakdown:
-            break
-        else:
-            if found is not None:
-                return found
-    return (yield from fall_back_to_admm(conversation))
+    conversation = Conversation(ask, slots, homes, settings)
+    with suppress(Breakdown):
+        found = _follow_the_path(conversation)
+        if found is not None:
+            return found
+    try:
+        return _exchange_admm(conversation)
+    except Breakdown:
+        raise NotConverged(problem="a home cannot solve its own problem") from None
 
 
-def _follow_the_path(conversation: Conversation) -> Steps[CoordinationResult | None]:
+def _follow_the_path(conversation: Conversation) -> CoordinationResult | None:
     """Run interior-point rounds, then ADMM checks once the barrier is small; None if rounds run out."""
-    sums = yield from conversation.start()
+    sums = conversation.start()
     kind, switch = QuestionKind.START, conversation.settings.switch_barrier
     while True:
         barrier = conversation.record_interior(kind, sums)
         if barrier <= switch and conversation.rounds[-1].imbalance_kwh <= NEARLY_CLEARED_KWH:
-            found = yield from _check(conversation, sums["trade"])
+            found = _check(conversation, sums["trade"])
             if found is not None:
                 return found
             switch = barrier * conversation.settings.later_switch
         if len(conversation.rounds) >= conversation.settings.most_rounds:
             return None
-        sums = yield from _step(conversation, sums, barrier)
+        sums = _step(conversation, sums, barrier)
         kind = QuestionKind.MOVE
 
 
-def _step(conversation: Conversation, sums: Parts, barrier: float) -> Steps[Parts]:
+def _step(conversation: Conversation, sums: Parts, barrier: float) -> Parts:
     """Do one interior-point Newton step. The shorter the homes' last step, the more centring it uses."""
     short = 1.0 - float(sums["length"][0]) / conversation.homes
     least = LEAST_CENTRING if barrier > NEARLY_ZERO else LEAST_CENTRING_LATE
     target = barrier * float(np.clip(short, least, MAX_CENTRING))
     excess = sums["trade"] + sums["newton"] + target * sums["centring"]
     change = _divided(excess, from_upper_triangle(sums["sensitivity"], conversation.slots), INTERIOR_FLOOR)
-    moved = yield from conversation.ask(QuestionKind.MOVE, change=change, target=target)
+    moved = conversation.ask(QuestionKind.MOVE, change=change, target=target)
     conversation.price = conversation.price + change
     return moved
 
 
-def _check(conversation: Conversation, trade: FloatArray) -> Steps[CoordinationResult | None]:
+def _check(conversation: Conversation, trade: FloatArray) -> CoordinationResult | None:
     """Run rounds of exchange ADMM with Newton steps for the prices; return None without convergence.
 
     Each round is anchored at the trades of the last one. Imbalance is piecewise linear in prices, so it may
@@ -275,7 +216,7 @@ def _check(conversation: Conversation, trade: FloatArray) -> Steps[CoordinationR
     settings, price = conversation.settings, conversation.price
     for _ in range(settings.check_rounds):
         shift = trade / conversation.homes
-        sums = yield from conversation.ask(
+        sums = conversation.ask(
             QuestionKind.CHECK, price=price, shift=shift, relaxation=1.0, rho=settings.rho
         )
         if conversation.record_iteration(QuestionKind.CHECK, sums, rho=settings.rho):

@@ -1,4 +1,4 @@
-"""The homes' side of coordination: either one home over a network, or all homes in one process."""
+"""The homes' side of second-order coordination, with all homes in one process."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -11,18 +11,11 @@ from market.coordination.coordinator import CoordinationResult, coordinate
 from market.coordination.interior_point import InteriorPoint
 from market.coordination.questions import (
     DEFAULT_SETTINGS,
-    VETOES,
-    BadQuestion,
-    BoolArray,
+    Breakdown,
     CoordinationSettings,
-    HomeAnswer,
     Parts,
-    Question,
     QuestionKind,
-    Totals,
     answer_fields,
-    answer_shape,
-    read_question,
     upper_triangles,
 )
 from market.homes.batch.batches import KktBatch
@@ -56,7 +49,7 @@ class HomeGroup:
         self.anchor_kwh = np.zeros_like(self.trade_kwh)
 
     def answer(self, kind: QuestionKind, parts: Parts) -> Parts:
-        """Return the homes' answers by part; see `protocol.answer_fields`."""
+        """Return the homes' answers by part; see `answer_fields`."""
         match kind:
             case QuestionKind.START:
                 return self._start(parts["price"], float(parts["barrier"][0]))
@@ -144,7 +137,6 @@ class Homes:
             )
             for members in alike.values()
         ]
-        self._started = False
 
     @property
     def trade_kwh(self) -> FloatArray:
@@ -162,62 +154,28 @@ class Homes:
             anchors[indices] = group.anchor_kwh
         return anchors
 
-    def answers(self, question: Question) -> tuple[FloatArray, BoolArray]:
-        """Return addends (N, a) and vetoes (N, v) of every home.
+    def total(self, kind: QuestionKind, parts: Parts) -> Parts:
+        """Return the sums of all homes' answers to a question, by part.
 
         Raises
         ------
-        BadQuestion : the question is of another size, or comes before any start
+        Breakdown : a home's answer is not finite
         """
-        parts = read_question(question, self.slots)
-        self._started |= question.kind is QuestionKind.START
-        if not self._started:
-            raise BadQuestion(problem=f"({question.kind}) came before any start")
-        addends = np.empty((self.count, answer_shape(question.kind, self.slots)[0]))
-        with np.errstate(all="ignore"):  # non-finite results become vetoes below
+        fields = answer_fields(kind, self.slots)
+        ends = np.cumsum(list(fields.values()))
+        answers = np.empty((self.count, ends[-1]))
+        with np.errstate(all="ignore"):  # results that are not finite are refused below
             for indices, group in self._groups:
-                found = group.answer(question.kind, parts)
-                rows = [found[name] for name in answer_fields(question.kind, self.slots)]
-                addends[indices] = np.concatenate(rows, axis=1)
-        broken = np.asarray(~np.isfinite(addends).all(axis=1))
-        addends[broken] = 0.0
-        return addends, np.repeat(broken[:, None], VETOES, axis=1)
-
-    def total(self, question: Question) -> Totals:
-        """Return the totals of all homes' answers."""
-        addends, vetoes = self.answers(question)
-        return Totals(homes=self.count, sums=addends.sum(axis=0), vetoed=np.asarray(vetoes.any(axis=0)))
-
-
-class HomeSide:
-    """One home's side: it answers the coordinator's questions."""
-
-    def __init__(self, home: Home, settings: CoordinationSettings = DEFAULT_SETTINGS) -> None:
-        self._homes = Homes([home], settings)
-
-    @property
-    def trade_kwh(self) -> FloatArray:
-        """The home's trade in its last answer, (T,), kWh; positive buys."""
-        return np.asarray(self._homes.trade_kwh[0])
-
-    @property
-    def anchor_kwh(self) -> FloatArray:
-        """The home's anchor in the last ADMM round, (T,) kWh, from which a session can repeat that round."""
-        return np.asarray(self._homes.anchor_kwh[0])
-
-    def answer(self, question: Question) -> HomeAnswer:
-        """Return the home's own addends and vetoes; each question changes its state.
-
-        Raises
-        ------
-        BadQuestion : the question is of another size, or comes before any start
-        """
-        addends, vetoes = self._homes.answers(question)
-        return HomeAnswer(addends=addends[0], vetoes=vetoes[0])
+                found = group.answer(kind, parts)
+                answers[indices] = np.concatenate([found[name] for name in fields], axis=1)
+            sums = answers.sum(axis=0)
+        if not np.isfinite(sums).all():
+            raise Breakdown
+        return dict(zip(fields, np.split(sums, ends[:-1]), strict=True))
 
 
 Observer = Callable[[QuestionKind, FloatArray], None]
-"""Called after each question with its kind and all trades (N, T)."""
+"""Called after each round with its kind and all trades (N, T)."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -241,15 +199,14 @@ def run_in_process(
     NotConverged : not even exchange ADMM met the tolerance
     """
     sides = homes if isinstance(homes, Homes) else Homes(homes, settings)
-    steps = coordinate(sides.slots, sides.count, settings)
-    question = next(steps)
-    while True:
+
+    def ask(kind: QuestionKind, parts: Parts) -> Parts:
         check_stop()
-        totals = sides.total(question)
+        sums = sides.total(kind, parts)
         if observe is not None:
-            observe(question.kind, sides.trade_kwh)
-        try:
-            question = steps.send(totals)
-        except StopIteration as end:
-            trade = sides.trade_kwh
-            return ClearedTrades(trade_kwh=trade - trade.mean(axis=0), outcome=end.value)
+            observe(kind, sides.trade_kwh)
+        return sums
+
+    outcome = coordinate(ask, sides.slots, sides.count, settings)
+    trade_kwh = sides.trade_kwh
+    return ClearedTrades(trade_kwh=trade_kwh - trade_kwh.mean(axis=0), outcome=outcome)

@@ -11,8 +11,8 @@ small terms that keep K factorable, are proximal: they shorten steps and do not 
 from dataclasses import dataclass
 
 import numpy as np
+from numpy.typing import NDArray
 
-from market.coordination.questions import BoolArray
 from market.homes.batch.batches import KktBatch
 from market.homes.checks import FloatArray
 
@@ -63,7 +63,7 @@ class InteriorPoint:
         """The number k of inequalities of each home."""
         return self._kkt.k
 
-    def begin(self, barrier: float, chosen: BoolArray | None = None) -> None:
+    def begin(self, barrier: float, chosen: NDArray[np.bool_] | None = None) -> None:
         """Reset the chosen homes, or all: u = 0, s large enough to be feasible, s y = barrier."""
         s = np.maximum(-self._kkt.inequality_residual(np.zeros_like(self.u)), 1.0)
         rows = slice(None) if chosen is None else chosen
@@ -163,6 +163,6 @@ def corrected_step(point: InteriorPoint, change: FloatArray, target: float) -> N
     )
 
 
-def _centred(point: InteriorPoint, barrier: float) -> BoolArray:
+def _centred(point: InteriorPoint, barrier: float) -> NDArray[np.bool_]:
     near = (np.abs(point.s * point.y / barrier - 1.0) < CENTRED).all(axis=1)
     return np.asarray(near & (point.residual() < FEASIBLE))

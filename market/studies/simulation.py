@@ -15,7 +15,7 @@ from rich.table import Table
 
 from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES
 from market.coordination.homes import Homes, run_in_process
-from market.coordination.questions import QuestionKind, answer_shape, question_fields
+from market.coordination.questions import QuestionKind, answer_fields, question_fields
 from market.homes.checks import FloatArray
 from market.pages import number_table
 from market.studies import admm
@@ -164,10 +164,8 @@ class _RoundRecorder:
     def numbers(self, slots: int) -> tuple[int, int, int]:
         """Return the counts of numbers sent to one home, and of numbers and vetoes received from it."""
         down = sum(count * sum(question_fields(kind, slots).values()) for kind, count in self.asked.items())
-        up, vetoes = (
-            sum(count * answer_shape(kind, slots)[i] for kind, count in self.asked.items()) for i in (0, 1)
-        )
-        return down, up, vetoes
+        up = sum(count * sum(answer_fields(kind, slots).values()) for kind, count in self.asked.items())
+        return down, up, self.asked.total()  # each answer has one veto, for numbers that have broken down
 
 
 def measure_second_order(case: BenchmarkCase, *, report_step: ReportStep) -> Measurement:

@@ -9,14 +9,7 @@ from chaincode.api import Int64Array
 from chaincode.api.records import encode
 from chaincode.transactive.congestion import hidden
 from chaincode.transactive.masked_records import MIN_AGENTS, MaskedView
-from market.coordination.errors import RosterRefused
-from market.coordination.masked_sums import pair_masks
-from market.coordination.roster import SessionKey, SessionName, digest
-
-
-def session_key(session_id: str, private_key: bytes) -> SessionKey:
-    """Return a participant's key; it is new in each session, so the session needs no nonce."""
-    return SessionKey(SessionName(session_id, b""), private_key)
+from market.transactive.session_keys import RosterRefused, SessionKey, digest, pair_masks
 
 
 class Masks:
@@ -40,7 +33,7 @@ class Masks:
         hiding = hidden(public_keys.keys() - {host}, view.masking.groups)
         if party_id != host and party_id not in hiding:  # do not trust the gateway on this
             raise RosterRefused(f"fewer than {MIN_AGENTS} agents cannot hide each other")
-        key = session_key(view.session.session_id, private_key)
+        key = SessionKey(view.session.session_id, private_key)
         self._in_circle = in_circle
         self._seen = _fixed(view, in_circle)
         self.roster = digest(b"wattloom ledger roster v1", encode(self._seen))

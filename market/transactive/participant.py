@@ -34,11 +34,10 @@ from chaincode.transactive.masked_records import (
     SubmitMasked,
 )
 from chaincode.transactive.records import Phase
-from market.coordination.errors import RosterRefused
-from market.coordination.roster import KEY_BYTES
 from market.local_time import Ints
 from market.transactive.flows import GroupFlows, memberships
-from market.transactive.masking import Masks, session_key
+from market.transactive.masking import Masks
+from market.transactive.session_keys import KEY_BYTES, RosterRefused, SessionKey
 from market.transactive.waiting import ENDED, Deadline, read_circle, steps
 from market.units import NANO, WH_PER_KWH, Array, from_nano, from_pico, to_wh
 from network.client import AsyncClient, Refused
@@ -300,7 +299,7 @@ class Participant:
         if state is not None and state.session_id == session_id:
             return state
         private_key = secrets.token_bytes(KEY_BYTES)
-        public_key = session_key(session_id, private_key).public_key
+        public_key = SessionKey(session_id, private_key).public_key
         return _State(session_id=session_id, public_key=public_key, private_key=private_key)
 
     def _keep(self, state: _State) -> None:

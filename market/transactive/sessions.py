@@ -4,7 +4,6 @@ from collections.abc import AsyncIterator, Sequence
 
 from msgspec.structs import replace
 
-from chaincode.api import NotFound
 from chaincode.transactive.circle_records import CircleSeat, OpenCircles
 from chaincode.transactive.joint_records import JOINT_PAGES, EnterJoint, JointSession
 from chaincode.transactive.masked_records import InviteMasked, OpenMasked
@@ -96,27 +95,3 @@ class SessionCoordinator:
         asked = PageOfRecords(session_id=session_id, limit=PAGE_SIZE)
         listed = list_all_async(self._client, "transactive:list_residuals", asked, Residual)
         return [each async for each in listed]
-
-
-PLAIN_FIFTHS = 5
-"""Over-relaxation factor, in fifths. 5 means none, so that the ledger checks the unmodified answers."""
-
-
-async def wait_until_open(client: AsyncClient, session_id: str) -> None:
-    """Return once any coordinator has opened the session."""
-    height = (await client.describe()).height
-    if await _is_open(client, session_id):
-        return
-    async for _ in client.events(height + 1, contract="transactive"):
-        if await _is_open(client, session_id):
-            return
-
-
-async def _is_open(client: AsyncClient, session_id: str) -> bool:
-    try:
-        await client.evaluate("transactive:read_session", SessionId(session_id=session_id), SessionView)
-    except Refused as refusal:
-        if refusal.code != NotFound.code:
-            raise
-        return False
-    return True

@@ -11,7 +11,7 @@ from chaincode.transactive.masked_records import MaskedView, Masking
 from chaincode.transactive.records import Phase, Progress, Session
 from market.at_home.checks.checker import OtherLedger
 from market.at_home.checks.ledger_bills import Prove
-from market.coordination.errors import RosterRefused
+from market.transactive.session_keys import RosterRefused
 from market.transactive.waiting import read_circle
 from network.client import AsyncClient, Refused
 

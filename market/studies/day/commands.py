@@ -123,8 +123,7 @@ def _show(day: DayResult) -> None:
     if day.planning is not None:
         typer.echo(
             f"off the ledger {day.planning.homes} homes found prices in {day.planning.rounds} rounds, "
-            f"{day.planning.exchanges} exchanges, {day.planning.bytes_received / 1e6:.1f} MB from homes and "
-            f"{day.planning.bytes_sent / 1e6:.1f} MB to them, {day.planning.seconds:.1f} s"
+            f"{day.planning.exchanges} exchanges, {day.planning.seconds:.1f} s"
         )
     last = day.residuals[-1]
     typer.echo(

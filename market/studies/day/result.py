@@ -64,18 +64,11 @@ class Residual:
 
 @dataclass(frozen=True, slots=True)
 class PlanningDay:
-    """Planning off the ledger before the session.
-
-    `exchanges` counts questions that every home answered; the coordinator received and sent the bytes, from
-    and to all homes together.
-    """
+    """Planning off the ledger before the session; `exchanges` counts questions that every home answered."""
 
     homes: int
     rounds: int
     exchanges: int
-    drop_outs: int
-    bytes_received: int
-    bytes_sent: int
     seconds: float
 
 

@@ -9,20 +9,16 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, tzinfo
 from enum import StrEnum
-from itertools import count
 from pathlib import Path
 
 from chaincode.transactive.terms import Terms
 from identity.certificates import BACKDATE_S
-from market.coordination.coordinator import coordinate
-from market.coordination.homes import HomeSide
-from market.coordination.messages import Conclusion, CoordinatorMethod, Steps
-from market.coordination.questions import DEFAULT_SETTINGS, answer_shape
 from market.homes.community_solver import CentralOptimum, compile_solvers, solve_central
 from market.homes.home import Community, Schedule
 from market.homes.solver import HomeSolver
 from market.local_time import day_after
 from market.studies.day.ledgers import DayLedger, EngineName, create_day_ledger
+from market.studies.day.planning import OffLedgerPlan, plan_off_ledger
 from market.studies.day.result import (
     Array,
     DayResult,
@@ -32,17 +28,11 @@ from market.studies.day.result import (
     Residual,
     check_day,
 )
-from market.studies.day.trading import Members, OffLedger, Progress, Traded, enrol, trade
+from market.studies.day.trading import Members, Progress, Traded, enrol, trade
 from market.transactive.agent import HomeSessionResult
 from market.transactive.terms import offered_terms, rounding_bound
 from market.units import NANO, from_pico
 from wattloom.errors import WattloomError
-
-ANOTHER_START = 0.25
-"""Share of the first starting price by which each restart raises it."""
-
-MARGIN = 2
-"""Factor by which planning is more exact than the session requires, as the ledger rounds to 1e-9 kWh."""
 
 TRADING_S = 6 * 3600
 """Least time from a session's terms to its delivery, s: the ledger stops iterating just before delivery."""
@@ -53,32 +43,6 @@ class CoordinationName(StrEnum):
 
     ADMM = "admm"
     SECOND_ORDER = "second-order"
-
-
-def off_ledger(name: CoordinationName, *, slots: int) -> OffLedger | None:
-    """Return the method that homes use before the session, or None if there is none."""
-    if name is CoordinationName.ADMM:
-        return None
-    return OffLedger(second_order(slots), side=lambda solver: HomeSide(solver.home))
-
-
-def second_order(slots: int) -> CoordinatorMethod:
-    """Return second-order coordination over T slots.
-
-    After a drop-out it starts from another price: sums of the same answers with and without a home would
-    reveal that home's answers.
-    """
-    attempts = count()
-
-    def begin(homes: int) -> Steps:
-        start_price = DEFAULT_SETTINGS.start_price_per_kwh * (1 + ANOTHER_START * next(attempts))
-        settings = replace(
-            DEFAULT_SETTINGS, start_price_per_kwh=start_price, tolerance=DEFAULT_SETTINGS.tolerance / MARGIN
-        )
-        outcome = yield from coordinate(slots, homes, settings)
-        return Conclusion(prices_per_kwh=outcome.price_per_kwh, rho=outcome.rho, rounds=len(outcome.rounds))
-
-    return CoordinatorMethod(begin=begin, shape=lambda kind: answer_shape(kind, slots))
 
 
 Tell = Callable[[str], None]
@@ -121,14 +85,14 @@ def run_day(
     tell("the ledger and its members are made")
     ledger = create_day_ledger(engine, folder)
     terms = offered_terms(community, slot_start_s=tomorrow_s(community.zone))
-    before = off_ledger(coordination, slots=community.slots)
-    traded = trade_on(ledger, community, solvers, terms, off_ledger=before, tell=tell, progress=progress)
+    plan = plan_off_ledger(community) if coordination is CoordinationName.SECOND_ORDER else None
+    traded = trade_on(ledger, community, solvers, terms, plan=plan, tell=tell, progress=progress)
     if any(outcome.bill is None for outcome in traded.outcomes):
         raise SessionVoid(f"the session ended without trades: {traded.view.progress.reason}")
     tell("the whole ledger is executed again and compared")
     ledger_day = LedgerDay.of(ledger.verify(), engine=engine.value)
     day = _result(community, solvers, alone, central, traded, ledger_day, time.perf_counter() - started)
-    return replace(day, checks=check_day(day))
+    return replace(day, checks=check_day(day), planning=None if plan is None else _planning_day(plan))
 
 
 def trade_on(
@@ -137,7 +101,7 @@ def trade_on(
     solvers: list[HomeSolver],
     terms: Terms,
     *,
-    off_ledger: OffLedger | None = None,
+    plan: OffLedgerPlan | None = None,
     tell: Tell,
     progress: Progress,
 ) -> Traded:
@@ -149,7 +113,7 @@ def trade_on(
             tell("homes are registered and pay in their collateral")
             await enrol(community, members, endpoint, terms)
             tell("homes trade")
-            return await trade(solvers, members, endpoint, terms, progress, off_ledger=off_ledger)
+            return await trade(solvers, members, endpoint, terms, progress, plan=plan)
 
         return asyncio.run(steps())
 
@@ -191,22 +155,15 @@ def _result(
         before_rounding=sum(outcome.objective_before_rounding for outcome in traded.outcomes),
         ledger=ledger,
         seconds=seconds,
-        planning=_planning_day(traded),
     )
 
 
-def _planning_day(traded: Traded) -> PlanningDay | None:
-    agreed = traded.agreed
-    if agreed is None:
-        return None
+def _planning_day(plan: OffLedgerPlan) -> PlanningDay:
     return PlanningDay(
-        homes=agreed.homes,
-        rounds=agreed.rounds,
-        exchanges=agreed.exchanges,
-        drop_outs=agreed.drop_outs,
-        bytes_received=agreed.bytes_received,
-        bytes_sent=agreed.bytes_sent,
-        seconds=traded.planning_s,
+        homes=len(plan.anchors_kwh),
+        rounds=len(plan.outcome.rounds),
+        exchanges=plan.outcome.exchanges,
+        seconds=plan.seconds,
     )
 
 

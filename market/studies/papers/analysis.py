@@ -16,11 +16,9 @@ from market.homes.home import Home, Schedule
 from market.studies import admm
 from market.studies.admm import NobodyCanBalance, repair, surplus_lost
 from market.studies.papers.findings import Criterion, PlanningResult, PlanSeries, Row, SessionResult, User
-from market.studies.papers.sessions import EVERY_DUAL, HeldSession, ImbalanceRecorder, rho_label
+from market.studies.papers.sessions import EVERY_DUAL, HeldSession, rho_label
 from market.studies.rationality import saving_percent
 from market.units import NANO, Array
-
-MEGA = 1_000_000
 
 THRESHOLDS = ("0.1", "1e-2", "1e-3", "1e-6")
 """kWh of primal residual; the first and the last are the two that Yang and Wang (2020) name."""
@@ -43,7 +41,6 @@ def session_result(
     bounds: CostBounds,
     *,
     missed_at_count_percent: float | None = None,
-    rounds: ImbalanceRecorder | None = None,
 ) -> SessionResult:
     """Summarise a session as a `SessionResult`: convergence, saving, timings and ledger size."""
     terms = session.terms
@@ -63,7 +60,7 @@ def session_result(
         saving_percent=saving_percent(bounds.alone, session.cost),
         surplus_lost_percent=bounds.lost_percent(session.cost),
         missed_at_count_percent=missed_at_count_percent,
-        planned=_planned(session, rounds),
+        planned=_planned(session),
         iteration_s=session.iterating_s / session.iterations,
         seconds=session.seconds,
         blocks=session.ledger.height,
@@ -71,17 +68,16 @@ def session_result(
     )
 
 
-def _planned(session: HeldSession, rounds: ImbalanceRecorder | None) -> PlanningResult | None:
-    found = session.found
-    if found is None or rounds is None:
+def _planned(session: HeldSession) -> PlanningResult | None:
+    plan = session.plan
+    if plan is None:
         return None
     return PlanningResult(
-        homes=found.homes,
-        rounds=found.rounds,
-        exchanges=found.exchanges,
-        imbalance_kwh=rounds.imbalance_kwh,
-        seconds=session.planning_s,
-        megabytes=(found.bytes_received + found.bytes_sent) / MEGA,
+        homes=len(plan.anchors_kwh),
+        rounds=len(plan.outcome.rounds),
+        exchanges=plan.outcome.exchanges,
+        imbalance_kwh=[each.imbalance_kwh for each in plan.outcome.rounds],
+        seconds=plan.seconds,
     )
 
 

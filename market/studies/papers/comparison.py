@@ -182,7 +182,6 @@ def _time(found: Findings) -> Iterator[ComparedLine]:
     planned = found.second_order.planned
     yield _line("homes off the ledger to the end", second_order=planned.homes if planned else None)
     yield _line("exchanges off the ledger", second_order=planned.exchanges if planned else None)
-    yield _line("megabytes off the ledger", second_order=planned.megabytes if planned else None)
     yield _line("wall time off the ledger", "s", second_order=planned.seconds if planned else None)
 
 

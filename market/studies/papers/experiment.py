@@ -11,6 +11,7 @@ from market.homes.community_solver import CommunitySolver, compile_solvers, solv
 from market.homes.devices.loads_and_renewables import Renewable
 from market.homes.home import Community, Home, Schedule
 from market.homes.solver import HomeSolver
+from market.studies.day.planning import plan_off_ledger
 from market.studies.papers import analysis, sessions
 from market.studies.papers.analysis import (
     CostBounds,
@@ -21,7 +22,7 @@ from market.studies.papers.analysis import (
 from market.studies.papers.comparison import compare_settlements
 from market.studies.papers.findings import Findings, Sensitivity, SessionResult
 from market.studies.papers.models import Configuration
-from market.studies.papers.sessions import HeldSession, ImbalanceRecorder, IterationLimits, hold_session
+from market.studies.papers.sessions import HeldSession, IterationLimits, hold_session
 from market.studies.rationality import saving_percent
 from market.studies.reporting import ReportStep
 
@@ -131,16 +132,15 @@ class _Study:
     def plan_and_hold(self, terms: Terms, *, report_step: ReportStep) -> _Held:
         """Plan by second-order coordination, then run a session on the ledger that starts from the result."""
         report_step("homes plan in second-order rounds")
-        rounds = ImbalanceRecorder(self.community.slots)
         session = hold_session(
             self.community,
             self.solvers,
             terms,
-            off_ledger=rounds.off_ledger(),
+            plan=plan_off_ledger(self.community),
             report_step=report_step,
             progress=_progress_of(report_step, "from what they planned"),
         )
-        return _Held(session, session_result(session, self.bounds, rounds=rounds))
+        return _Held(session, session_result(session, self.bounds))
 
     def findings(self, printed: _Held, ours: _Held, second_order: _Held) -> Findings:
         community, price = self.community, self.configuration.trading_price_per_kwh

@@ -17,11 +17,10 @@ class PlanningResult(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes
     ----------
-    homes : how many stayed to the end; were it not all, the ledger's own iterations have to do the rest
+    homes : how many took part
     rounds, exchanges : in an exchange every home answers one question; a round is one or two of them
     imbalance_kwh : ||sum_i x_i|| over slots after each round
     seconds : wall time
-    megabytes : to and from the coordinator, of all homes together
     """
 
     homes: int
@@ -29,7 +28,6 @@ class PlanningResult(msgspec.Struct, frozen=True, kw_only=True):
     exchanges: int
     imbalance_kwh: Row
     seconds: float
-    megabytes: float
 
 
 class SessionResult(msgspec.Struct, frozen=True, kw_only=True):

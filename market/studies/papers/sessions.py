@@ -1,7 +1,7 @@
 """Set up the experiments' communities and terms, and run each session on a new ledger, timed and verified."""
 
 import time
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import date
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -14,20 +14,13 @@ from chaincode.api import Int64Array
 from chaincode.transactive.messages import SessionView
 from chaincode.transactive.records import Bill, Phase
 from chaincode.transactive.terms import Billing, RhoSchedule, Terms
-from market.coordination.messages import AgreedPrices, Conclusion, Steps
-from market.coordination.questions import (
-    BadTotals,
-    QuestionKind,
-    Totals,
-    answer_fields,
-    read_totals,
-)
 from market.data.tables.table import NotMeasured
 from market.homes.home import Community, Schedule
 from market.homes.solver import HomeSolver
 from market.studies.day.ledgers import EngineName, create_day_ledger
-from market.studies.day.run import CoordinationName, off_ledger, tomorrow_s, trade_on
-from market.studies.day.trading import OffLedger, Progress, Traded
+from market.studies.day.planning import OffLedgerPlan
+from market.studies.day.run import tomorrow_s, trade_on
+from market.studies.day.trading import Progress, Traded
 from market.studies.papers.models import Admm, Configuration, measured_community, random_community
 from market.studies.reporting import ReportStep
 from market.transactive.terms import offered_terms
@@ -112,45 +105,6 @@ def _terms(admm: Admm, community: Community, *, max_iterations: int) -> Terms:
     )
 
 
-@dataclass(slots=True)
-class ImbalanceRecorder:
-    """Notes ||sum_i x_i|| over slots, kWh, whenever all homes have answered with their trades."""
-
-    slots: int
-    imbalance_kwh: list[float] = field(default_factory=list)
-
-    def off_ledger(self) -> OffLedger:
-        """Return second-order coordination that records each round's imbalance, anew after a restart."""
-        plain = off_ledger(CoordinationName.SECOND_ORDER, slots=self.slots)
-        assert plain is not None  # noqa: S101 - for the type checker: only ADMM has nothing before the session
-
-        def begin(homes: int) -> Steps:
-            self.imbalance_kwh.clear()
-            return self._watched(plain.method.begin(homes))
-
-        return replace(plain, method=replace(plain.method, begin=begin))
-
-    def _watched(self, steps: Steps) -> Steps:
-        question = next(steps)
-        while True:
-            totals = yield question
-            self._note(question.kind, totals)
-            try:
-                question = steps.send(totals)
-            except StopIteration as end:
-                conclusion: Conclusion = end.value
-                return conclusion
-
-    def _note(self, kind: QuestionKind, totals: Totals) -> None:
-        if "trade" not in answer_fields(kind, self.slots):
-            return
-        try:
-            sums = read_totals(kind, totals, self.slots)
-        except BadTotals:
-            return
-        self.imbalance_kwh.append(float(np.linalg.norm(sums["trade"])))
-
-
 @dataclass(frozen=True, slots=True, eq=False)
 class HeldSession:
     """The record of a finished session. If it ended without trades, each home plans alone and has no bill.
@@ -165,7 +119,7 @@ class HeldSession:
     prices_per_kwh : (T,), $, what trades were billed at
     plans : one per home, keeping its trade
     iterating_s, seconds : wall time of the iterations, and of everything from opening to settlement
-    found, planning_s : what homes agreed on off the ledger before, if they did, and how long that took
+    plan : what homes agreed on off the ledger before, if they did
     ledger : what verifying the whole ledger found
     """
 
@@ -179,8 +133,7 @@ class HeldSession:
     plans: tuple[Schedule, ...]
     iterating_s: float
     seconds: float
-    found: AgreedPrices | None
-    planning_s: float
+    plan: OffLedgerPlan | None
     ledger: Verified
 
     @property
@@ -220,7 +173,7 @@ def hold_session(
     solvers: list[HomeSolver],
     terms: Terms,
     *,
-    off_ledger: OffLedger | None = None,
+    plan: OffLedgerPlan | None = None,
     report_step: ReportStep,
     progress: Progress,
 ) -> HeldSession:
@@ -233,14 +186,12 @@ def hold_session(
     watch = _PhaseTimes(progress)
     with TemporaryDirectory(prefix="wattloom-reproduce-") as folder:
         ledger = create_day_ledger(EngineName.SOLO, Path(folder) / "ledger")
-        traded = trade_on(
-            ledger, community, solvers, terms, off_ledger=off_ledger, tell=report_step, progress=watch
-        )
+        traded = trade_on(ledger, community, solvers, terms, plan=plan, tell=report_step, progress=watch)
         report_step("the whole ledger is executed again and compared")
-        return _session(traded, watch, ledger.verify())
+        return _session(traded, plan, watch, ledger.verify())
 
 
-def _session(traded: Traded, watch: _PhaseTimes, ledger: Verified) -> HeldSession:
+def _session(traded: Traded, plan: OffLedgerPlan | None, watch: _PhaseTimes, ledger: Verified) -> HeldSession:
     terms = traded.view.session.terms
     bills = [outcome.bill for outcome in traded.outcomes if outcome.bill is not None]
     settled = bool(bills)
@@ -255,8 +206,7 @@ def _session(traded: Traded, watch: _PhaseTimes, ledger: Verified) -> HeldSessio
         plans=tuple(outcome.plan for outcome in traded.outcomes),
         iterating_s=watch.between(Phase.ITERATING, Phase.CONFIRMING),
         seconds=watch.between(Phase.JOINING, Phase.SETTLED if settled else Phase.VOID),
-        found=traded.agreed,
-        planning_s=traded.planning_s,
+        plan=plan,
         ledger=ledger,
     )
 

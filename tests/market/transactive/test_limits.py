@@ -11,7 +11,6 @@ from chaincode.testing import caller
 from chaincode.transactive.grid_records import Limited, SetGroup, StateLimits, Window
 from market.agents.grid.envelopes import envelopes_of
 from market.agents.home_problem import build_home_problem
-from market.coordination.errors import RosterRefused
 from market.grid.limits import read_limits
 from market.homes.community_solver import CommunitySolver
 from market.homes.flows import FlowSolver
@@ -22,6 +21,7 @@ from market.local_time import time_zone
 from market.transactive.hosted_plan import plan_hosted
 from market.transactive.masking import Masks
 from market.transactive.participant import Participant, Standing
+from market.transactive.session_keys import RosterRefused
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import read_masked
 from tests.market.transactive.participant_day import Killed, dying

@@ -11,12 +11,12 @@ from msgspec.structs import replace
 from chaincode.testing import caller
 from chaincode.transactive.masked_records import JoinMasked, MaskedView
 from chaincode.transactive.records import Phase
-from market.coordination.errors import RosterRefused
 from market.homes.community_solver import CommunitySolver, solve_central
 from market.homes.devices.loads_and_renewables import MustRun
 from market.homes.home import Home
-from market.transactive.masking import Masks, session_key
+from market.transactive.masking import Masks
 from market.transactive.participant import OtherSlots, Standing
+from market.transactive.session_keys import RosterRefused, SessionKey
 from network.client import CommitUnknown
 from tests.market.transactive.participant_day import NAMES, TARIFF, Day, Killed, dying, home_of
 from tests.street_ledger import Kept, MemoryClient, example_tariff, lost_and_possible
@@ -47,7 +47,7 @@ async def test_after_a_kill_the_same_mask_hides_the_same_numbers_though_the_fore
     assert max(map(abs, day.view().pooled_nano_kwh)) < 10**8  # plans balance within 100 Wh
     assert (await day.start(name, memory=memory)).plans_wh.tolist() == plan.plans_wh.tolist()
     private_key = during.partition(b"private_key")[2][2:34]
-    assert session_key(day.session_id, private_key).public_key in day.view().masking.public_keys.values()
+    assert SessionKey(day.session_id, private_key).public_key in day.view().masking.public_keys.values()
     assert private_key not in memory.state
 
 
@@ -186,7 +186,7 @@ def roster_of(day, public_keys):
 
 def test_a_copy_of_a_neighbours_key_does_not_make_masks_cancel():
     day, private_key = Day(), bytes(range(32))
-    own, copied = (session_key(day.session_id, each).public_key for each in (private_key, bytes(32)))
+    own, copied = (SessionKey(day.session_id, each).public_key for each in (private_key, bytes(32)))
     view = roster_of(day, {"ann": copied, "bob": own, "cleo": copied})
     assert 0 not in Masks("town.bob", private_key, view).cover([0] * 27, view)
 
@@ -197,7 +197,7 @@ def test_a_copy_of_a_neighbours_key_does_not_make_masks_cancel():
 )
 def test_an_agent_masks_nothing_for_too_few_or_for_a_key_that_hides_nothing(keys, reason):
     day, private_key = Day(rules_version=2), bytes(range(32))
-    view = roster_of(day, keys | {"bob": session_key(day.session_id, private_key).public_key})
+    view = roster_of(day, keys | {"bob": SessionKey(day.session_id, private_key).public_key})
     with pytest.raises(RosterRefused, match=reason):
         Masks("town.bob", private_key, view)
 

@@ -19,8 +19,8 @@ from market.households.household import Household
 from market.service.duties import masked_session
 from market.service.run import run
 from market.town.clock import ReplayClock
-from market.transactive.masking import session_key
 from market.transactive.participant import Participant, Standing
+from market.transactive.session_keys import SessionKey
 from market.transactive.waiting import await_session
 from network.client import Refused
 from tests.market.at_home.checks.rig import running
@@ -32,7 +32,7 @@ ANN = "town.ann"
 
 
 def other_keys(view):
-    false_key = session_key(view.session.session_id, os.urandom(32)).public_key
+    false_key = SessionKey(view.session.session_id, os.urandom(32)).public_key
     shown = {party: key if party == ANN else false_key for party, key in view.masking.public_keys.items()}
     return replace(view, masking=replace(view.masking, public_keys=shown))
 

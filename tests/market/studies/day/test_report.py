@@ -178,9 +178,7 @@ def test_the_json_has_every_key_that_is_promised_and_survives_a_round_trip():
 
 
 def test_a_plan_made_off_the_ledger_is_shown_with_what_it_took():
-    planning = PlanningDay(
-        homes=10, rounds=17, exchanges=33, drop_outs=1, bytes_received=5, bytes_sent=6, seconds=0.5
-    )
+    planning = PlanningDay(homes=10, rounds=17, exchanges=33, seconds=0.5)
     assert as_json(day_result())["planning"] is None
     assert as_json(day_result(planning=planning))["planning"]["rounds"] == 17
 

@@ -1,4 +1,4 @@
-"""A day whose homes find their trades by second-order coordination, over the network and in masked sums."""
+"""A day whose homes find their trades by ADMM on the ledger, or before by second-order coordination."""
 
 import json
 import os
@@ -12,16 +12,13 @@ import pytest
 
 from chaincode.transactive.records import Phase
 from market.communities.folder import read_community
-from market.coordination.homes import Homes, HomeSide
-from market.coordination.questions import BadQuestion, QuestionKind
 from market.homes.community_solver import solve_central
 from market.studies.day.report import as_json
-from market.studies.day.run import CoordinationName, off_ledger, run_day, second_order, tomorrow_s
-from market.studies.day.trading import OffLedger, trade
+from market.studies.day.run import CoordinationName, run_day, tomorrow_s
 from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.verify import verify_ledger
 from tests.market.data.samples import SHARED, needs_shared_data
-from tests.market.transactive.marketplace import marketplace, small_community
+from tests.market.transactive.marketplace import small_community
 
 
 def silent(_):
@@ -171,7 +168,6 @@ def test_the_ledger_admits_what_second_order_coordination_found(days):
     assert day.iterations == 1
     assert day.planning.homes == 4
     assert day.planning.exchanges >= day.planning.rounds > 3
-    assert day.planning.bytes_received > 4 * 16 * SLOTS * day.planning.exchanges
 
 
 def test_both_ways_come_to_the_same_day_with_fewer_transactions(days):
@@ -183,39 +179,3 @@ def test_both_ways_come_to_the_same_day_with_fewer_transactions(days):
 
 def test_without_second_order_coordination_nothing_happens_before_the_session(days):
     assert days[CoordinationName.ADMM].planning is None
-    assert off_ledger(CoordinationName.ADMM, slots=SLOTS) is None
-
-
-class GivesUp(HomeSide):
-    """Cannot answer from its fifth question on."""
-
-    questions = 0
-
-    def answer(self, question):
-        self.questions += 1
-        if self.questions == 5:
-            raise BadQuestion(problem="is one too many")
-        return super().answer(question)
-
-
-async def test_the_others_find_prices_when_a_home_gives_up_and_all_trade_at_the_optimum(tmp_path):
-    community = small_community(homes=4, slots=SLOTS)
-    kinds = iter([HomeSide, GivesUp, HomeSide, HomeSide])
-    before = OffLedger(second_order(SLOTS), side=lambda solver: next(kinds)(solver.home))
-    async with marketplace(tmp_path / "ledger", community) as market:
-        traded = await trade(
-            market.solvers, market.members, market.endpoint, market.terms, quiet, off_ledger=before
-        )
-    assert (traded.agreed.homes, traded.agreed.drop_outs) == (3, 1)
-    cost = sum(outcome.objective_before_rounding for outcome in traded.outcomes)
-    assert cost == pytest.approx(solve_central(community.homes).objective, rel=1e-6)
-
-
-def test_after_a_drop_out_no_home_answers_what_it_has_answered(tmp_path):
-    """Homes of one process answer every question; the starts of two attempts have no sum in common."""
-    method = second_order(SLOTS)
-    homes = Homes(small_community(homes=4, slots=SLOTS).homes)
-    first, again = (next(method.begin(4 - attempt)) for attempt in range(2))
-    assert first.kind is again.kind is QuestionKind.START
-    apart = np.abs(homes.answers(first)[0] - homes.answers(again)[0])
-    assert (apart.max(axis=1) > 1e-3).all()

@@ -51,7 +51,6 @@ def planned_run(**changes):
         exchanges=8,
         imbalance_kwh=[8.0, 1.0, 0.125, 1e-4, 1e-7],
         seconds=0.5,
-        megabytes=1.5,
     )
     return run(iterations=1, primal_kwh=[1e-7], dual_per_kwh=[1e-8], planned=planned, **changes)
 
