@@ -70,7 +70,7 @@ SUMMARIES: Final = {
     "loadtest": "Measure throughput and latency with Locust, and size machines for a number of homes.",
     "market": "Run a community's energy market and its web portal, or simulate one.",
     "meter": "Run the reference smart meter: sign readings and receipts.",
-    "negotiate": "Negotiate a trade with a neighbour in encrypted messages.",
+    "negotiate": "Run the servers that carry homes' encrypted negotiations.",
     "network": "Create, run, back up and govern a network of validators.",
     "purse": "Pay neighbours from purses: prepaid accounts under pseudonyms.",
     "query": "Query a contract, and show its answer.",

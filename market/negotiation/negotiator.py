@@ -1,4 +1,4 @@
-"""A home that negotiates under one key: the client for agents and for the command line."""
+"""A home that negotiates under one key: the client for agents that are written in Python."""
 
 import asyncio
 import time

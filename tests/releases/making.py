@@ -20,6 +20,7 @@ from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.spec import NetworkSpec, Parameters
 from tests.identity.postgres import _programs
+from tests.market.negotiation.folders import make_offer
 from tests.market.replay.days import JUNE, TARIFF, write_days
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.network.waiting import wait_for
@@ -108,9 +109,7 @@ def valley(databases=None):
 
         run(f"negotiate init backbone --server north={at['backbone']}")
         servers.enter_context(serving("negotiate serve backbone north", "serves at"))
-        seller = run("negotiate join talks/ben --backbone backbone").strip()
-        run("negotiate join talks/ann --backbone backbone")
-        run(f"negotiate offer talks/ann {seller} --energy-wh 1000 --price-nano-per-wh 200000")
+        asyncio.run(make_offer("talks/ann", "talks/ben", price_nano_per_wh=200_000))
 
 
 def _succeeds(line):

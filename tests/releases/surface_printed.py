@@ -4,6 +4,7 @@ The stored lists are named after these command lines. Change a line only if the 
 that the lines still run is part of the promise.
 """
 
+import asyncio
 import json
 import re
 import shlex
@@ -20,6 +21,7 @@ from threading import Thread
 import structlog
 from typer.testing import CliRunner
 
+from tests.market.negotiation.folders import make_offer
 from tests.market.replay.days import write_days
 from tests.releases.surface_interfaces import Facts
 from tests.releases.surface_printed_operators import founding, practice, upkeep
@@ -152,11 +154,8 @@ def trades(shell: Shell) -> None:
     shell.run(f"negotiate init backbone --server north={north} --server south={south}")
     for name in ("north", "south"):
         shell.serve(f"negotiate serve backbone {name}", ready="serves at")
-    ann, bob = (shell.run(f"negotiate join {name} --backbone backbone").strip() for name in ("ann", "bob"))
-    shell.run(f"negotiate offer ann {bob} --energy-wh 1000 --price-nano-per-wh 150000")
-    shell.record("negotiate wait --json", "bob")
-    shell.record("negotiate accept --json", f"bob {ann}")
-    shell.record("negotiate list --json", "bob")
+    asyncio.run(make_offer("ann", "bob", price_nano_per_wh=150_000))
+    shell.record("negotiate list --json", "ann")
 
     address = _ledger(shell, admin="consortium-admin", bank="settlement-agent", ann="home", bob="home")
     gateway = f"--chain-id valley --gateway {address} --gateway-ca ledger/tls/tls-ca.pem"

@@ -1,8 +1,7 @@
 """A home's private trades in the portal: a hosted home's trades, public offers, and declared trades.
 
 Offers are read under the utility's key, so no gateway sees who looks. Prices of declared trades are not read,
-because to ask for a home's payments together would link them. Negotiations of the command line never come
-here: `static/negotiations.js`.
+because to ask for a home's payments together would link them.
 """
 
 from collections.abc import Callable

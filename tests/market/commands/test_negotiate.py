@@ -1,14 +1,18 @@
-"""Two homes that agree on the command line, over servers in processes of their own."""
+"""The servers of a backbone in processes of their own, and the list of stored negotiations."""
 
 import json
 import subprocess
 import sys
 from pathlib import Path
 
+import msgspec
 import pytest
 from typer.testing import CliRunner
 
 from market.negotiation.routing import Backbone
+from market.negotiation.terms import Side
+from tests.market.negotiation.folders import negotiator_in
+from tests.market.negotiation.town import next_message, terms
 from wattloom.cli import app
 from wattloom.ports import free_ports
 
@@ -45,38 +49,35 @@ def servers(run):
         process.communicate()
 
 
-def test_two_homes_agree_though_a_server_is_killed_on_the_way(run, servers):
-    seller = run("join", "seller", "--backbone", "backbone")
-    buyer = run("join", "buyer", "--backbone", "backbone")
-    terms = ("--energy-wh", 1_000, "--price-nano-per-wh")
-    assert run("offer", "buyer", seller, *terms, 200, "--via", "east") == "offered"
-    assert run("wait", "seller", "--via", "west").startswith(f"{buyer} offer: 1000 Wh at 200 nano per Wh")
-    assert run("list", "seller").startswith(f"{buyer} your-turn, as seller: 1000 Wh")
-    assert run("list", "buyer").startswith(f"{seller} their-turn, as buyer")
+async def test_two_homes_agree_though_a_server_is_killed_on_the_way(run, servers):
+    seller_address, seller = negotiator_in("seller", via="west")
+    buyer_address, buyer = negotiator_in("buyer", via="east")
+    async with seller, buyer:
+        await buyer.offer(seller_address, Side.BUYER, terms(200))
+        assert await next_message(seller) == buyer_address
+        assert run("list", "seller").startswith(f"{buyer_address} your-turn, as seller: 1000 Wh at 200 nano")
+        assert run("list", "buyer").startswith(f"{seller_address} their-turn, as buyer")
 
-    responsible = Backbone.load(Path("backbone/backbone.yaml")).nearest(bytes.fromhex(buyer))[0]
-    servers[responsible].kill()
-    servers[responsible].wait()
-    run("counter", "seller", buyer, *terms, 240)
-    heard = json.loads(run("wait", "buyer", "--json"))
-    assert (heard["peer"], heard["kind"], heard["terms"]["price_nano_per_wh"]) == (seller, "counter", 240)
-
-    agreement = json.loads(run("accept", "buyer", seller, "--json"))
-    assert agreement["proposal"]["message"]["terms"] == heard["terms"]
-    assert run("wait", "seller").startswith(f"{buyer} accept: 1000 Wh at 240 nano per Wh")
-    assert json.loads(run("list", "buyer", "--json")) == [
-        {"side": "buyer", "state": "agreed", "terms": heard["terms"]}
+        responsible = Backbone.load(Path("backbone/backbone.yaml")).nearest(bytes.fromhex(buyer_address))[0]
+        servers[responsible].kill()
+        servers[responsible].wait()
+        countered = terms(240)
+        await seller.counter(buyer_address, countered)
+        assert await next_message(buyer) == seller_address
+        await buyer.accept(seller_address)
+        assert await next_message(seller) == buyer_address
+    assert json.loads(run("list", "buyer", "seller", "--json")) == [
+        {"side": side, "state": "agreed", "terms": msgspec.to_builtins(countered)}
+        for side in ("buyer", "seller")
     ]
-    assert "has ended this negotiation" in run("decline", "seller", buyer, code=1)
-    assert "no message within 1 seconds" in run("wait", "seller", "--seconds", 1, code=1)
 
 
 MISTAKES = {
     "no address": (["init", "b", "--server", "north"], "write NAME=HOST:PORT"),
     "a name twice": (["init", "b", "--server", "a=h:1", "--server", "a=h:2"], "each name once"),
     "a name that is none": (["init", "b", "--server", "A/B=h:1"], "must be 1 to 64 of a-z"),
-    "no backbone": (["join", "home", "--backbone", "."], "backbone.yaml: cannot be read"),
-    "no home": (["accept", "home", "00"], "backbone.yaml: cannot be read"),
+    "no backbone": (["serve", ".", "north"], "backbone.yaml: cannot be read"),
+    "no home": (["list", "home"], "cannot be read"),
 }
 
 
@@ -88,5 +89,3 @@ def test_a_mistake_is_reported_in_a_sentence(run, arguments, sentence):
 def test_a_server_that_is_not_in_the_list_is_refused(run):
     run("init", "b", "--server", "north=127.0.0.1:7480")
     assert "choose from north" in run("serve", "b", "south", code=2)
-    assert "does not answer" in run("join", "home", "--backbone", "b", code=1)
-    assert not list(Path("home").iterdir())

@@ -1,7 +1,5 @@
 """What people do on a phone, in a real browser, beside a market that goes on."""
 
-import json
-
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 
@@ -69,26 +67,6 @@ def test_a_line_of_a_bill_leads_to_its_transaction_and_its_proof(page, living):
     assert decode(download.value.path().read_bytes(), Statement) == kept
     page.get_by_role("link", name="Check this bill").click()
     page.get_by_text("The amount is right.").wait_for()
-
-
-def test_negotiations_are_shown_and_never_leave_the_browser(page, tmp_path):
-    page.goto("/market/private")
-    asked = []
-    page.on("request", lambda request: asked.append(request.url))
-    terms = {"energy_wh": 1_500, "price_nano_per_wh": 180_000, "starts_at_s": 1_718_000_000}
-    for name, told, shown in (
-        ("other.json", {}, "This is no list of negotiations"),
-        (
-            "talks.json",
-            [{"side": "buyer", "state": "your-turn", "terms": terms}],
-            "you buy 1.5 kWh at 18 ct/kWh",
-        ),
-    ):
-        (tmp_path / name).write_text(json.dumps(told))
-        page.get_by_label("Open the list").set_input_files(tmp_path / name)
-        page.get_by_text(shown).wait_for()
-    assert page.get_by_text("Your turn").is_visible()
-    assert [url for url in asked if "/static/" not in url] == []
 
 
 def test_notices_are_chosen_and_the_address_is_confirmed(page, living, tmp_path):

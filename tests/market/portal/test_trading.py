@@ -1,12 +1,18 @@
+import asyncio
 import json
 import re
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from datetime import date
 
 import pytest
 
+from market.billing.bills.proof import check_proof
+from market.billing.bills.statement import audit
 from market.portal.app import create_app
+from market.town.proofs import prove_bills, stored_genesis_hash
 from tests.market.firm_days import firm_trades
-from tests.market.portal.conftest import billed_town
+from tests.market.portal.conftest import billed_town, with_ledger
 from tests.market.portal.support import exported
 from wattloom import DAY_S
 
@@ -111,3 +117,19 @@ def test_before_the_session_the_page_says_nothing_of_tomorrow(sign_in):
 @pytest.mark.parametrize("path", ["/market", "/market/trades", "/market/orders", "/market/requests"])
 def test_without_a_ledger_the_page_says_what_goes_on(sign_in, path):
     assert "The market cannot be reached" in sign_in("home0002").get(path).text
+
+
+def test_a_past_day_with_firm_trades_is_proven_and_audited(portal):
+    town, slots = portal.town, portal.slots_of(date(2024, 6, 9))
+    assert any(portal.views.trades(town.party("home0002"), slots).session.paid_nano)
+    statements = portal.records.statements(slots.start, slots.stop)
+
+    async def audited(endpoint):
+        async with endpoint.client(town.member("auditor")) as auditor:
+            return await audit(auditor, statements)
+
+    with with_ledger(portal) as running, ThreadPoolExecutor(1) as thread:  # Playwright may have this loop
+        proof = prove_bills(town, running.ledger(), statements[1:2])
+        checks = thread.submit(asyncio.run, audited(running.ledger())).result()
+    assert [check.wrong for check in checks] == [[]] * 3
+    assert check_proof(proof, stored_genesis_hash(town)).wrong == []
