@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import UNSET, Meta, Struct, inspect
 
-NEWEST_RULES: Final = 8
+NEWEST_RULES: Final = 9
 """The rules version of a new ledger. Rules 1 are those of release 861bf0a."""
 
 # Rules 2 (release 0.2.0)
@@ -228,7 +228,7 @@ NEIGHBOURS_STAND_IN: Final = 7
 ORDER_BATCHES: Final = 7
 """A utility can send the orders of homes whose agents have delegated that to it, many in one transaction."""
 
-# Rules 8 (release 0.9.0)
+# Rules 8 (releases 0.9.0 and 0.10.0)
 
 POOLS_AT_USUAL_PRICE: Final = 8
 """A period's pools can charge at the usual price, so that a price concerns only those who agreed on it."""
@@ -259,6 +259,8 @@ STALLED_PRICES_STEP_FURTHER: Final = 8
 
 PLANS_ALONE_ANNOUNCED: Final = 8
 """Under the peak rule, the event `planned_alone` has the sum of the flows that the homes would plan alone."""
+
+# Rules 9
 
 # Marks for the fields of records
 
