@@ -242,7 +242,7 @@ def _require_gone(town: Town, facts: MarketDescription) -> None:
 
 
 def _end_access(town: Town) -> list[str]:
-    """End all sessions, pairings, API tokens and links, lock the console's accounts, and return notes.
+    """End all sessions, pairings, API tokens and links, lock staff, auditors and guests, and return notes.
 
     Otherwise the restore would revive the access that ended after the backup. A treasurer who works alone
     keeps the password, because no colleague can have removed that account.
@@ -258,10 +258,12 @@ def _end_access(town: Town) -> list[str]:
         office = accounts.of_home("")
         works_alone = [each.role for each in office] == [Role.STAFF]
         locked = [] if works_alone else [each.name for each in office if each.is_local]
-        for name in locked:
+        guests = [each.name for each in accounts.everybody() if each.role is Role.GUEST]
+        for name in (*locked, *guests):
             accounts.lock(name)
     notes = (
         (ended, f"invitations and recovery links that have ended: {ended}; invite these people again"),
+        (guests, f"guests who are locked: {len(guests)}; their families can remove and invite them again"),
         (tokens, f"API tokens that have ended: {len(tokens)}; make those that are still needed again"),
         (
             locked,

@@ -201,25 +201,27 @@ def test_a_restore_needs_its_confirmation_a_possible_number_and_an_empty_folder(
     assert sorted(each.name for each in tmp_path.rglob("*")) == ["full", "notes"]
 
 
-def test_a_restore_locks_the_staff_because_some_may_have_been_removed_since(lost, tmp_path):
+def test_a_restore_locks_staff_and_guests_because_some_may_have_been_removed_since(lost, tmp_path):
     town, _ = restored(lost.after, tmp_path / "town")
     with closing(Accounts(town.accounts_url)) as accounts:
         for name, role, home in (
             ("clerk", Role.STAFF, ""),
             ("eye", Role.AUDITOR, ""),
             ("al", Role.HOME, "ann"),
+            ("gus", Role.GUEST, "ann"),
         ):
             accounts.accept(accounts.invite(role, home, now_s=0), name, "four words in a row", now_s=0)
     again, outcome = restored(back_up(town, tmp_path).file, tmp_path / "again")
-    [note] = outcome.notes
+    guests, note = outcome.notes
+    assert guests.startswith("guests who are locked: 1;")
     assert note.startswith("staff and auditors who are locked: clerk, eye; for each who still works for you")
     with closing(Accounts(again.accounts_url)) as accounts:
-        names = ("clerk", "eye", "al")
+        names = ("clerk", "eye", "al", "gus")
         assert [name for name in names if accounts.sign_in(name, "four words in a row")] == ["al"]
         assert accounts.sign_in("clerk", "") is None
         link = accounts.invite(Role.STAFF, "", now_s=0, account="clerk")
         assert not accounts.accept(link, "", "five more words in a row", now_s=0).is_locked
-        assert [each.name for each in accounts.everybody() if each.is_locked] == ["eye"]
+        assert [each.name for each in accounts.everybody() if each.is_locked] == ["eye", "gus"]
 
 
 def test_a_treasurer_who_works_alone_keeps_the_password(lost, tmp_path):
