@@ -1,5 +1,6 @@
 """A command replaces only its own earlier output, and reports are for their owner."""
 
+import json
 import os
 
 import pytest
@@ -29,8 +30,12 @@ def test_a_report_replaces_no_file_of_the_user(tmp_path, capsys, name):
     assert f"{name}: exists already, and would be lost" in capsys.readouterr().err
 
 
-def test_figures_replace_no_table(tmp_path):
-    (file := tmp_path / "homes.csv").write_text("home,name\n")
+def test_figures_replace_earlier_figures_but_no_tariff(tmp_path):
+    file = tmp_path / "out"
+    for earlier in ({"homes": 2}, [{"homes": 2}]):
+        file.write_text(json.dumps(earlier, indent=2))
+        require_figures("--figures", file)
+    file.write_text("charges:\n  - {name: Energy}\n")
     with pytest.raises(typer.Exit):
         require_figures("--figures", file)
 

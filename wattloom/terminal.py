@@ -198,13 +198,13 @@ def require_replaceable(option: str, path: Path, *, mark: str, beside: Iterable[
 
     Parameters
     ----------
-    mark : a text that stands near the beginning of the command's earlier output
+    mark : a regular expression that matches near the beginning of the command's earlier output
     beside : further files of the output, which count as the command's own only if `path` does
     """
     require_file(option, path)
     if path.is_file():
         with path.open("rb") as earlier:
-            if mark.encode() in earlier.read(MARK_WITHIN_BYTES):
+            if re.search(mark.encode(), earlier.read(MARK_WITHIN_BYTES)):
                 return
     for each in (path, *beside):
         if each.is_file() and each.stat().st_size:
@@ -218,7 +218,7 @@ def require_report(option: str, page: Path, *beside: Path) -> None:
 
 def require_figures(option: str, path: Path) -> None:
     """End the command unless results can be written as JSON, at most in place of other indented JSON."""
-    require_replaceable(option, path, mark='{\n  "')
+    require_replaceable(option, path, mark=r"\A[{\[]\n  ")
 
 
 def require_folder(option: str, path: Path, *, new: bool = False) -> None:
