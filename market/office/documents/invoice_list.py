@@ -4,10 +4,12 @@ import os
 import re
 import zipfile
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
 from market.billing.bank.planning import read_invoices
+from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
 from market.billing.invoicing.ranges import printed_in, read_printed
@@ -48,6 +50,15 @@ def sent_invoices(town: Town, only: set[int] | None = None) -> list[Sent]:
         wanted = (name for name in names if int(name["number"]) in numbers)
         found += [Sent(int(name["number"]), name["home"], month / name[0]) for name in wanted]
     return sorted(found, reverse=True)
+
+
+def sent_invoice(town: Town, number: int) -> Sent | None:
+    """Return one invoice, or None. The months' folders are searched only if its record does not name it."""
+    with suppress(BillingError):
+        [issued] = read_invoices(town.invoices, [number])
+        if (pdf := town.invoices / listed_of(issued).file).is_file():
+            return Sent(number, issued.home, pdf)
+    return next(iter(sent_invoices(town, {number})), None)
 
 
 def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:

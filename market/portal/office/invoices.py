@@ -23,7 +23,7 @@ from market.office.documents.invoice_list import (
     name_by_customer,
     pack,
     read_listed,
-    sent_invoices,
+    sent_invoice,
     stored_name,
 )
 from market.office.invoice_runs.drafts import draft_pdf, read_draft
@@ -156,7 +156,7 @@ def start() -> ResponseReturnValue:
 @bp.get("/office/invoices/<int:number>.csv", endpoint="table", defaults={"suffix": ".csv"})
 def file(number: int, suffix: str) -> Response:
     """Return an invoice as it was sent, or its table of slots."""
-    sent = next(iter(sent_invoices(the_portal().town, {number})), None)
+    sent = sent_invoice(the_portal().town, number)
     if sent is None or not (path := sent.pdf.with_suffix(suffix)).is_file():
         raise ConsoleError(gettext("There is no such invoice."), 404)
     note_visit(sent.home, CUSTOMER)
