@@ -109,7 +109,7 @@ class HomeEquipment(msgspec.Struct, frozen=True, kw_only=True):
         return HomeEquipment(**fields).portable()
 
     def portable(self) -> "MovedEquipment":
-        """Return a copy without the settings that earlier releases would refuse, such as cooling."""
+        """Return a copy without the settings that stay at home, such as cooling."""
         pump = self.heat_pump
         return MovedEquipment(
             battery=self.battery and replace(self.battery, modes_only=UNSET),
@@ -122,7 +122,7 @@ class HomeEquipment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MovedEquipment(HomeEquipment, frozen=True, kw_only=True):
-    """Equipment on its way, with the choice for heating where earlier releases ignore it."""
+    """Equipment on its way, with the choice for heating where release 0.10.0 sends and expects it."""
 
     preferred_c: Annotated[float, Meta(ge=5, le=30)] | UnsetType = UNSET
     comfort: Comfort | UnsetType = UNSET
@@ -171,14 +171,13 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     is_replayed : the market is a simulation, whose only clock is the ledger's
     battery_resale : whether batteries may buy energy to sell it to neighbours
     spot_nano_per_wh : what plans assume for each quarter hour of the days around today
-    balance_worth : None while too little is known, and from a utility of release 0.2.0
+    balance_worth : None while too little is known
     answering : None unless the family lets its agent answer requests
     ordering : None unless the family lets its agent order in a peer-to-peer market
     owes_balance_answer : the market asks about the live balance, and the family has not answered
     has_declined_balance : the family has refused the live balance, so its agent does not offer it again
     area_sun : the solar forecast for the market's area; None unless its operator has configured one
-    genesis_hash : hexadecimal, for checking proofs; empty while the portal does not know it, and from a
-        utility of release 0.9.0
+    genesis_hash : hexadecimal, for checking proofs; empty while the portal does not know it
     """
 
     organisation: str
@@ -248,12 +247,12 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     tariff_nano : the utility's price of the day's metered energy
     total_nano : what the home pays, with the rebate taken off
     services_nano : what the day's services to the grid cost, beside that; negative: they have earned
-    on_invoice : what the day adds to the invoice, with VAT; a utility of release 0.2.0 does not say
+    on_invoice : what the day adds to the invoice, with VAT
     self_billed : whether the home gets VAT for what it supplies
     trading_gain_nano : the estimated gain of its trades against not trading; None without trades
     gain_nano, gain_by_trading_nano : the whole gain against the tariff, and the part that trades have added,
-        both with VAT; a utility of release 0.6.0 does not say
-    peak_wh : the energy that a peak charge prices; empty without one, and from a utility of release 0.9.0
+        both with VAT
+    peak_wh : the energy that a peak charge prices; empty without one
     """
 
     day: date

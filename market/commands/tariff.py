@@ -19,7 +19,7 @@ from market.tariffs.cautions import current_cautions
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.files import published_name, published_names, read_tariff
 from market.tariffs.invoice_lines import Invoice, InvoiceLine, make_invoice
-from market.tariffs.marketable import needs_rules_2, require_marketable
+from market.tariffs.marketable import has_times_without_gain, require_marketable
 from market.tariffs.mistakes import doubts, ends_soon, spot_unit_doubts
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, quarters_of
@@ -97,11 +97,11 @@ def check(
     require_marketable(found)
     is_official = False
     if town is not None:
-        from market.commands.tariff_check import require_fit  # the service loads slowly
+        from market.office.prices.tariff_preview import require_openable  # the service loads slowly
         from market.town.folder import Town
 
         market = Town(town)
-        require_fit(market, found, today=datetime.now(found.zone).date())
+        require_openable(market, found, today=datetime.now(found.zone).date())
         is_official = market.settings.is_official
     if replaces is not None:
         found.require_same_past(_read_earlier(replaces), until=datetime.now(found.zone).date())
@@ -111,10 +111,10 @@ def check(
         warnings += current_cautions(found, tariff)
     if published_name(tariff):
         warnings += ends_soon(found, datetime.now(found.zone).date())
-    if found.spot is None and needs_rules_2(found):
+    if found.spot is None and has_times_without_gain(found):
         warnings.append(
             "at some times feed-in and the charges on neighbours' energy together are above the utility's "
-            "price, so neighbours share nothing then; a network needs rules 2 for that"
+            "price, so neighbours share nothing then"
         )
     if as_json:
         days = {"valid_from": found.valid_from, "valid_until": found.valid_until}

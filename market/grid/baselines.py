@@ -106,13 +106,10 @@ class Baseline(Record, frozen=True, kw_only=True):
 
 
 def own_baseline(baseline: Baseline | None, takes_part: Callable[[date], bool]) -> Baseline | None:
-    """Return a baseline in the form that is sent to its home.
-
-    Returns None if a move that was entered late has assigned the baseline's days to another tenant.
-    """
+    """Return a home's baseline; None if a move that was entered late has given its days to another tenant."""
     if baseline is None or not all(map(takes_part, baseline.days or ())):
         return None
-    return replace(baseline, days=UNSET)  # agents of 0.2.0 refuse an unknown field
+    return baseline
 
 
 def _by_clock(row_wh: Sequence[int], event: GridEvent, zone: tzinfo, slots: int) -> list[int]:

@@ -58,8 +58,6 @@ def explain(refusal: Refused) -> str:
     """Return a refusal in a grid operator's terms, with the remedy."""
     details = refusal.details
     key = str(refusal.details.get("key", ""))
-    if refusal.code == UnknownFunction.code:
-        return "this ledger has rules 1, which know no services; its members must vote for rules 2"
     if refusal.code == Archived.code:
         return "the homes' parts in this event have left the ledger; ask the utility, whose records keep them"
     if refusal.code == InsufficientFunds.code:

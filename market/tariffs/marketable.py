@@ -7,7 +7,6 @@ from typing import Final
 
 import numpy as np
 
-from chaincode.api.versions import NEGATIVE_PRICES_ALLOWED
 from chaincode.governance.records import MarketRules
 from market.local_time import Ints, day_start_s
 from market.tariffs.charges import CENT_PER_KWH, ChargePart, EnergyFrom, Rate, by_name
@@ -88,18 +87,11 @@ def require_no_shared_fees(tariff: Tariff) -> None:
         raise TariffError(f"{tariff.name}: only a community's market bills shared_fees; remove that")
 
 
-def needs_rules_2(tariff: Tariff) -> bool:
-    """Tell whether a tariff has spot prices, or times at which neighbours can gain nothing by sharing."""
-    return tariff.spot is not None or any(
+def has_times_without_gain(tariff: Tariff) -> bool:
+    """Tell whether a tariff has times at which neighbours can gain nothing by sharing."""
+    return any(
         (prices.feed_in + prices.neighbours > prices.utility).any() for _, prices in weekly_prices(tariff)
     )
-
-
-def require_rules(tariff: Tariff, rules_version: int) -> None:
-    """Raise `TariffError` if a ledger's rules cannot take a tariff."""
-    if rules_version < NEGATIVE_PRICES_ALLOWED and needs_rules_2(tariff):
-        problem = "spot prices, and a feed-in price above what a neighbour's energy is worth, need rules 2"
-        raise TariffError(f"{tariff.name}: {problem}; let the network's members vote for them")
 
 
 def weekly_prices(tariff: Tariff) -> Iterator[tuple[date, SlotPrices]]:

@@ -8,7 +8,6 @@ from typing import Final, cast
 from msgspec.structs import asdict, replace
 
 from chaincode.api import NotFound
-from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import organisation_of
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.transactive.circle_records import CircleView
@@ -55,14 +54,9 @@ async def read_masked(client: AsyncClient, session_id: str) -> MaskedView:
 
 
 async def read_circle(client: AsyncClient, session_id: str) -> CircleView:
-    """Read the caller's part of a session in circles; it is empty for any other, and under earlier rules."""
-    try:
-        asked = SessionId(session_id=session_id)
-        return await client.evaluate("transactive:read_circle", asked, whole(CircleView))
-    except Refused as refusal:
-        if refusal.code != UnknownFunction.code:
-            raise
-        return CircleView()
+    """Read the caller's part of a session in circles; it is empty for any other."""
+    asked = SessionId(session_id=session_id)
+    return await client.evaluate("transactive:read_circle", asked, whole(CircleView))
 
 
 async def steps(

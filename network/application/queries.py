@@ -127,11 +127,10 @@ def _answer(
             rules_version=facts.rules.version,
         )
         position = Position(height=height, index=0)
-        if recall is not None and (kept := read_kept(snapshot)) is not None and kept.height == height:
+        if (kept := read_kept(snapshot)) is not None and kept.height == height:
             recall.dropped = DroppedReader(snapshot)
             recall.is_whole = kept.is_whole
-        if recall is not None:
-            recall.history = partial(_read_history, committed, snapshot)
+        recall.history = partial(_read_history, committed, snapshot)
         ctx = context_of(overlay, block, position, caller, tx, read_only=True, recall=recall)
         try:
             if runner is not None:

@@ -39,7 +39,7 @@ async def trade_firmly(market, period, homes, *_):
     return DutyResult(f"{len(homes)} homes trade")
 
 
-async def without_community_price(_market, period):
+def without_community_price(_market, period):
     return period
 
 

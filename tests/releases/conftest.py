@@ -1,7 +1,5 @@
 """What the tests of releases share."""
 
-from functools import cache
-
 import pytest
 
 from tests.releases.installations import LAST_RELEASE, close_fork_servers, export
@@ -14,12 +12,6 @@ def _fork_servers():
 
 
 @pytest.fixture(scope="session")
-def exported(tmp_path_factory):
-    """Return a function that gives a release's files. Each further copy would compile the solver again."""
-    return cache(lambda commit: export(commit, tmp_path_factory.mktemp(commit)))
-
-
-@pytest.fixture(scope="session")
-def last_release(exported):
+def last_release(tmp_path_factory):
     """Return a folder with the files of the last release."""
-    return exported(LAST_RELEASE)
+    return export(LAST_RELEASE, tmp_path_factory.mktemp(LAST_RELEASE))

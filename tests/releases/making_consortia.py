@@ -52,7 +52,8 @@ async def _share_a_day():
         statements = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
         endpoint = endpoint_at(market.town, market.clock)
         proof = await asyncio.to_thread(prove_bills, market.town, endpoint, statements[:1])
-    assert proof.format >= 4, "the bill has no energy from the other utility"
+    sums = [each.value for each in proof.state.values if each.key.startswith("sums/")]
+    assert any('"joint"' in each for each in sums), "the bill has no energy from the other utility"
     Path("proof.json").write_bytes(encode(proof))
 
 

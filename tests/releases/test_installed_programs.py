@@ -1,4 +1,4 @@
-"""The programs of an earlier release keep working beside today's, through a session and a billed day.
+"""The programs of the last release keep working beside today's, through a session and a billed day.
 
 The ledger is today's, and has four members. If there are newer rules than the release knows, three members
 vote for them. The fourth, `west`, has not upgraded its market.
@@ -34,6 +34,7 @@ from tests.market.at_home.harness import ROOT, pairing_code
 from tests.market.replay.days import JUNE, write_days
 from tests.market.service.by_hand import Hour
 from tests.releases.installations import (
+    LAST_RELEASE,
     RULES_OF_RELEASE,
     Installation,
     MarketServer,
@@ -59,9 +60,6 @@ NOTICE_BLOCKS = 40
 
 PROGRAM = ROOT / "tests/releases/client_program.py"
 NANO_PER_CENT = 10**7
-
-MOVED_SINCE = {"4b3a78b": "market/service/bills.py", "66c7cf1": "market/store/keeper.py"}
-"""A file that a release's market loads, and that today's code has in another place, if there is one."""
 
 
 def at_s(day, hour=0):
@@ -194,15 +192,13 @@ def last_step(agent_folder):
     return json.loads((agent_folder / "status.json").read_text())
 
 
-@pytest.fixture(scope="module", params=list(RULES_OF_RELEASE))
-def seen(request, exported, tmp_path_factory):
+@pytest.fixture(scope="module")
+def seen(last_release, tmp_path_factory):
     """Live through it all, and return what the programs have shown."""
-    release = request.param
-    source = exported(release)
     folder = write_days(tmp_path_factory.mktemp("valley") / "data", days=BILLED + 3, homes=len(HOMES)).parent
-    clock, seen = SharedClock(folder), SimpleNamespace(folder=folder, release=release)
-    consortium = Consortium(folder, clock.now_s, RULES_OF_RELEASE[release])
-    old, new, portal_at = Installation(source, clock), Installation(ROOT, clock), free_address()
+    clock, seen = SharedClock(folder), SimpleNamespace(folder=folder)
+    consortium = Consortium(folder, clock.now_s, RULES_OF_RELEASE[LAST_RELEASE])
+    old, new, portal_at = Installation(last_release, clock), Installation(ROOT, clock), free_address()
 
     def do(duty, day, hour):
         clock.set(max(consortium.clock.machine_s(at_s(day, hour)), clock.now_s()))
@@ -232,7 +228,7 @@ def seen(request, exported, tmp_path_factory):
         for home, agent in agents.items():
             agent.until(lambda: last_step(folder / home), "a first step")  # noqa: B023 - called at once
 
-        if RULES_OF_RELEASE[release] < NEWEST_RULES:
+        if RULES_OF_RELEASE[LAST_RELEASE] < NEWEST_RULES:
             consortium.vote_for_newest_rules(ledger)
             open_days_again(consortium, town)
         seen.placed += [json.loads(old.python(PROGRAM, "order", ORDERED_S))]
@@ -279,8 +275,6 @@ def by_hand_nano(seen, market):
 def test_the_old_programs_have_run_the_code_of_the_release(seen):
     """`loaded` has refused each file from elsewhere."""
     assert {"market/service/serving.py", "market/at_home/run.py", "network/client/_sync.py"} <= seen.old_files
-    if seen.release in MOVED_SINCE:
-        assert MOVED_SINCE[seen.release] in seen.old_files - seen.new_files
 
 
 def test_the_old_client_reads_its_orders_from_before_and_after_the_vote(seen):
@@ -312,10 +306,9 @@ def test_the_old_market_plans_and_bills_and_is_healthy(seen):
 
 def test_old_agents_plan_in_a_masked_session_beside_a_new_one(seen):
     outcome, note = seen.sessions["town"]
-    # A market that 0.3.0 has made masks in circles, where a single hosted home only follows the price.
-    planning = 4 if seen.release == "4b3a78b" else 3
+    # The market masks in circles, where a single hosted home only follows the price.
     assert outcome == "done", note
-    assert f"{planning} homes plan" in note
+    assert "3 homes plan" in note
     assert "3 of them by masked decisions" in note
     day = (JUNE + timedelta(days=BILLED)).date()
     for home in OLD_AGENTS:

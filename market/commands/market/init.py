@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 import typer
 
-from chaincode.api.versions import MARKET_CAS_LIMITED, PEER_TO_PEER_PERIODS
+from chaincode.api.versions import MARKET_CAS_LIMITED
 from identity.verify import is_market_authority
 from market.commands.market.options import BatchOrders
 from market.local_time import time_zone as zone_named
@@ -120,7 +120,7 @@ def init(
         if is_market_authority(place.authority.certificate) and place.rules_version < MARKET_CAS_LIMITED:
             fail(f"--authority: an issuing CA needs rules {MARKET_CAS_LIMITED}; vote for them first")
     if kind == "peer-to-peer":
-        _check_peer_to_peer(place, has_treasurer=official_split or profile is not None)
+        _check_peer_to_peer(has_treasurer=official_split or profile is not None)
     if tariff is not None:  # before anything is written
         _check_tariff(tariff, time_zone, profile, official_split=official_split)
     is_second = place is not None and place.has_market()
@@ -180,13 +180,11 @@ def _remote_membership(gateways: list[str], gateway_ca: Path | None, authority: 
         fail(f"--gateway: {error}", exit_code=1)
 
 
-def _check_peer_to_peer(place: Membership | None, *, has_treasurer: bool) -> None:
+def _check_peer_to_peer(*, has_treasurer: bool) -> None:
     if has_treasurer:
         fail(
             "--kind peer-to-peer: needs a market that runs all day; leave out --country and --official-split"
         )
-    if place is not None and place.rules_version < PEER_TO_PEER_PERIODS:
-        fail(f"--kind peer-to-peer: needs rules {PEER_TO_PEER_PERIODS}; vote for them first")
 
 
 def _check_tariff(name: str, time_zone: str, profile: CountryProfile | None, *, official_split: bool) -> None:

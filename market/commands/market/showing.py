@@ -11,7 +11,6 @@ from typing import NoReturn
 
 from chaincode.accounts.debts import DebtStatement
 from chaincode.accounts.records import Debt, PageOfOrganisations
-from chaincode.api.versions import OFFER_KEYS
 from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.trade import TradeStage
 from market.commands.market import example
@@ -152,10 +151,8 @@ async def _begin_present(run: DemoRun) -> Notes:
 
 
 async def _begin_public_offers(run: DemoRun) -> None:
-    """Let neighbours publish offers and buy from the visitor's, if the ledger's rules allow it."""
+    """Let neighbours publish offers and buy from the visitor's."""
     markets = run.together.markets
-    if (await markets[0].utility.describe()).rules_version < OFFER_KEYS:
-        return
     for shown, market in zip(run.examples, markets, strict=True):
         visitor, *neighbours = example.cast_of(shown)
         if run.is_peer_to_peer:

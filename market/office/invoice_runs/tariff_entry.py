@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from identity import files
 from market.billing.invoicing.months import DAY, months_later
 from market.office.invoice_runs.report import last_run
-from market.tariffs.marketable import require_marketable, require_rules
+from market.tariffs.marketable import require_marketable
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.folder import Town
 from wattloom.logs import log
@@ -107,7 +107,6 @@ def _with_file(town: Town, noted: NextDays, today: date) -> NextDays:
     if noted.waiting is not None and noted.waiting.tariff == stated:
         return noted
     require_marketable(stated)
-    require_rules(stated, noted.rules_version)
     return replace(noted, waiting=WaitingChange(stated, first_day(town, stated, noted.last_opened, today)))
 
 

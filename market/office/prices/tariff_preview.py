@@ -23,7 +23,7 @@ from market.office.prices.tariff_text import parse_tariff
 from market.office.today import market_today
 from market.tariffs.files import published_names
 from market.tariffs.invoice_lines import Delivered, make_invoice
-from market.tariffs.marketable import require_marketable, require_rules
+from market.tariffs.marketable import require_marketable
 from market.tariffs.mistakes import doubts, ends_soon
 from market.tariffs.stored_prices import Stage
 from market.tariffs.tariff import LINES, Tariff, TariffError
@@ -132,8 +132,6 @@ def enter_tariff(
         _require_same_places(town, tariff, shown_as)
     require_marketable(tariff)
     require_openable(town, tariff, today=today)
-    if noted is not None:
-        require_rules(tariff, noted.rules_version)
     if kept is None:
         first = max(tariff.valid_from, today + timedelta(days=1))
     elif noted and waiting and waiting.tariff == tariff:  # it counts from the day of its entry

@@ -11,7 +11,6 @@ import numpy as np
 from msgspec.structs import replace
 
 from chaincode.api import NotFound
-from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import organisation_of
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot, SlotStatus
@@ -252,7 +251,7 @@ def _uncounted(client: Client, session_id: str, organisation: str) -> list[Uncou
     try:
         seats = list(list_all(client, "transactive:list_circle_seats", asked, CircleSeat))
     except Refused as refusal:
-        if refusal.code not in (UnknownFunction.code, SessionDropped.code):
+        if refusal.code != SessionDropped.code:
             raise
         return []
     seats.sort(key=lambda each: (each.circle is None, each.circle or 0, each.party_id))

@@ -70,6 +70,10 @@ UNKNOWN_KEY: Final = (
     "this key is not the home's agent: the home has moved back or to another computer, or is not paired"
 )
 UNCHECKED: Final = "the portal cannot check this key while the ledger does not answer; try again later"
+TOO_OLD: Final = (
+    "this agent is too old for its market and gets no more bills, but it goes on steering your home: "
+    "install the newest release of Wattloom"
+)
 NO_MANDATE: Final = (
     "this key is revoked or has expired, or the home has left the market; "
     "to let it trade again, open Home, Keys in the portal"
@@ -164,6 +168,10 @@ def bills() -> Response:
     """
     portal = the_portal()
     household, known = signed(KnownBills)
+    if request.get_json(force=True).keys() == {
+        "marks"
+    }:  # agents from release 0.10.0 on also send `wants_proofs`
+        _refuse(HTTPStatus.UPGRADE_REQUIRED, TOO_OLD)  # not final, so the agent goes on steering
     now_s = int(portal.now_s())
     found = []
     being_corrected = []

@@ -7,7 +7,7 @@ from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
-from chaincode.api.errors import NotFound, UnknownFunction
+from chaincode.api.errors import NotFound
 from chaincode.services.delivery import asked_wh
 from chaincode.services.errors import EventTooLate, OutsideTerms
 from chaincode.services.messages import (
@@ -191,8 +191,6 @@ def _figures(portal: Portal, household: Household) -> GridServices:
         with signing.client_of(portal.town.member("utility")) as client:
             return _read(client, portal, household.home, figures)
     except ClientError as error:
-        if isinstance(error, Refused) and error.code == UnknownFunction.code:  # rules 1 have no services
-            return figures
         return replace(figures, problem=signing.problem_of(error))
 
 

@@ -1,19 +1,18 @@
-"""What a home has promised in the next slots, read with one query where the ledger's rules have it."""
+"""What a home has promised in the next slots, read with one query."""
 
 from dataclasses import replace
 
 from chaincode.api import Page
-from chaincode.api.errors import UnknownFunction
 from chaincode.auction.messages import ComingRef, ComingSlot, ExposureRef
 from chaincode.auction.records import Exposure
 from market.agents.private.surplus import AUCTION_AHEAD_S, AUCTION_AHEAD_SLOTS
 from market.portal.context import Portal
 from market.portal.trading.desk_figures import DeskSite
-from network.client import Client, Refused
+from network.client import Client
 
 
 def coming_slots(portal: Portal, client: Client, party_id: str) -> dict[int, ComingSlot]:
-    """Return the slots from the present one on by their start; nothing under rules before 6.
+    """Return the slots from the present one on by their start.
 
     The query never depends on the time of a private trade, which it would reveal to the gateway.
     """
@@ -24,12 +23,7 @@ def coming_slots(portal: Portal, client: Client, party_id: str) -> dict[int, Com
         slots=1 + AUCTION_AHEAD_S // settings.slot_s + AUCTION_AHEAD_SLOTS,
         party_id=party_id,
     )
-    try:
-        page = client.evaluate("auction:list_coming", asked, Page[ComingSlot])
-    except Refused as refusal:
-        if refusal.code != UnknownFunction.code:
-            raise
-        return {}
+    page = client.evaluate("auction:list_coming", asked, Page[ComingSlot])
     return {slot.slot_start_s: slot for slot in page.items}
 
 

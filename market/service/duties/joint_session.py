@@ -8,7 +8,6 @@ from datetime import date
 from msgspec.structs import replace
 
 from chaincode.api import NotFound
-from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import organisation_of
 from chaincode.metering.joint_records import Community
 from chaincode.metering.records import Period, PeriodRef
@@ -71,7 +70,7 @@ async def community_to_plan_with(market: Market, period: Period) -> Community | 
     try:
         community: Community = await market.utility.evaluate("metering:read_community", ref, whole(Community))
     except Refused as refusal:
-        if refusal.code not in (NotFound.code, UnknownFunction.code):
+        if refusal.code != NotFound.code:
             raise
         return None
     opens_s = period.slot_start_s - community.charter.planning.lead_s

@@ -17,6 +17,7 @@ from market.service.duties.settlement_mode import key_to_open, with_community_pr
 from market.service.market import Market
 from market.tariffs.sealed import digest_of
 from market.tariffs.tariff import TariffError
+from market.town.ledger_rules import missing_vote
 from market.town.modes import MONTHS
 from market.town.on_demand import CORRECTABLE_DAYS, LEEWAY_DAYS
 from market.town.proofs import sealed_tariff
@@ -28,6 +29,9 @@ async def open_late(market: Market, day: date) -> Period | None:
     """Open a past day if the settings allow it; None if it must stay closed, such as with spot prices."""
     town, settings = market.town, market.settings
     if not await _may_be_late(market, day) or day < first_closed_day(town):
+        return None
+    if vote := missing_vote((await market.utility.describe()).rules_version):
+        log.warning("a day cannot be opened late", day=str(day), reason=str(vote))
         return None
     try:
         if read_gap(town.invoices).is_void(day):
@@ -48,7 +52,7 @@ async def open_late(market: Market, day: date) -> Period | None:
         return None
     period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
     period = await with_allowed_wait(market.utility, period)
-    late = OpenLatePeriod(**asdict(await with_gain_cap(market, await with_community_price(market, period))))
+    late = OpenLatePeriod(**asdict(with_gain_cap(market, with_community_price(market, period))))
     # Invoices follow at once, and can pay out only what the ledger has already transferred.
     if town.mode.bills_days_on_request:
         late = replace(late, wait_s=1, window_s=(CORRECTABLE_DAYS + LEEWAY_DAYS) * DAY_S)

@@ -9,7 +9,6 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from chaincode.api.versions import MASKING_IN_CIRCLES
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period, is_peer_to_peer
 from chaincode.transactive.circle_records import MAX_CIRCLE_AGENTS, CircleSeat, Fate, OpenCircles
@@ -83,7 +82,6 @@ async def plan_day(
     coordinator = market.member("coordinator")
     agents = sorted(map(party, at_home))
     in_circles = market.settings.trading.mask_in_circles and len(agents) >= MIN_AGENTS
-    in_circles = in_circles and (await coordinator.describe()).rules_version >= MASKING_IN_CIRCLES
     most = MAX_CIRCLE_AGENTS if in_circles else MAX_AGENTS
     left_out, agents = agents[most:], agents[:most]
     hosted, beyond = hosted[: MAX_MASKED_HOMES - len(agents)], hosted[MAX_MASKED_HOMES - len(agents) :]

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api import Forbidden, Int64Array
-from chaincode.api.versions import NEGATIVE_PRICES_ALLOWED, TARIFFS_SEALED
 from chaincode.auction.messages import SetTariff
 from chaincode.governance.records import MarketRules
 from chaincode.metering.errors import Archived
@@ -35,12 +34,13 @@ from market.service.duties.settlement_mode import (
     with_stand_ins,
 )
 from market.service.market import Market, submit_once
-from market.tariffs.marketable import require_marketable, require_rules
+from market.tariffs.marketable import require_marketable
 from market.tariffs.sealed import digest_of
 from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.agenda import AHEAD as AHEAD
+from market.town.ledger_rules import missing_vote
 from market.town.proofs import sealed_tariff
 from network.client import Refused
 from network.consortium.parameter_risks import LONGEST_GATE_S
@@ -89,6 +89,9 @@ async def open_days(market: Market) -> list[str]:
     if await open_books(market, rules):
         await _price_open_days(market)
     await follow_gate(market, rules)
+    if vote := missing_vote(rules_version):
+        log.warning("the market is closed", reason=str(vote))
+        return [*notes, str(vote)]
     days = _days_to_open(market, rules)
     for day in days:
         try:
@@ -185,7 +188,6 @@ async def _stated_tariff(market: Market) -> Tariff:
     kept = market.town.tariffs.newest()
     if kept not in (None, stated):
         await asyncio.to_thread(require_marketable, stated)  # checking a large tariff takes seconds
-        require_rules(stated, (await market.utility.describe()).rules_version)
     return stated
 
 
@@ -204,20 +206,18 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     )
     town.spot_prices.forget(day, Stage.PROVISIONAL)  # left over from a failed attempt
     if tariff.spot is not None and tariff.follows_spot(day):
-        require_rules(tariff, (await market.utility.describe()).rules_version)
         period = replace(period, provisional=True)
         fallback = np.full(len(quarters_of(day, settings.zone)), tariff.spot.fallback_nano_per_wh)
         town.spot_prices.write(day, Stage.PROVISIONAL, DayPrices(fallback, Origin.FALLBACK))
     if tariff != kept:
         town.tariffs.add(tariff, day)  # first, so that no crash leaves a day without its tariff
     market.tariff = town.tariff()
-    if (await market.utility.describe()).rules_version >= TARIFFS_SEALED:
-        period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
+    period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
     try:
         if not period.provisional:
             await set_book_prices(market, day, market.tariff)
-        period = await with_gain_cap(market, await with_community_price(market, period))
-        period = await with_stand_ins(market, period)
+        period = with_gain_cap(market, with_community_price(market, period))
+        period = with_stand_ins(market, period)
         period = await with_allowed_wait(market.utility, period)
         await market.utility.submit("metering:open_period", period)
     except Refused:
@@ -232,15 +232,11 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
 async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
     """Open a day's order books at the tariff's prices, if the utility runs its own books.
 
-    No books are opened if another utility has taken the market's name, or, under rules 1, if the day has a
-    negative feed-in price. Energy on such days is still shared and billed.
+    No books are opened if another utility has taken the market's name. Energy is still shared and billed.
     """
     slots = market.slots_of(day)
     prices = tariff.prices(slots)
     if market.settings.market_id != market.settings.organisation or await find_books(market) is None:
-        return
-    if prices.feed_in.min() < 0 and (await market.utility.describe()).rules_version < NEGATIVE_PRICES_ALLOWED:
-        log.warning("no order books: negative prices need rules 2", day=str(day))
         return
     terms = SetTariff(
         market_id=market.settings.organisation,

@@ -4,14 +4,12 @@ import asyncio
 import dataclasses
 from collections.abc import Mapping, Sequence
 from datetime import date
-from functools import partial
 from typing import Final
 
-from chaincode.api import Mandate, Page
-from chaincode.api.errors import UnknownFunction
+from chaincode.api import Mandate
 from chaincode.metering.joint_records import Community
 from chaincode.metering.records import Period, is_peer_to_peer
-from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
+from chaincode.registry.records import AgentIds, Mandates
 from chaincode.transactive.errors import GateClosed, PriceCapTooHigh
 from identity.errors import KeyFileError
 from market.agents.forecast.outlook import day_problems_between_ticks
@@ -23,7 +21,7 @@ from market.households.household import Household
 from market.service.duties.joint_session import PlansAlone, community_to_plan_with, plan_jointly
 from market.service.duties.masked_session import plan_day
 from market.service.health.moment import some_of
-from market.service.market import Market, in_turns
+from market.service.market import Market
 from market.town.agenda import DutyResult, Event, NoteKind
 from market.town.key_faults import UNREADABLE_KEY
 from market.units import WH_PER_KWH
@@ -189,19 +187,5 @@ async def mandates_of(market: Market, client_ids: Mapping[str, str]) -> dict[str
     for first in range(0, len(homes), ASKED_AT_ONCE):
         some = homes[first : first + ASKED_AT_ONCE]
         asked = AgentIds(client_ids=[client_ids[home] for home in some])
-        try:
-            mandates += (await market.utility.evaluate("registry:read_mandates", asked, Mandates)).mandates
-        except Refused as refusal:
-            if refusal.code != UnknownFunction.code:
-                raise
-            mandates += await in_turns(map(partial(_own_mandate, market), some, asked.client_ids))
+        mandates += (await market.utility.evaluate("registry:read_mandates", asked, Mandates)).mandates
     return {home: mandate for home, mandate in zip(homes, mandates, strict=True) if mandate is not None}
-
-
-async def _own_mandate(market: Market, home: str, client_id: str) -> Mandate | None:
-    """Query a mandate with the agent's own key, because under rules 1 nobody else may read it."""
-    try:
-        agents = await market.agent(home).evaluate("registry:list_agents", PageOfAgents(), Page[Client])
-    except Refused:
-        return None
-    return next((each.mandate for each in agents.items if each.client_id == client_id), None)

@@ -4,34 +4,20 @@ from collections.abc import Mapping
 from datetime import date, timedelta
 from itertools import pairwise
 
-from msgspec import UNSET
 from msgspec.structs import replace
 
-from chaincode.api.versions import (
-    COMMUNITY_PRICE_BILLED,
-    GAINS_CAPPED,
-    NEIGHBOURS_STAND_IN,
-    PEER_TO_PEER_PERIODS,
-    POOLS_AT_USUAL_PRICE,
-)
 from chaincode.metering.joint_records import Community
 from chaincode.metering.records import GainCap, OpenPeriod, Period, PeriodRef, is_peer_to_peer
 from market.agents.forecast.community import find_record
 from market.billing.bills.key import NO_SHARING, BillingError, SharingKey
 from market.service.market import Market
 from market.town.settings import TradingSettings
-from wattloom.logs import log
 
 
 async def key_to_open(market: Market, day: date) -> SharingKey:
     """Return the key with which a day is opened; raise `BillingError` if the market's kind is refused."""
     if market.settings.trading.kind == "sharing":
         return market.town.sharing_key()
-    if (await market.utility.describe()).rules_version < PEER_TO_PEER_PERIODS:
-        raise BillingError(
-            f"a peer-to-peer market needs rules {PEER_TO_PEER_PERIODS}; "
-            'vote for them, or set kind = "sharing" under [trading]'
-        )
     if await _is_under_charter(market, day):
         raise BillingError(
             "a member of a joint community cannot be peer-to-peer; "
@@ -45,8 +31,8 @@ async def _is_under_charter(market: Market, day: date) -> bool:
     return await find_record(market.utility, "metering:read_community", ref, Community) is not None
 
 
-async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod:
-    """Return the request to open a day with the community price switched on, if settings and rules allow.
+def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod:
+    """Return the request to open a day with the community price switched on, if the settings allow.
 
     A market that only shares keeps its even split, and a key with a fixed price keeps that.
     """
@@ -58,29 +44,23 @@ async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod
     has_price = key.inside_cents_per_kwh is not None or key.inside_percent is not None
     if period.sharing is None or not is_wanted or has_price:
         return period
-    if (await market.utility.describe()).rules_version < COMMUNITY_PRICE_BILLED:
-        return period
     return replace(period, sharing=replace(period.sharing, community_price=True))
 
 
-async def with_gain_cap(market: Market, period: OpenPeriod) -> OpenPeriod:
-    """Return the request to open a day with a cap on gains, if settings and rules allow."""
+def with_gain_cap(market: Market, period: OpenPeriod) -> OpenPeriod:
+    """Return the request to open a day with a cap on gains, if the settings allow."""
     trading = market.settings.trading
-    if not trading.cap_gains or (await market.utility.describe()).rules_version < GAINS_CAPPED:
+    if not trading.cap_gains:
         return period
     return replace(period, gain_cap=GainCap())
 
 
-async def with_stand_ins(market: Market, period: OpenPeriod) -> OpenPeriod:
-    """Return the request to open a day on which neighbours stand in, if settings and rules allow."""
+def with_stand_ins(market: Market, period: OpenPeriod) -> OpenPeriod:
+    """Return the request to open a day on which neighbours stand in, if the settings allow."""
     trading = market.settings.trading
     if trading.kind != "peer-to-peer" or not trading.stand_ins:
         return period
-    rules_version = (await market.utility.describe()).rules_version
-    if rules_version < NEIGHBOURS_STAND_IN:
-        log.warning("stand_ins has no effect until the members vote for rules %s", NEIGHBOURS_STAND_IN)
-        return period
-    return replace(period, stand_ins=True, at_usual_price=rules_version >= POOLS_AT_USUAL_PRICE or UNSET)
+    return replace(period, stand_ins=True, at_usual_price=True)
 
 
 async def change_over(market: Market, day: date) -> list[str]:

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 from sqlalchemy.exc import SQLAlchemyError
 
 from chaincode.governance.messages import Validators
-from chaincode.governance.records import Seat, SeatStatus
+from chaincode.governance.records import SeatStatus
 from chaincode.registry.errors import ClientRevoked, PartyBound
 from identity.credentials import ClientIdentity
 from identity.parsing import load_certificate, to_seconds
@@ -27,9 +27,8 @@ from market.town.folder import Town
 from market.town.ledger import endpoint_of, require_stored_blocks
 from market.town.order_books import find_misfit
 from network.application.timer_alarms import FAILED_TIMERS_QUERY, FailedTimers
-from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
-from network.signing import ValidatorHealth, describe_signing
+from network.signing import describe_signing
 from network.solo.folder import LedgerFolderError
 from network.state.store import is_being_written
 from wattloom import DAY_S
@@ -52,9 +51,6 @@ NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
 
 AHEAD_S: Final = 15
 """Largest normal lead of the ledger's time over this machine's clock, s."""
-
-BLOCKS: Final = 8
-"""Number of blocks in a row that a validator must miss to count as down; one miss is only a late vote."""
 
 GATEWAYS: Final = CheckDefinition(
     Part.LEDGER,
@@ -173,9 +169,8 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
         for check in _time(client, newest.found, newest.lag_s, town.settings.monitoring.block_age_s):
             is_own_clock = is_own and check.name == CLOCK.name and check.state is not State.OK
             yield CLOCK.failing(check.sentence, remedy=OWN_LEDGER_AHEAD) if is_own_clock else check
-        with suppress(ClientError):  # a lost gateway, or one of release 0.7.0 or earlier
-            yield _timers(client)
         with suppress(ClientError):  # a lost gateway, which another check reports
+            yield _timers(client)
             yield check_votes(moment, client)
             yield check_issuing_limit(town, client)
         if town.settings.market_id != town.settings.organisation:
@@ -190,7 +185,7 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
                 yield from _locked_out(utility)
             with suppress(ClientError):  # a wrong clock or a lost gateway, which other checks report
                 if not newest.found.behind_blocks:  # old blocks do not tell who signs now
-                    yield _validators(client, newest.found.height, newest.node)
+                    yield from _validators(client, newest.node)
 
 
 def check_stored_blocks(town: Town) -> list[Check]:
@@ -333,24 +328,13 @@ def _locked_out(utility: Client) -> Iterator[Check]:
         return
 
 
-def _validators(client: Client, height: int, node: NodeDescription | None) -> Check:
+def _validators(client: Client, node: NodeDescription | None) -> Iterator[Check]:
+    """Yield the check of the validators, unless a node that has just started has no report on them yet."""
     seats = client.evaluate("governance:read_validators", None, Validators).seats
     active = [each for each in seats if each.status is SeatStatus.ACTIVE]
-    health = node.validators if node and node.validators else _health_by_commits(client, active, height)
+    health = node.validators if node else ()
+    if active and not health:
+        return
     problems = [] if all(each.signs for each in health) else [describe_signing(health)]
     problems += [f"{each.node} is suspended" for each in seats if each not in active]
-    return VALIDATORS.warning("; ".join(problems)) if problems else VALIDATORS.ok(f"all {len(seats)} sign")
-
-
-def _health_by_commits(client: Client, seats: list[Seat], height: int) -> tuple[ValidatorHealth, ...]:
-    """Judge the validators by the last blocks, for a node that gives no report, as up to release 0.4.0."""
-    silent = {address(each.public_key) for each in seats if height > each.since_height + BLOCKS + 2}
-    for earlier in range(height - 1, height - 1 - BLOCKS, -1):
-        if not silent:
-            break
-        votes = client.commit(earlier).signatures
-        silent -= {vote.validator_address for vote in votes if vote.flag is not Flag.ABSENT}
-    return tuple(
-        ValidatorHealth(each.node, each.organisation, address(each.public_key) not in silent, 0, 0, None)
-        for each in seats
-    )
+    yield VALIDATORS.warning("; ".join(problems)) if problems else VALIDATORS.ok(f"all {len(seats)} sign")

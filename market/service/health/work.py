@@ -17,6 +17,7 @@ from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
 from market.town.agenda import BILL_WITHIN, INCOMPLETE, UNDER_WAY, WAITS, Duty, NoteKind, moment_s
 from market.town.folder import Town
+from market.town.ledger_rules import missing_vote
 from market.town.readings.day_readings import readings_of
 from market.town.readings.incomplete_days import completed_days, load_incomplete_days
 from market.town.readings.silent_meters import estimated_days
@@ -24,6 +25,7 @@ from market.town.records import Records
 from market.town.records.journal import Entry
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part, State
+from wattloom.messages import Message
 
 BILLING_S: Final = 3_600
 """Delay after which bills count as overdue even if the journal has no entry for their duty, s."""
@@ -54,6 +56,9 @@ DAYS: Final = CheckDefinition(
     "days",
     "All homes: the market cannot bill a day that was not opened before it began.",
     "See that the service runs, and that tariff and sharing key cover the coming week.",
+)
+VOTE_FOR_RULES: Final = Message(
+    "Ask the network's members to vote for new rules. For a solo ledger, run `wattloom ledger upgrade`."
 )
 READINGS: Final = CheckDefinition(
     Part.MARKET,
@@ -225,13 +230,14 @@ def check_days(
     billed = {moment.day(each.slot_start_s): each.billed_homes for each in totals}
     if moment.last is None:
         return
+    vote = _missing_vote(moment.town)
     if not billed:  # the market has never opened a day, or not for a long time
         noted = read_next(moment.town) if moment.town.mode.opens_days_ahead else None
         if noted is not None and noted.last_opened <= today:
-            yield _opened([today + timedelta(days=1)], today)
+            yield _opened([today + timedelta(days=1)], today, vote)
         return
     days = [min(billed) + timedelta(days=more) for more in range((end - min(billed)).days)]
-    yield _opened([day for day in days if day not in billed], today)
+    yield _opened([day for day in days if day not in billed], today, vote)
     last_bills = records.last_of(Duty.BILL)
     until_s = max(moment.market_s - BILLING_S, 0 if last_bills is None else last_bills.at_s)
     due = {day: count for day, count in billed.items() if _due_s(moment, day) <= until_s}
@@ -269,7 +275,15 @@ def _due_s(moment: CheckMoment, day: date) -> int:
     return moment_s(day + timedelta(days=1), settings.day.bills, settings)
 
 
-def _opened(closed: Sequence[date], today: date) -> Check:
+def _missing_vote(town: Town) -> Message | None:
+    """Return the vote that keeps new days closed. A market's own ledger takes up new rules by itself."""
+    noted = read_next(town) if town.settings.ledger.gateways else None
+    return None if noted is None else missing_vote(noted.rules_version)
+
+
+def _opened(closed: Sequence[date], today: date, vote: Message | None) -> Check:
+    if vote:
+        return DAYS.failing(vote, remedy=VOTE_FOR_RULES)
     if not closed:
         return DAYS.ok("the market is open tomorrow, and has missed no day")
     if closed[-1] > today:

@@ -42,6 +42,7 @@ from tests.market.backup.towns import (
     live,
     town_on_a_network,
 )
+from tests.market.earlier_rules import opening_days_under_any_rules
 from tests.market.replay.days import TARIFF
 from tests.market.service.duties import grid_week as grid
 from tests.market.service.duties import spot_market as spot
@@ -102,7 +103,10 @@ async def take_over(file, folder, clock, **wishes):
 @pytest.mark.parametrize("rules_version", [1, NEWEST_RULES])
 async def test_it_locks_the_old_machine_out_catches_up_and_pays_nothing_twice(tmp_path, rules_version):
     clock = ReplayClock(start_s(OPENS) + 3_600)
-    with town_on_a_network(tmp_path, clock, HOMES, rules_version=rules_version) as (old, engine):
+    with (
+        opening_days_under_any_rules(),
+        town_on_a_network(tmp_path, clock, HOMES, rules_version=rules_version) as (old, engine),
+    ):
         await clock.drive(engine)
         async with connected(old, clock) as running:
             async with keeping_views(running) as keeper:

@@ -24,6 +24,7 @@ from market.portal.people.accounts import Role
 from network.solo.start import create_ledger
 from tests.market.billing.bank.office import issue
 from tests.market.billing.bank.statements import document, transfer
+from tests.market.earlier_rules import opening_days_under_any_rules
 from tests.market.portal.bank_office import (
     COLLECTED,
     NOW_S,
@@ -50,6 +51,8 @@ def office(tmp_path, monkeypatch):
 def rules_1(monkeypatch):
     monkeypatch.setattr("market.town.folder.create_ledger", partial(create_ledger, rules_version=1))
     monkeypatch.setattr("market.town.ledger.SoloEngine.take_up_rules", lambda _: "")
+    with opening_days_under_any_rules():
+        yield
 
 
 def on_ledger(office, act):

@@ -126,7 +126,7 @@ def test_no_baseline_of_another_tenants_days_reaches_agent_or_export(app, portal
     portal.records.change_household(HOME, since=date(2024, 5, first_day))
     computer, family = Computer(app), sign_in(HOME)
     computer.join(family)
-    own = msgspec.to_builtins(BASELINES[HOME]) if first_day == 1 else None
+    own = json.loads(msgspec.json.encode(made[HOME])) if first_day == 1 else None
     assert computer.call(pairing.BASELINE, pairing.AskBaseline(digest=digest)).json == {"baseline": own}
     assert json.loads(exported(family)["baselines.json"]).get(digest) == own
 

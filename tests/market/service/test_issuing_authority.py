@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.genesis import GenesisSeat, GenesisState
 from chaincode.governance.authorities import NewAuthority
 from chaincode.registry.agents import MAX_AGENTS
@@ -61,7 +62,7 @@ def root_ca(path_length=1):
 
 
 @asynccontextmanager
-async def network_market(path, root, *, holds_root=False, rules_version=4, partner=None):
+async def network_market(path, root, *, holds_root=False, rules_version=NEWEST_RULES, partner=None):
     """Yield a market on a ledger with one validator's seat, its endpoint, and the ledger's clock."""
     clock, tls = ReplayClock(NOW_S + 3_600), TlsAuthority.create("TLS", not_before_s=int(time.time()) - 60)
     seats = [GenesisSeat(organisation="town", node="town-1", public_key=VALIDATOR.public_key)]

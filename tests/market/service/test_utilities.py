@@ -178,8 +178,8 @@ def test_agents_order_nothing_in_books_with_other_slots_or_days_and_the_journal_
 async def test_agents_order_nothing_while_only_one_utility_caps_gains_and_the_journal_says_why(tmp_path):
     tariffs = [TARIFF.format(*map(float, (each.top, each.fee, each.feed_in))) for each in (NORTH, EAST)]
 
-    async def north_alone(market, period):
-        return await with_gain_cap(market, period) if market.settings.organisation == "north" else period
+    def north_alone(market, period):
+        return with_gain_cap(market, period) if market.settings.organisation == "north" else period
 
     with patch("market.service.duties.opening.with_gain_cap", north_alone):
         async with two_markets(tmp_path, tariffs, since=FIRST, until=FIRST) as (_, east):

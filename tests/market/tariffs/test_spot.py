@@ -5,14 +5,11 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from msgspec.structs import replace
 
 from market.billing.bills.key import SharingKey, make_period
-from market.tariffs.charges import ChargePart, Rate
 from market.tariffs.errors import NoPrice, TariffError
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import Delivered, make_invoice
-from market.tariffs.marketable import require_rules
 from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage, StoredPrices
 from tests.chaincode.auction.neighbourhood import UTILITY, Neighbourhood
@@ -188,14 +185,3 @@ def test_a_fixed_price_between_neighbours_gives_way_to_the_spot_price(write):
     tariff = read_tariff(write("{spot_factor: 1, cents_per_kwh: -1}", "{cents_per_kwh: 5}"))
     period = make_period(tariff, key, first=JUNE, days=1, slot_s=900, organisation="north")
     assert period.sharing.inside_nano_per_wh.values[:4] == (50_000, 50_000, 55_052, 100_000)
-
-
-def test_rules_1_take_a_negative_feed_in_price_but_no_spot_tariff(write):
-    spot = read_tariff(write())
-    with pytest.raises(TariffError, match="need rules 2"):
-        require_rules(spot, 1)
-    require_rules(spot, 2)
-    fixed = replace(spot, spot=None, charges=(replace(spot.charges[1], part=ChargePart.ENERGY),), feed_in=())
-    require_rules(replace(fixed, feed_in=(Rate(cents_per_kwh=Decimal(-1)),)), 1)
-    with pytest.raises(TariffError, match="need rules 2"):
-        require_rules(replace(fixed, feed_in=(Rate(cents_per_kwh=Decimal(8)),)), 1)

@@ -24,6 +24,7 @@ from market.tariffs.invoice_lines import to_cents
 from market.town.clock import ReplayClock
 from network.client import Refused
 from tests.market.backup.towns import connected, town_on_a_network
+from tests.market.earlier_rules import opening_days_under_any_rules
 from tests.market.service.by_hand import Hour, invoice_cents
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, OPENS, ZONE, bill_of, make_town, morning_after, opened, start_s
@@ -233,7 +234,10 @@ async def test_a_first_run_half_a_year_late_evens_out_the_account_of_a_tenant_wh
 @pytest.mark.long
 async def test_under_rules_1_a_late_move_is_billed_and_a_closed_home_holds_up_no_other(tmp_path):
     clock = ReplayClock(start_s(OPENS) + 3_600)
-    with town_on_a_network(tmp_path, clock, HOMES, rules_version=1) as (town, engine):
+    with (
+        opening_days_under_any_rules(),
+        town_on_a_network(tmp_path, clock, HOMES, rules_version=1) as (town, engine),
+    ):
         await clock.drive(engine)
         async with connected(town, clock) as market:
             await live(market, DAYS[:2])

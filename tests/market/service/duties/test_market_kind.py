@@ -3,8 +3,6 @@
 import re
 from contextlib import closing
 from datetime import timedelta
-from functools import partial
-from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -27,7 +25,6 @@ from market.town.clock import ReplayClock
 from market.town.folder import SETTINGS, Town
 from market.town.settings import SettingsError, parse_settings
 from network.client import Client
-from network.solo.start import create_ledger
 from tests.market.portal.mail_server import mail_server
 from tests.market.portal.support import signed_in
 from tests.market.portal.walks import text_of
@@ -153,16 +150,6 @@ async def test_a_day_with_spot_prices_stays_peer_to_peer_and_keeps_its_fee(tmp_p
     assert period.shortfall_nano_per_wh.values[11:13] == (64_400, -430_000)
     assert [price.fee for price in prices_of(period)] == fees
     assert min(fees) > 0
-
-
-async def test_earlier_rules_keep_the_days_closed_and_say_why(tmp_path):
-    with patch("tests.market.service.two_markets.create_ledger", partial(create_ledger, rules_version=5)):
-        async with two_markets(tmp_path) as (north, _):
-            north.settings = set_kind(north.town, "peer-to-peer").settings
-            await north.clock.wait_until(start_s(FIRST) + 3_600)
-            [note] = await open_days(north)
-            assert await north.period(CHANGES) is None
-    assert note.startswith(f"the market is closed from {CHANGES} on: a peer-to-peer market needs rules 6")
 
 
 async def test_a_charter_and_a_peer_to_peer_market_refuse_each_other(tmp_path):
