@@ -29,7 +29,7 @@ RULES_OF_RELEASE = {
     "7e38522": 8,
     "83d02a5": 8,
 }
-"""The releases whose programs the tests run, the oldest first, and the newest rules that each knows."""
+"""The releases, the oldest first, and the newest rules that each knows."""
 
 LAST_RELEASE = list(RULES_OF_RELEASE)[-1]
 STARTUP = Path(__file__).with_name("startup")

@@ -22,7 +22,6 @@ from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.read_model.blocks import NOT_KEPT, Reader
 from market.service.health.files import gateway_root_ends_s, meter_root_ends_s, officer_ends_s
-from market.service.health.ledger import BLOCKS as DOWN_AFTER
 from market.service.health.ledger import ask_gateway
 from network.client import Client, ClientError, LedgerBlock, Refused, list_all
 from network.wire.cometbft_pb2 import BLOCK_ID_FLAG_ABSENT, Block
@@ -30,6 +29,9 @@ from wattloom import DAY_S
 from wattloom.health import NOTICE_DAYS, RENEW_DAYS, Check, Part, State, state_by_days_left, state_of_disk
 
 bp = Blueprint("network", __name__)
+
+DOWN_AFTER = 8
+"""Number of blocks in a row that a validator must miss to count as down; one miss is only a late vote."""
 
 BLOCKS: Final = 100
 SIGNS_AFTER: Final = 2

@@ -57,7 +57,7 @@ DAYS: Final = CheckDefinition(
     "All homes: the market cannot bill a day that was not opened before it began.",
     "See that the service runs, and that tariff and sharing key cover the coming week.",
 )
-VOTE_FOR_RULES: Final = Message(
+VOTE_FOR_RULES: Final = (
     "Ask the network's members to vote for new rules. For a solo ledger, run `wattloom ledger upgrade`."
 )
 READINGS: Final = CheckDefinition(
