@@ -51,10 +51,13 @@ class CommunityCheck:
     communities : the text to store with each month of a metering point; an empty one removes the stored
         text. See `_StoredIds`.
     foreign : the months whose stored values belong to a community that the settings do not list
+    freed : by month, the quarter hours without a share that were another listed community's, as a mask. That
+        community's cancellation does not make the file's values outdated.
     """
 
     communities: dict[MonthKey, str] = field(default_factory=dict)
     foreign: set[MonthKey] = field(default_factory=set)
+    freed: dict[MonthKey, Bools] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
 
 
@@ -91,14 +94,14 @@ class _StoredIds:
         """Return all IDs."""
         return {self.accepted, *self.doubted, *self.further} - {""}
 
-    def owners(self, slots: int) -> Iterator[str]:
-        """Yield the communities that have brought some of these quarter hours, which are given as bits."""
+    def owners(self, slots: int) -> Iterator[tuple[str, int]]:
+        """Yield each community that has brought some of these quarter hours, and which ones, as bits."""
         for name, bits in self.further.items():
             if slots & bits:
-                yield name
+                yield name, slots & bits
             slots &= ~bits
         if slots:
-            yield self.accepted
+            yield self.accepted, slots
 
 
 def check_communities(
@@ -135,7 +138,11 @@ def check_communities(
             doubted.add(month.community)
         slots = _as_bits((month.values.quality > 0) | month.cancelled)
         delivered[month.key] = month.community, slots
-        if listed and month.key not in check.foreign and (other := _owner(records, month, before, slots)):
+        if (
+            listed
+            and month.key not in check.foreign
+            and (other := _claim(records, month, before, slots, check))
+        ):
             overlaps[month.key] = other
     if overlaps:
         raise _overlap_refusal(town, file, overlaps)
@@ -159,20 +166,30 @@ def _with_id(ids: _StoredIds, community: str, slots: int | None, *, is_doubted: 
     """Return a month's text with a new file's ID added; `slots` are its values' if the ID is listed."""
     if is_doubted:
         ids.doubted.add(community)
-    elif slots is not None and ids.accepted not in ("", community):
+        return ids.text()
+    others = {name: bits & ~(slots or 0) for name, bits in ids.further.items()}
+    ids.further = {name: bits for name, bits in others.items() if bits}
+    if slots is not None and ids.accepted not in ("", community):
         ids.further[community] = ids.further.get(community, 0) | slots
     else:
         ids.accepted = community
     return ids.text()
 
 
-def _owner(records: Records, month: DeliveredMonth, before: _StoredIds, slots: int) -> str:
-    """Return another community whose stored shares are in some of a file's quarter hours, if there is one."""
+def _claim(
+    records: Records, month: DeliveredMonth, before: _StoredIds, slots: int, check: CommunityCheck
+) -> str:
+    """Note which of a file's quarter hours were other communities'; return one whose shares still stand."""
     if not before.accepted or not before.names() - {month.community}:
         return ""
     old = _stored_values(records, month)
-    both = 0 if old is None else slots & _as_bits(old.quality > 0)
-    return next((name for name in before.owners(both) if name != month.community), "")
+    if old is None:
+        return ""
+    others = {name: bits for name, bits in before.owners(slots) if name != month.community}
+    theirs = sum(others.values())
+    check.freed[month.key] = np.array([bool(theirs >> slot & 1) for slot in range(len(old.quality))])
+    shared = _as_bits(old.quality > 0)
+    return next((name for name, bits in others.items() if bits & shared), "")
 
 
 def _as_bits(marked: Bools) -> int:

@@ -25,7 +25,7 @@ from market.data.splits.reading import read_split_file
 from market.data.tables.table import DataError
 from market.local_time import Ints, SlotCalendar
 from market.town.folder import Town
-from market.town.readings.communities import DeliveredMonth, check_communities
+from market.town.readings.communities import CommunityCheck, DeliveredMonth, check_communities
 from market.town.readings.split_months import month_slots, some_points
 from market.town.records import Records
 from market.town.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
@@ -73,10 +73,7 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
     months = partial(_months, town.settings.calendar, found, now_s)
     check = check_communities(town, records, file, months())
     imported.warnings += check.warnings
-    changes = (
-        (*each.key, partial(_merged, town, imported, each, is_foreign=each.key in check.foreign))
-        for each in months()
-    )
+    changes = ((*each.key, partial(_merged, town, imported, each, check)) for each in months())
     records.change_values(changes, check.communities)
     keys = {(each.point, each.direction) for each in found.points}
     known = set[PointKey]()
@@ -149,11 +146,16 @@ def _in_month(rows: Sequence[NDArray[Any]], offset: int, slots: int, created_s: 
 
 
 def _merged(
-    town: Town, imported: ImportedSplit, month: DeliveredMonth, old: PointValues | None, *, is_foreign: bool
+    town: Town, imported: ImportedSplit, month: DeliveredMonth, check: CommunityCheck, old: PointValues | None
 ) -> PointValues:
     (start_s, (point, _)), new, cancelled = month.key, month.values, month.cancelled
     slots = range(start_s, start_s + len(new.quality) * STEP_S, STEP_S)
-    old = PointValues.blank(len(slots)) if old is None or is_foreign else old
+    old = PointValues.blank(len(slots)) if old is None or month.key in check.foreign else old
+    if (freed := check.freed.get(month.key)) is not None:
+        old = old._replace(
+            created_s=np.where(freed, 0, old.created_s),
+            measured_created_s=np.where(freed, 0, old.measured_created_s),
+        )
     new_rank, old_rank = (np.minimum(each.quality, Quality.PROVISIONAL) for each in (new, old))
     is_there, differs = new.quality != Quality.MISSING, new.shared_milli_wh != old.shared_milli_wh
     wins = is_there & ((new_rank > old_rank) | ((new_rank == old_rank) & (new.created_s >= old.created_s)))

@@ -149,6 +149,32 @@ def test_a_point_may_change_between_listed_communities_and_each_corrects_only_it
     assert stored_kwh(market[1]) == 2 + 20
 
 
+def share(community, day, kwh, *, made, is_cancelled=False):
+    data = metering_data(point_id(1), datetime(2025, 3, day, tzinfo=UTC), [kwh], product=SHARE)
+    named = f"<rsm:Community><rsm:CommunityID>{community}</rsm:CommunityID></rsm:Community><rsm:Product>"
+    created = f"2025-05-{made}T06:00:00Z"
+    return sdat(data.replace("<rsm:Product>", named), created=created, status=1 if is_cancelled else 9)
+
+
+@pytest.mark.parametrize("made", [10, 13])
+@pytest.mark.parametrize("first", ["A", "B", "C"])
+def test_a_cancelled_share_belongs_to_the_next_community_even_if_its_file_is_older(market, first, made):
+    choose(market[0], ("A", "B", "C"))
+    assert said(market, share(first, 3, 1, made=10)) == ""
+    assert said(market, share("B", 20, 10, made=11)) == ""
+    assert said(market, share("A", 20, 2, made=made)).startswith("refused")
+    assert "are cancelled" in said(market, share("B", 20, 10, made=12, is_cancelled=True))
+    assert "stay" in said(market, share("B", 20, 10, made=11))
+    assert stored_kwh(market[1]) == 1
+
+    assert said(market, share("A", 20, 2, made=made)) == ""
+    assert stored_kwh(market[1]) == 1 + 2
+    assert said(market, share("A", 20, 3, made=14)) == ""
+    assert said(market, share("B", 20, 7, made=15)).startswith("refused")
+    assert said(market, share("B", 20, 7, made=15, is_cancelled=True)).startswith("refused")
+    assert stored_kwh(market[1]) == 1 + 3
+
+
 def test_importing_old_files_again_names_a_month_that_an_earlier_release_has_overwritten(market):
     choose(market[0], (OTHER,))
     said(market, record(OTHER, 4, made=11))  # an earlier release has kept only this share and this ID
