@@ -9,6 +9,7 @@ from market.service.duties.completed_days import bill_completed_days
 from market.service.duties.gate_orders import ORDERING, keep_ordering, order_before
 from market.service.duties.grid_limits import check_limits
 from market.service.duties.joint_session import SessionAwaited
+from market.service.duties.late_days import mark_missed_days_due
 from market.service.duties.monthly_invoices import write_held_back, write_invoices
 from market.service.duties.morning import run_morning
 from market.service.duties.opening import keep_up, open_days, prepare
@@ -75,6 +76,7 @@ async def run(
         note_outage(market.town, last.at_s, int(market.clock.seconds()))
     await prepare(market)
     await set_prices(market)
+    await mark_missed_days_due(market)  # so that a clerk's invoice run waits for them
     await _count_payments(market)
     await market.meters.keep_up()
     market.tasks.works(AGENDA)

@@ -108,7 +108,7 @@ class DutyResult:
 
 
 AHEAD: Final = 7
-"""Number of days opened in advance; the service can be down this long before a day cannot be billed."""
+"""Number of days opened in advance; homes can plan and trade only on days that are open."""
 
 SLOT_WITHIN_S = DAY_S
 """How long after it was due a missed slot is still caught up, s; so no energy is missing from a day."""

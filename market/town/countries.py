@@ -68,7 +68,6 @@ $ledger
 
 [day]
 on_demand = true              # nothing is billed until you ask for it, so the program may rest for months
-open_late = true              # days are shared whenever their readings come
 invoice_period = "quarter"    # or "month" or "year"; see docs/how-to/utility/invoices.md
 
 [accounts]                    # see docs/reference/accounts.md

@@ -104,12 +104,10 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     session : The time at which the homes plan the next day together.
     bills : The time at which the service shares and bills the previous day.
     invoices_on : The day of the month on which the service writes the invoices for the previous month.
-    bill_closed_days_from : Days that the ledger never opened are invoiced by the tariff from this day on. If
-        it is not set, the market's first day is used.
-    open_late : Whether days that the ledger never opened are opened when their readings arrive, so that they
-        keep their sharing.
+    bill_closed_days_from : Days that the ledger never opened are shared and invoiced from this day on. If it
+        is not set, the market's first day is used.
     on_demand : Whether the market has no fixed schedule, and bills days only when somebody asks for it. This
-        needs `open_late`, and is not allowed with the official split.
+        is not allowed with the official split.
     correct_spot_prices : Whether invoices use a day's real spot prices if these arrive after the day was
         billed with substitute prices.
     invoice_period : The invoice period of homes that have no period of their own.
@@ -121,15 +119,10 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     bills: ClockTime = "08:00"
     invoices_on: Annotated[int, Meta(ge=2, le=28)] = 5
     bill_closed_days_from: date | None = None
-    open_late: bool = False
     on_demand: bool = False
     correct_spot_prices: bool = False
     invoice_period: Literal["month", "quarter", "year"] = "month"
     first_invoiced_month: date | None = None
-
-    def __post_init__(self) -> None:
-        if self.on_demand and not self.open_late:
-            raise WrongField("on_demand", "such a market opens all days late; add open_late = true")
 
 
 class AccountsSettings(_Section, frozen=True, kw_only=True):
@@ -482,8 +475,7 @@ $bills # yesterday is shared among neighbours and billed
 $invoices_on # day of the month on which the last month's invoices are written
 correct_spot_prices = true    # spot prices that come too late for a day's bills still count on the invoice
 invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/invoices.md
-# bill_closed_days_from = 2026-01-01  # invoice days before the first start, too, by the tariff
-# open_late = true            # share on such days too, and on those that a long stop has left out
+# bill_closed_days_from = 2026-01-01  # invoice days before the first start, too
 
 [accounts]                    # see docs/reference/accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out

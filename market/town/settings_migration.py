@@ -15,6 +15,7 @@ from wattloom.logs import log
 
 RETIRED: Final[dict[tuple[str, str], str]] = {
     # Keep these rows sorted.
+    ("day", "open_late"): "missed days are always opened when their readings arrive",
     ("ledger", "closed_to_homes"): "a home can read only its own records and the public ones",
     ("trading", "settlement"): "sessions only plan; if they made firm trades, later days have other bills",
 }

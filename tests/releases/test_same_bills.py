@@ -3,7 +3,7 @@
 Each stored market goes on for a month twice, by the real `market serve`: with the last release, and with
 today's code. Both get the same meter files. No setting is touched but the ledger's port.
 
-The service runs on four mornings only, and makes up for the days between. So it holds no further session:
+The service runs on five mornings only, and makes up for the days between. So it holds no further session:
 better plans may move the community price, and that is no change of billing.
 
 Releases up to 0.8.0 rounded half a cent of income towards zero, which was wrong. A new invoice with such an
@@ -35,8 +35,8 @@ HOMES = ("home0001", "home0002", "home0003")
 JULY = datetime(2024, 7, 1, tzinfo=JUNE.tzinfo)
 """The stored markets have billed its first two days, and write its invoices on 2 August."""
 
-MORNINGS = (4, 11, 18, 33)
-"""Days of July, counted on into August. A start opens seven days, so nobody opens those from the 26th on."""
+MORNINGS = (4, 11, 18, 25, 33)
+"""Days of July, counted on into August. A start opens seven days, so no day of July is missed."""
 
 SILENT = {"h1": range(8, 11), "h2": range(22, 32)}
 """Days on which a meter tells nothing: one for a while, and one from then on."""
@@ -121,7 +121,7 @@ def test_a_stored_market_bills_invoices_and_collects_as_under_the_last_release(
     estimated = [[day["day"][-2:] for day in each["days"] if day["estimated"]] for each in july]
     assert estimated[:3] == [[], *([f"{day:02d}" for day in days] for days in SILENT.values())]
     assert any(each["differences"] for each in july), "June is corrected"
-    assert len(before["bills"]["market bills town --month 2024-07 --home home0003"]) == 25
+    assert len(before["bills"]["market bills town --month 2024-07 --home home0003"]) == 31
     assert (
         f"InstdAmt {july[1]['payment']['due_cents'] / 100:.2f}"
         in before["bank"][f"debits-{homes + 1}-{2 * homes}.xml"]

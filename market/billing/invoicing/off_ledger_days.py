@@ -1,6 +1,6 @@
 """Days billed off the ledger, and days outside the customer's contract.
 
-The ledger cannot bill a day that it never opened, or whose time for corrections has passed. The invoice bills
+The ledger cannot bill a day that stays unopened, or whose time for corrections has passed. The invoice bills
 its readings by the tariff, off the ledger like VAT, and without sharing. And after a move the ledger may have
 money of a day that is not the home's any more.
 """

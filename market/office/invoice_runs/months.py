@@ -29,6 +29,7 @@ from market.local_time import Ints
 from market.office.customers.lookup import homes_customers
 from market.office.invoice_runs.late_invoicing import NO_READINGS as NO_READINGS
 from market.office.invoice_runs.late_invoicing import marked_homes, outdated_bills, read_late_corrections
+from market.office.invoice_runs.missed_days import days_to_open_late, first_closed_day
 from market.tariffs.errors import NoPrice
 from market.tariffs.stored_prices import DayPrices, Stage, StoredPrices
 from market.tariffs.tariff import Tariff
@@ -39,6 +40,7 @@ from market.town.records import Records
 from network.client import Refused, whole
 
 NOT_SHARED: Final = "readings are not billed yet; bill the days that wait"
+NOT_OPENED_YET: Final = "readings are not billed yet"
 NOT_FINAL: Final = "readings are provisional; import final ones, or switch off wait_for_final in market.toml"
 
 
@@ -108,11 +110,6 @@ class TownMonth(NamedTuple):
     warnings: Sequence[str] = ()
 
 
-def first_closed_day(town: Town) -> date:
-    """Return the first never-opened day that may be invoiced; another system has billed earlier ones."""
-    return town.settings.day.bill_closed_days_from or min(town.tariffs.first_days(), default=date.max)
-
-
 async def read_known_accounts(office: InvoiceRunContext, homes: Iterable[str]) -> dict[str, Account]:
     """Return homes' accounts by party id; a home that the ledger has never billed may have none."""
     found: dict[str, Account] = {}
@@ -148,6 +145,7 @@ async def read_month(
     from_day = first_closed_day(town)
     left_out = {day for day in days.never_opened if is_by_hand or day < from_day}
     due = {calendar.day(start_s) for start_s in office.records.due_days()}
+    to_open = await asyncio.to_thread(days_to_open_late, town, due & {*days.never_opened}, office.today)
     exchange = ExchangeQuery(town, [*days.never_opened, *days.closed])
     by_tariff = defaultdict[str, dict[date, TariffDay]](dict)
     reasons = dict[date, str]()
@@ -163,6 +161,9 @@ async def read_month(
             await asyncio.to_thread(_require_prices, town, tariff, day, prices, exchange)
         except NoPrice as error:
             reasons[day] = str(error)
+            continue
+        if day in to_open:
+            reasons[day] = NOT_OPENED_YET
             continue
         for home, found in (await _tariff_days(office, day, unbilled, days.periods[day])).items():
             if (own := days.beyond_ledger(home, found)) is not None:

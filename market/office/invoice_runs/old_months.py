@@ -13,7 +13,8 @@ from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import days_of, months_later
 from market.billing.invoicing.numbering import Gap
 from market.billing.invoicing.terms import InvoiceTerms
-from market.office.invoice_runs.months import InvoiceRunContext, first_closed_day
+from market.office.invoice_runs.missed_days import first_closed_day
+from market.office.invoice_runs.months import InvoiceRunContext
 from market.town.folder import SETTINGS
 
 

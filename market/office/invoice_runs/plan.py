@@ -34,12 +34,12 @@ from market.office.invoice_runs import after_restore
 from market.office.invoice_runs.erased_homes import billed_to_erased
 from market.office.invoice_runs.former_homes import report_former_homes
 from market.office.invoice_runs.late_invoicing import read_late_months, waiting_warnings
+from market.office.invoice_runs.missed_days import first_closed_day
 from market.office.invoice_runs.months import (
     InvoiceRunContext,
     MorePrices,
     TownMonth,
     awaiting_final,
-    first_closed_day,
     provisional_homes,
     read_known_accounts,
     read_month,

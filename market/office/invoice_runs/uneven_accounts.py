@@ -40,7 +40,7 @@ nano. A negative amount means earnings.
 
 def void_bills(town: Town, issuer: Issuer, found: TownMonth, homes: Iterable[str]) -> Iterator[VoidBill]:
     """Yield the amounts billed for invoiced days that a restored solo ledger lacks and will never open."""
-    may_open = town.settings.day.open_late and not read_gap(town.invoices).is_void(found.month.first)
+    may_open = town.mode.bills_days_on_request and not read_gap(town.invoices).is_void(found.month.first)
     if town.settings.ledger.gateways or may_open:
         return
     month = found.month

@@ -1,6 +1,9 @@
-"""With `open_late`, open a missed day when its readings arrive, so that its energy is still shared."""
+"""Open a missed day when its readings arrive, so that its energy is still shared."""
 
+import asyncio
+from contextlib import suppress
 from datetime import date, timedelta
+from typing import Final
 
 from msgspec.structs import asdict, replace
 
@@ -8,75 +11,98 @@ from chaincode.api.versions import PERIODS_OPENED_LATE
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.metering.split_records import LateWindow, OpenLatePeriod
 from market.billing.bills.key import BillingError, make_period
-from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import read_gap
-from market.office.invoice_runs.months import first_closed_day
-from market.office.invoice_runs.report import invoiced_through
+from market.office.invoice_runs.missed_days import days_to_open_late, first_closed_day
 from market.service.duties.members_rules import with_allowed_wait
 from market.service.duties.settlement_mode import key_to_open, with_community_price, with_gain_cap
+from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
 from market.tariffs.sealed import digest_of
 from market.tariffs.tariff import TariffError
+from market.town.exchange_prices import ExchangeQuery
 from market.town.ledger_rules import missing_vote
-from market.town.modes import MONTHS
 from market.town.on_demand import CORRECTABLE_DAYS, LEEWAY_DAYS
 from market.town.proofs import sealed_tariff
+from network.client import Refused
 from wattloom import DAY_S
 from wattloom.logs import log
 
+SEARCHED_DAYS: Final = 400
+"""Number of past days among which missed ones are looked for; the longest invoice period is a year."""
+
 
 async def open_late(market: Market, day: date) -> Period | None:
-    """Open a past day if the settings allow it; None if it must stay closed, such as with spot prices."""
-    town, settings = market.town, market.settings
-    if not await _may_be_late(market, day) or day < first_closed_day(town):
-        return None
-    if vote := missing_vote((await market.utility.describe()).rules_version):
-        log.warning("a day cannot be opened late", day=str(day), reason=str(vote))
-        return None
+    """Open a past day that has readings; return None if it stays closed.
+
+    Raises `PricesAwaited` if the day cannot be opened yet, such as without its spot prices.
+    """
+    town = market.town
     try:
-        if read_gap(town.invoices).is_void(day):
+        if not market.records.has_readings(market.slots_of(day).start) or not await _to_open(market, [day]):
             return None
-        tariff = town.tariff(before=day + timedelta(days=1))
-        if tariff.follows_spot(day):
-            return None
-        period = make_period(
-            tariff,
-            await key_to_open(market, day),
-            first=day,
-            days=1,
-            slot_s=settings.slot_s,
-            organisation=settings.organisation,
-        )
+        if read_gap(town.invoices).held_since_s is not None and town.mode.bills_automatically:
+            raise PricesAwaited("an invoice that the restore has lost may have this day")
+        if vote := missing_vote((await market.utility.describe()).rules_version):
+            raise PricesAwaited(vote)
+        request = await _request_to_open(market, day)
     except (TariffError, BillingError) as error:
-        log.warning("a day cannot be opened late", day=str(day), reason=str(error))
-        return None
-    period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
+        raise PricesAwaited(f"the day cannot be opened yet: {error}") from error
+    await market.utility.submit("metering:open_late_period", request)
+    return await market.period(day, to_bill=True)
+
+
+async def _request_to_open(market: Market, day: date) -> OpenLatePeriod:
+    """Return a past day's terms, and store its spot prices. May raise `TariffError` or `BillingError`."""
+    town, settings = market.town, market.settings
+    tariff = town.tariff(before=day + timedelta(days=1))
+    if tariff.follows_spot(day) and town.spot_prices.read(day) is None:
+        # The exchange has long published this day's prices, so they get no substitute.
+        exchange = ExchangeQuery(town, [day], market.price_servers)
+        town.spot_prices.finish(day, await asyncio.to_thread(exchange.of_day, day))
+    period = make_period(
+        tariff,
+        await key_to_open(market, day),
+        first=day,
+        days=1,
+        slot_s=settings.slot_s,
+        organisation=settings.organisation,
+    )
+    period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, town.spot_prices)))
     period = await with_allowed_wait(market.utility, period)
     late = OpenLatePeriod(**asdict(with_gain_cap(market, with_community_price(market, period))))
     # Invoices follow at once, and can pay out only what the ledger has already transferred.
     if town.mode.bills_days_on_request:
         late = replace(late, wait_s=1, window_s=(CORRECTABLE_DAYS + LEEWAY_DAYS) * DAY_S)
-    await market.utility.submit("metering:open_late_period", late)
-    return await market.period(day, to_bill=True)
+    return late
+
+
+async def mark_missed_days_due(market: Market) -> None:
+    """Mark the missed days for billing whose readings came while they could not be opened."""
+    records = market.records
+    today = market.day(int(market.clock.seconds()))
+    missed = []
+    try:
+        searched = min((today - first_closed_day(market.town)).days, SEARCHED_DAYS)
+        for day in (today - timedelta(days=back) for back in range(searched, 0, -1)):
+            start_s = market.slots_of(day).start
+            if not records.is_billed(start_s) and records.has_readings(start_s):
+                with suppress(Refused):  # the day is archived
+                    if await market.period(day) is None:
+                        missed.append(day)
+        for day in await _to_open(market, missed):
+            records.make_due(market.slots_of(day).start)
+    except (TariffError, BillingError) as error:  # the other days are billed all the same
+        log.warning("missed days cannot be looked for", reason=str(error))
+
+
+async def _to_open(market: Market, missed: list[date]) -> list[date]:
+    today = market.day(int(market.clock.seconds()))
+    return await asyncio.to_thread(days_to_open_late, market.town, missed, today)
 
 
 async def closes_s(market: Market, period: Period) -> int:
     """Return the deadline for correcting a day's bills, which is later for a day that was opened late."""
-    if not await _may_be_late(market, market.day(period.slot_start_s)):
+    if (await market.utility.describe()).rules_version < PERIODS_OPENED_LATE:
         return period.closes_s
     ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
     return (await market.utility.evaluate("metering:read_window", ref, LateWindow)).closes_s
-
-
-async def _may_be_late(market: Market, day: date) -> bool:
-    """Tell whether settings and rules allow opening a day late, and an invoice run would still cover it."""
-    if not market.settings.day.open_late:
-        return False
-    if (await market.utility.describe()).rules_version < PERIODS_OPENED_LATE:
-        return False
-    # In this mode, invoice runs check every month that is billed again.
-    if market.town.mode.bills_days_on_request:
-        return True
-    today = market.day(int(market.clock.seconds()))
-    through = invoiced_through(market.town, market.records)
-    return through is None or day >= min(months_later(through, 1), months_later(today, -MONTHS))

@@ -19,6 +19,7 @@ from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import serve_grid
 from market.service.duties.joint_sharing import mark_matched_days_due, offer_complete_days
+from market.service.duties.late_days import mark_missed_days_due
 from market.service.duties.private_trades import days_to_bill_again, declared_trades, still_paid
 from market.service.duties.savings import estimate_savings
 from market.service.duties.spot_prices import PricesAwaited, fetch_late_prices, set_prices
@@ -139,6 +140,10 @@ async def _mark_missed_trades_due(morning: Morning) -> None:
 
 async def _mark_matched_days_due(morning: Morning) -> None:
     await mark_matched_days_due(morning.market, morning.yesterday)
+
+
+async def _mark_missed_days_due(morning: Morning) -> None:
+    await mark_missed_days_due(morning.market)
 
 
 async def _estimate_silent_meters(morning: Morning) -> None:
@@ -265,6 +270,7 @@ STEPS: Final[Sequence[Step]] = (
     _mark_private_trades_due,
     _mark_missed_trades_due,
     _mark_matched_days_due,
+    _mark_missed_days_due,
     _estimate_silent_meters,
     _delete_unassigned_readings,
     _follow_invoice_periods,

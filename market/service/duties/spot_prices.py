@@ -54,7 +54,7 @@ BILLED_BY: Final = {
 
 
 class PricesAwaited(WattloomError):
-    """A day's spot prices have not arrived, and their deadline has not passed."""
+    """A day's spot prices have not arrived, or a missed day cannot be opened yet."""
 
 
 class _SourceAwaited(PricesAwaited):
@@ -131,7 +131,7 @@ async def _set_day(market: Market, day: date, exchange: ExchangeQuery) -> list[s
     opening = kept.read(day, Stage.PROVISIONAL)
     if tariff.spot is None or period is None or opening is None:  # the day was never opened on the ledger
         if period is None and market.clock.seconds() >= market.slots_of(day).start:
-            kept.forget(day, Stage.PROVISIONAL)  # nor will it: invoices ask for the day's prices
+            kept.forget(day, Stage.PROVISIONAL)  # `open_late` asks for the day's prices
         return notes
     prices = kept.read(day) or kept.read(day, Stage.PENDING)
     if prices is None:

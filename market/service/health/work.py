@@ -54,7 +54,7 @@ ORDER_BATCHES: Final = CheckDefinition(
 DAYS: Final = CheckDefinition(
     Part.MARKET,
     "days",
-    "All homes: the market cannot bill a day that was not opened before it began.",
+    "All homes: nobody can plan or trade on a day that was not opened before it began.",
     "See that the service runs, and that tariff and sharing key cover the coming week.",
 )
 VOTE_FOR_RULES: Final = (
@@ -288,10 +288,7 @@ def _opened(closed: Sequence[date], today: date, vote: Message | None) -> Check:
         return DAYS.ok("the market is open tomorrow, and has missed no day")
     if closed[-1] > today:
         return DAYS.failing(f"the market is not open on {some_of(closed)}")
-    remedy = (
-        "Invoices bill their readings by the tariff. "
-        f"This warning ends {CORRECTION_DAYS} days after the last."
-    )
+    remedy = "Import the readings of these days. The next morning opens and bills those that no invoice has."
     return DAYS.warning(f"the market was closed on {some_of(closed)}", remedy=remedy)
 
 

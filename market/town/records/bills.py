@@ -155,6 +155,16 @@ class BillRecords(RecordsPart):
         rows = self._database.rows(asked, first_s=first_s, end_s=end_s, home=home)
         return [decode(row.statement, Statement) for row in rows]
 
+    def has_readings(self, day_start_s: int) -> bool:
+        """Tell whether any home has a reading of a day, from any source."""
+        asked = select(readings.c.home).where(readings.c.day_start_s == day_start_s)
+        return bool(self._database.rows(asked.limit(1)))
+
+    def is_billed(self, day_start_s: int) -> bool:
+        """Tell whether any home has a statement of a day."""
+        asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s)
+        return bool(self._database.rows(asked.limit(1)))
+
     def billed_homes(self, day_start_s: int) -> set[str]:
         """Return the homes that have a statement of a day."""
         asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s)

@@ -11,7 +11,7 @@ from market.office.invoice_runs.run import preview_run, write_run
 from market.service.duties.late_days import open_late
 from market.town.folder import Town
 from tests.market.backup.towns import balance_nano, deliver, june_town, live, restored
-from tests.market.office.invoice_runs.support import office_of
+from tests.market.office.invoice_runs.support import office_of, put_readings
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.town import morning_after, opened, start_s
 from tests.releases.shell import run
@@ -99,11 +99,7 @@ async def test_accounts_get_the_money_of_invoiced_days_that_the_restored_ledger_
             balances = [await balance_nano(market, home) for home in ("ann", "bob")]
             assert balances == [-anns.payment.ledger_nano, 0]  # Ann's debit is still to come
             assert not [each for each in report.notes if "accounts lack" in each]
-
-    settings = town.path / "market.toml"
-    settings.write_text(settings.read_text().replace("# open_late = true", "open_late = true"))
-    async with opened(Town(town.path)) as market:
-        await market.clock.wait_until(start_s(JULY) + 3_600)
+        put_readings(market, *days)
         assert await open_late(market, days[0]) is None  # its bills would take the money again
 
 

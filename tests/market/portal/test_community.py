@@ -61,7 +61,7 @@ def test_a_country_gets_settings_and_a_tariff_that_fit(tmp_path, options, wanted
     settings, tariff = Town(tmp_path).settings, Town(tmp_path).stated_tariff()
     assert (
         settings.billing,
-        settings.day.open_late,
+        settings.day.on_demand,
         tariff.time_zone,
         tariff.currency,
         tariff.vat_percent,

@@ -17,7 +17,7 @@ from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import invoices_of
 from market.billing.invoicing.terms import HomeTerms, read_terms, write_terms
-from market.office.invoice_runs.months import first_closed_day
+from market.office.invoice_runs.missed_days import first_closed_day
 from market.service import contents
 from market.service.health.checks import town_checks
 from market.tariffs.stored_prices import DayPrices, Origin, Stage, StoredPrices

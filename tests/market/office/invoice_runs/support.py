@@ -1,6 +1,7 @@
 """Helpers that several test files share."""
 
 from datetime import date, timedelta
+from unittest.mock import patch
 
 from market.billing.invoicing.documents import read_issued
 from market.data.curves.quality import Quality
@@ -43,12 +44,18 @@ def office_of(market):
     return InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
 
 
+def without_late_opening():
+    """Leave missed days to the invoices, as releases up to 0.10.0 did."""
+    return patch("market.office.invoice_runs.missed_days._has_tariff", return_value=False)
+
+
 async def stop_over(market, *days):
-    """Come back on 11 June: the days from the 9th on were never opened. All readings are there."""
+    """Come back on 11 June: the days from the 9th on stay closed until another morning."""
     await open_on(market, 11)
     for day in map(june, days):
         write_readings(market.town.inbox / f"{day}.csv", day)
-    await morning_after(market, june(12))
+    with without_late_opening():
+        await morning_after(market, june(12))
 
 
 async def morning(market, yesterday):

@@ -11,7 +11,6 @@ from market.office.bank.service import BankService
 from market.office.invoice_runs.run import preview_run
 from market.service.duties.erasure import erase_due
 from market.service.market import Market
-from market.town.folder import Town
 from tests.market.office.invoice_runs.support import JULY_5, office_of
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.duties.support import june, open_on, state, town_of
@@ -101,9 +100,7 @@ async def test_bills_that_a_later_invoice_will_have_are_no_difference(tmp_path):
 
 async def test_a_bill_whose_money_has_yet_to_move_is_no_difference(tmp_path):
     town, day = town_of(tmp_path, june(20), june(20)), june(20)
-    file = town.path / "market.toml"
-    file.write_text(file.read_text().replace("# open_late = true", "open_late = true"))
-    async with opened(Town(town.path)) as market:
+    async with opened(town) as market:
         write_readings(town.inbox / "day.csv", day)
         await morning_after(market, date(2024, 7, 4))
         _, issued = await invoices_of(market, JULY_5)

@@ -100,10 +100,10 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
         assert [each.number for each in await morning(market, date(2024, 7, 1))] == [2]
         assert last_run(town).bank_files == ["debits-1-1.xml"]
         note, issued = await monthly_duty(market, JULY_5)
-        entry = market.records.last_of(Duty.INVOICES)
+        kind, _ = market.records.kind_of(market.records.last_of(Duty.INVOICES))
         accounts = await read_accounts(market.member("bank"), ["town.ann"])
     assert note == "no invoices: nothing is new"
-    assert entry.kind is NoteKind.NO_INVOICES
+    assert kind is NoteKind.NO_INVOICES
     assert [each.payment.due_cents for each in issued] == [each.due_cents for each in preview.invoices]
     assert issued[0].tariff_days == [june(9), june(10), june(11)]
     assert issued[0].payment.ledger_nano == -accounts["town.ann"].balance_nano == 2 * 2_775_000_000

@@ -84,7 +84,7 @@ async def test_the_next_months_tariff_and_vat_leave_this_month_as_it_was(tmp_pat
     assert anns == [(DAY_CENTS + 0.5, 20), (DEARER_DAY_CENTS + 0.5, 10)]
 
 
-async def test_invoices_bill_a_day_that_was_never_opened_and_wait_for_one_that_was(tmp_path):
+async def test_invoices_bill_a_day_that_was_opened_late_and_wait_for_one_without_readings(tmp_path):
     tariff = f"{TARIFF}fixed: [{{name: Meter, per_day: 1}}]"
     async with opened(town_of(tmp_path, june(8), june(11), tariff)) as market:
         await open_on(market, 9)
@@ -95,7 +95,7 @@ async def test_invoices_bill_a_day_that_was_never_opened_and_wait_for_one_that_w
         await bill(market, 10)
         note, issued = await invoices_of(market, date(2024, 8, 5))
     assert "by hand" not in note
-    assert [(each.left_out, each.tariff_days) for each in issued] == [([], [june(9)])] * 2
+    assert [(each.left_out, each.tariff_days) for each in issued] == [([], [])] * 2
     assert issued[0].invoice.net_cents == 4 * (DAY_CENTS + 100)
 
 
