@@ -50,7 +50,8 @@ class CellProblem(WattloomError):
         self.sentence = sentence
         self.column = column
         self.values = {name: _short(str(value)) for name, value in values.items()}
-        message = Message(sentence, remedy=None, **self.values)
+        message = Message(sentence)
+        message.values = self.values  # one of them may have the name `remedy`
         super().__init__(prefixed(column, message) if column else message)
 
     def said(self, say: Say) -> str:

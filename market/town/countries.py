@@ -72,7 +72,6 @@ invoice_period = "quarter"    # or "month" or "year"; see docs/how-to/utility/in
 
 [accounts]                    # see docs/reference/accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out
-second_person = true          # with two staff accounts, payouts to a new IBAN wait for a colleague's approval
 printed_reference = true      # customers quote the printed invoice number in their transfers
 
 [trading]

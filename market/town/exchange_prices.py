@@ -66,12 +66,10 @@ class ExchangeQuery:
 
 def days_to_correct(town: Town, today: date) -> list[date]:
     """Return the recent days with substitute prices, to fetch their real ones. May raise `TariffError`."""
-    if not town.settings.day.correct_spot_prices:
-        return []
     since = today.replace(day=1)
     for _ in range(LATE_MONTHS):
         since = (since - timedelta(days=1)).replace(day=1)
-    return town.spot_prices.substituted_days(since)
+    return town.spot_prices.substituted_days(max(since, town.settings.day.late_spot_prices_from or since))
 
 
 def ask_late(town: Town, days: Iterable[date], servers: PriceServers | None = None) -> dict[date, DayPrices]:

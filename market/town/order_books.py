@@ -77,7 +77,8 @@ def _cap_misfit(has_cap: dict[str, bool]) -> str:
     if len(set(has_cap.values())) < 2:
         return ""
     without, capping = sorted(has_cap, key=has_cap.__getitem__)
-    return f"only {capping} caps gains on that day; {without} needs cap_gains = true for its next days"
+    remedy = f"{without} must upgrade its market, and the members must vote for the newest rules"
+    return f"only {capping} caps gains on that day; {remedy}"
 
 
 @contextmanager

@@ -108,8 +108,8 @@ class DaySettings(_Section, frozen=True, kw_only=True):
         is not set, the market's first day is used.
     on_demand : Whether the market has no fixed schedule, and bills days only when somebody asks for it. This
         is not allowed with the official split.
-    correct_spot_prices : Whether invoices use a day's real spot prices if these arrive after the day was
-        billed with substitute prices.
+    late_spot_prices_from : Real spot prices replace a substitute from this day on. An upgrade sets it, so
+        that the invoices of an earlier release stay as they are. If it is not set, all days count.
     invoice_period : The invoice period of homes that have no period of their own.
     first_invoiced_month : Any day of the first month that gets invoices. If it is not set, each home is
         invoiced from the month of its first bill.
@@ -120,7 +120,7 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     invoices_on: Annotated[int, Meta(ge=2, le=28)] = 5
     bill_closed_days_from: date | None = None
     on_demand: bool = False
-    correct_spot_prices: bool = False
+    late_spot_prices_from: date | None = None
     invoice_period: Literal["month", "quarter", "year"] = "month"
     first_invoiced_month: date | None = None
 
@@ -131,17 +131,14 @@ class AccountsSettings(_Section, frozen=True, kw_only=True):
     Fields
     ------
     set_off : Whether a customer's credits pay the customer's other open invoices before money is paid out.
-    second_person : Whether payouts to a new IBAN wait until a second person approves it. This applies once
-        there are two staff accounts.
     approval_above : Payouts to an IBAN that add up to more than this amount wait for two people. Larger
         credits, write-offs and similar actions wait for a second person. It is in whole units of the
-        currency. If it is not set, nothing waits.
+        currency. If it is not set, the amount is 500, and applies once there are two staff accounts.
     printed_reference : Whether new invoices ask customers to quote the printed invoice number in a transfer,
         and the texts of bank files are in the customer's language. Otherwise the reference is `invoice-17`.
     """
 
     set_off: bool = True
-    second_person: bool = False
     approval_above: Annotated[int, Meta(ge=0, le=1_000_000)] | None = None
     printed_reference: bool = True
 
@@ -156,8 +153,6 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
         next day that is opened.
     coordination : How the homes find their joint plans for the next day. `"second-order"` computes them in
         the service, and `"admm"` iterates on the ledger. With `"none"`, neighbours only share energy.
-    cap_gains : Whether a home's gain from trades is capped at what its metered energy can be worth. This
-        prevents homes from turning their credit into cash.
     stand_ins : Whether the homes of a peer-to-peer market cover each other's missed trades, and are
         compensated if their partners fail. It needs rules 7, and applies from the next day that is opened.
     battery_resale : Whether batteries may buy energy and sell it to neighbours. Otherwise they sell only
@@ -181,7 +176,6 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
 
     kind: MarketKind = "sharing"
     coordination: Literal["second-order", "admm", "none"] = "second-order"
-    cap_gains: bool = False
     stand_ins: bool = True
     battery_resale: bool = False
     may_raise_peak: bool = False
@@ -473,20 +467,17 @@ $ledger
 session = "12:00"             # homes plan tomorrow together
 $bills # yesterday is shared among neighbours and billed
 $invoices_on # day of the month on which the last month's invoices are written
-correct_spot_prices = true    # spot prices that come too late for a day's bills still count on the invoice
 invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/invoices.md
 # bill_closed_days_from = 2026-01-01  # invoice days before the first start, too
 
 [accounts]                    # see docs/reference/accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out
-second_person = true          # with two staff accounts, payouts to a new IBAN wait for a colleague's approval
 printed_reference = true      # customers quote the printed invoice number in their transfers
-# approval_above = 100        # larger payouts, credits, write-offs and corrections need two people
+# approval_above = 100        # larger payouts and credits need two people; 500 with two staff accounts
 
 [trading]
 $kind # $kind_comment
 $coordination # how they find plans; "admm": slowly, on the ledger; "none": they only share
-cap_gains = true              # trades gain no more than the metered energy is worth: credit buys energy alone
 stand_ins = true              # peer-to-peer: neighbours cover missed trades, and you keep no charge for them
 battery_resale = false        # true: batteries may buy from the grid to sell to neighbours
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
@@ -570,7 +561,6 @@ invoice_period = "quarter"    # or "month" or "year"; see docs/how-to/utility/in
 
 [accounts]                    # see docs/reference/accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out
-second_person = true          # with two staff accounts, payouts to a new IBAN wait for a colleague's approval
 printed_reference = true      # customers quote the printed invoice number in their transfers
 
 [readings]

@@ -4,10 +4,13 @@ In format 1, a missing line meant the behaviour from before its setting existed.
 default, which is what a new market has.
 """
 
+import json
 import os
+from datetime import date
 from pathlib import Path
 from typing import Any, Final
 
+from market.billing.invoicing.months import months_later
 from wattloom.atomic_files import replacing
 from wattloom.errors import WattloomError
 from wattloom.form import as_text
@@ -15,8 +18,11 @@ from wattloom.logs import log
 
 RETIRED: Final[dict[tuple[str, str], str]] = {
     # Keep these rows sorted.
+    ("accounts", "second_person"): "with two staff accounts, a new IBAN always needs a second person",
+    ("day", "correct_spot_prices"): "invoices always use the real spot prices once these arrive",
     ("day", "open_late"): "missed days are always opened when their readings arrive",
     ("ledger", "closed_to_homes"): "a home can read only its own records and the public ones",
+    ("trading", "cap_gains"): "every market that can trade caps the gains from trades",
     ("trading", "settlement"): "sessions only plan; if they made firm trades, later days have other bills",
 }
 """The section and name of each setting that no longer exists, and what every market does in its place."""
@@ -47,7 +53,11 @@ def migrate_settings(file: Path) -> None:
 
     stored = file.read_bytes()
     document = tomlkit.parse(as_text(stored))
-    changes = [*_remove_retired(document), *_state_choices(document)]
+    changes = [
+        *_keep_invoiced_substitutes(document, file.parent),
+        *_remove_retired(document),
+        *_state_choices(document),
+    ]
     if not changes:
         return
     copy = file.with_name(f"{file.name}.format-1")
@@ -62,6 +72,26 @@ def migrate_settings(file: Path) -> None:
     for change in changes:
         log.warning("%s: %s", file, change)
     log.warning("%s was migrated from format 1 to 2; the old settings are kept in %s", file, copy)
+
+
+def _keep_invoiced_substitutes(document: Any, folder: Path) -> list[str]:  # noqa: ANN401 - as below
+    """Keep the substitute spot prices of invoiced months, if these were final when they were invoiced."""
+    day = document.get("day", {})
+    if (
+        day.get("correct_spot_prices")
+        or "late_spot_prices_from" in day
+        or not (folder / "tariffs/spot").is_dir()
+    ):
+        return []
+    try:
+        last_month = date.fromisoformat(
+            json.loads((folder / "invoices/last-run.json").read_bytes())["through"]
+        )
+    except (FileNotFoundError, ValueError, KeyError, TypeError):  # an invoice run reports a damaged file
+        return []
+    first = months_later(last_month, 1)
+    document.setdefault("day", {})["late_spot_prices_from"] = first
+    return [f"day.late_spot_prices_from = {first} is added, so that issued invoices keep their spot prices"]
 
 
 def _remove_retired(document: Any) -> list[str]:  # noqa: ANN401 - tomlkit's tables have no common type

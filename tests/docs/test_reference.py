@@ -55,7 +55,6 @@ def test_the_settings_page_has_each_setting_with_its_default_and_its_value_in_ne
     for field in (*msgspec.structs.fields(MarketSettings), *msgspec.structs.fields(TradingSettings)):
         assert f"| `{field.name}` |" in SETTINGS_PAGE or f"## `[{field.name}]`" in SETTINGS_PAGE
     assert "| `set_off` | boolean | `false` | `true` |" in SETTINGS_PAGE
-    assert "| `cap_gains` | boolean | `false` | `true` (utility) |" in SETTINGS_PAGE
     assert "| `invoices_on` | integer, 2 to 28 | `5` |  |" in SETTINGS_PAGE
 
 

@@ -29,7 +29,9 @@ REGISTER_FORMAT: Final = 2
 
 NEEDS_APPROVAL: Final = FieldFault(
     "approval",
-    "the payouts to this IBAN exceed the limit; two people must approve them on the page Approvals",
+    "the payouts to this IBAN exceed the limit; two people must approve them on the page Approvals, unless "
+    "the operator lifts this rule by removing all other staff accounts with `wattloom market remove-user`, "
+    "and any `approval_above` from market.toml",
 )
 
 

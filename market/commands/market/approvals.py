@@ -33,8 +33,9 @@ def approvals(
 ) -> None:
     """Show, approve or reject the payouts, credits and other requests that wait for a second person.
 
-    The limit is `approval_above` under [accounts] in market.toml.
+    The limit is 500 once there are two staff accounts, or `approval_above` under [accounts] in market.toml.
     """
+    from market.office.approval_requests.actions import has_amount
     from market.office.approval_requests.store import waiting_requests
     from market.office.approvals.service import ApprovalService  # loads slowly
 
@@ -66,15 +67,21 @@ def approvals(
     if as_json:
         return show_json(preview)
     _list([request])
-    _show(preview)
+    _show(preview, has_amounts=has_amount(request.action))
     return tell(f"request {number} is carried out" if approve else "nothing is booked without --approve")
 
 
 def _list(waiting: "list[ApprovalRequest]") -> None:
-    from market.office.approval_requests.actions import kind_of
+    from market.office.approval_requests.actions import has_amount, kind_of
 
     rows = [
-        (e.number, kind_of(e.action), money(e.cents), printable(f"{e.by.way} {e.by.name}")) for e in waiting
+        (
+            e.number,
+            kind_of(e.action),
+            money(e.cents) if has_amount(e.action) else "",
+            printable(f"{e.by.way} {e.by.name}"),
+        )
+        for e in waiting
     ]
     if rows:
         show_table(("request", "kind", "amount", "made by"), rows)
@@ -82,13 +89,13 @@ def _list(waiting: "list[ApprovalRequest]") -> None:
         typer.echo("nothing waits for a second person")
 
 
-def _show(preview: "Preview") -> None:
+def _show(preview: "Preview", *, has_amounts: bool) -> None:
     rows = [(each.home, each.invoice or "", each.iban, money(each.cents)) for each in preview.lines]
     if preview.last:
         last = {line.home: f"{money(line.cents)} to {line.iban}" for line in preview.last}
         compared = [(*row, last.get(str(row[0]), "")) for row in rows]
         show_table(("home", "invoice", "IBAN", "amount", "last payout"), compared)
-    else:
+    elif has_amounts:
         show_table(("home", "invoice", "IBAN", "amount"), rows)
     if preview.earlier:
         rows = [(line.home, line.invoice or "", line.iban, money(line.cents)) for line in preview.earlier]
@@ -100,7 +107,7 @@ def _show(preview: "Preview") -> None:
             typer.echo(
                 "  " + printable(f"{field.column}: {field.before or '(blank)'} -> {field.after or '(blank)'}")
             )
-    if preview.note:
-        typer.echo(printable(preview.note))
+    for line in preview.note.splitlines():
+        typer.echo(printable(line))
     if preview.is_sample:
         warn("this preview covers only some customers; the correction applies to all")

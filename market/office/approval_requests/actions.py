@@ -74,6 +74,27 @@ class CorrectedPrice(_Action, frozen=True, kw_only=True, tag="corrected-price"):
     cells: dict[str, str]
 
 
+class MemberPrices(_Action, frozen=True, kw_only=True, tag="member-prices"):
+    """An import that changes members' own prices or tariffs in invoiced months.
+
+    Fields
+    ------
+    rows : the cells of each good row, by its line
+    homes : the homes that its rows name
+    """
+
+    rows: dict[int, dict[str, str]]
+    by_point: bool
+    homes: list[str]
+
+
+class ChangedWeights(_Action, frozen=True, kw_only=True, tag="meter-weights"):
+    """New weights of a common meter for invoiced months; `cells` are those of `save_weights`."""
+
+    meter: str
+    cells: dict[str, str]
+
+
 class ConfirmedCorrections(_Action, frozen=True, kw_only=True, tag="late-corrections"):
     """The confirmation of late corrections, each given by its home and the first day of its month."""
 
@@ -89,9 +110,15 @@ class SettledCorrections(_Action, frozen=True, kw_only=True, tag="settled-correc
 LateDecision = ConfirmedCorrections | SettledCorrections
 BankAction = Refund | WriteOff | MarkPaid | Assignment
 DocumentAction = Credit | Cancellation | LateDecision
-Action = BankAction | DocumentAction | CorrectedPrice | Payouts | JoinAccounts
+ChangedTerms = MemberPrices | ChangedWeights
+Action = BankAction | DocumentAction | CorrectedPrice | Payouts | JoinAccounts | ChangedTerms
 
 
 def kind_of(action: Action) -> str:
     """Return the name of an action's kind, such as `refund`."""
     return str(action.__struct_config__.tag)
+
+
+def has_amount(action: Action) -> bool:
+    """Tell whether a request shows its amount. Only an invoice run knows that of changed terms."""
+    return not isinstance(action, ChangedTerms)

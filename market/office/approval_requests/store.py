@@ -4,12 +4,25 @@ import time
 
 import msgspec
 
-from market.office.approval_requests.actions import Action, Payouts, Refund, kind_of
+from market.office.approval_requests.actions import Action, MemberPrices, Payouts, Refund, kind_of
 from market.office.approval_requests.previews import Preview
 from market.office.changes.change_log import differences
+from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeLog, ChangeSubject, LoggedChange
 from market.units import money
+from wattloom.errors import WattloomError
+
+
+class ApprovalNeeded(WattloomError):
+    """An action has not been carried out, and waits as the request `number`."""
+
+    def __init__(self, town: Town, number: int) -> None:
+        super().__init__(
+            f"nothing is booked yet, because a second person must approve this amount; a colleague can do "
+            f"that in the console, or with `wattloom market approvals {town.path} {number} --approve`"
+        )
+        self.number = number
 
 
 class ApprovalRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -83,6 +96,13 @@ def close_request(records: Records, by: ChangeAuthor, request: ApprovalRequest, 
         if was_waiting:
             transaction.log.add([_decision(by, request, decision)])
     return was_waiting
+
+
+def reject_imports_of(records: Records, by: ChangeAuthor, home: str) -> None:
+    """End the waiting imports that have a home's data, which its erasure must not leave behind."""
+    for request in waiting_requests(records):
+        if isinstance(request.action, MemberPrices) and home in request.action.homes:
+            close_request(records, by, request, "outdated")
 
 
 def confirm_request(records: Records, by: ChangeAuthor, request: ApprovalRequest) -> bool:

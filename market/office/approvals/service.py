@@ -22,6 +22,7 @@ from market.office.approval_requests.actions import (
     Assignment,
     BankAction,
     Cancellation,
+    ChangedTerms,
     CorrectedPrice,
     Credit,
     DocumentAction,
@@ -36,6 +37,7 @@ from market.office.approval_requests.payout_evidence import payout_lines, payout
 from market.office.approval_requests.payout_requests import held_payouts
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.approval_requests.store import (
+    ApprovalNeeded,
     ApprovalRequest,
     close_request,
     confirm_request,
@@ -43,6 +45,7 @@ from market.office.approval_requests.store import (
     store_request,
     waiting_requests,
 )
+from market.office.approvals.changed_terms import run_changed_terms
 from market.office.approvals.execution import correction_preview, run_bank_action, run_document_action
 from market.office.bank.accounts import join
 from market.office.bank.bank_files import as_bank, write_ready
@@ -50,7 +53,7 @@ from market.office.bank.service import TIMEOUT_S, BankService, BookingResult, La
 from market.office.cells import BadCells, Cells
 from market.office.changes.change_log import author_of
 from market.office.customers.lookup import payout_limit_of
-from market.office.customers.second_person import payout_approvers
+from market.office.customers.second_person import approval_limit_cents, has_four_eyes, payout_approvers
 from market.office.invoice_runs.late_invoicing import HAS_CHANGED
 from market.office.invoice_runs.single_documents import DocumentService
 from market.office.prices.correction_effect import correction_effect
@@ -58,37 +61,21 @@ from market.office.prices.price_corrections import CorrectionPlan, plan_correcti
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeWay
-from wattloom.errors import WattloomError
-
-
-class ApprovalNeeded(WattloomError):
-    """An action has not been carried out, and waits as the request `number`."""
-
-    def __init__(self, town: Town, number: int) -> None:
-        super().__init__(
-            f"nothing is booked yet, because a second person must approve this amount; a colleague can do "
-            f"that in the console, or with `wattloom market approvals {town.path} {number} --approve`"
-        )
-        self.number = number
 
 
 class ApprovalRefused(BillingError):
     """A request cannot be approved; pages translate the sentence."""
 
 
-def _has_limit(town: Town) -> bool:
-    return town.settings.accounts.approval_above is not None
-
-
 def _hold(town: Town, records: Records, by: ChangeAuthor, action: Action, preview: Preview) -> None:
     """Store a request and raise `ApprovalNeeded` if the action exceeds the limit, or may do so."""
-    if preview.cents > 100 * (town.settings.accounts.approval_above or 0) or preview.is_sample:
+    if preview.cents > (approval_limit_cents(town) or 0) or preview.is_sample:
         raise ApprovalNeeded(town, store_request(records, by, action, preview))
 
 
 def hold_join(town: Town, records: Records, by: ChangeAuthor, homes: Sequence[str], *, anyway: bool) -> None:
     """Raise `ApprovalNeeded` in a market with a limit, because a joined account has no upper amount."""
-    if _has_limit(town):
+    if has_four_eyes(town):
         action = JoinAccounts(homes=list(homes), anyway=anyway)
         raise ApprovalNeeded(town, store_request(records, by, action, _join_preview(town, records, action)))
 
@@ -163,7 +150,7 @@ class GuardedBankDesk(BankService):
         return await super().order(numbers, is_debit=is_debit, anyway=anyway, write=write)
 
     async def _hold(self, action: BankAction) -> None:
-        if _has_limit(self.town):
+        if has_four_eyes(self.town):
             preview = await run_bank_action(action, self, write=False)
             _hold(self.town, self.records, author_of(self.by), action, preview)
 
@@ -209,12 +196,12 @@ class GuardedDocumentDesk(DocumentService):
             preview = run_document_action(action, self, write=False)
             if preview.digest != digest:
                 raise BillingError(HAS_CHANGED)
-            if _has_limit(self.town):
+            if has_four_eyes(self.town):
                 _hold(self.town, self.records, author_of(self.by), action, preview)
             run_document_action(action, self, write=True)
 
     def _hold(self, action: DocumentAction) -> None:
-        if _has_limit(self.town):
+        if has_four_eyes(self.town):
             preview = run_document_action(action, self, write=False)
             if any(each.cents < 0 for each in preview.lines):
                 _hold(self.town, self.records, author_of(self.by), action, preview)
@@ -236,7 +223,7 @@ class ApprovalService:
 
     def hold_correction(self, cells: Cells, digest: str) -> None:
         """Raise `ApprovalNeeded` if a corrected price, whose plan has this `digest`, exceeds the limit."""
-        if _has_limit(self.town):
+        if has_four_eyes(self.town):
             action = CorrectedPrice(cells={k: v for k, v in cells.items() if k != "digest"})
             plan, preview = self._plan(action)
             if plan.digest == digest:  # otherwise `save_correction` refuses it
@@ -251,6 +238,8 @@ class ApprovalService:
             return self._unchanged(request, payouts_preview(self.town, self.records, self._payouts(action)))
         if isinstance(action, JoinAccounts):
             return self._unchanged(request, _join_preview(self.town, self.records, action))
+        if isinstance(action, ChangedTerms):
+            return self._unchanged(request, self._change_terms(request, action, write=False))
         if isinstance(action, DocumentAction):
             return self._unchanged(request, run_document_action(action, self._documents(), write=False))
         found = as_bank(
@@ -281,6 +270,10 @@ class ApprovalService:
                 save=True,
                 by=self.by,
             )
+        elif isinstance(action, ChangedTerms):
+            self.preview(request)
+            self._close(request, "approved")
+            self._change_terms(request, action, write=True)
         elif isinstance(action, DocumentAction):
             with writing(self.town.invoices, patience_s=TIMEOUT_S):
                 self.preview(request)
@@ -348,6 +341,21 @@ class ApprovalService:
         ):
             raise _outdated()
         self._close(request, "approved")
+
+    def _change_terms(self, request: ApprovalRequest, action: ChangedTerms, *, write: bool) -> Preview:
+        """Change terms in the name of who has asked, so that this person cannot approve their new IBANs."""
+        try:
+            return run_changed_terms(
+                action,
+                self.town,
+                self.records,
+                today=self.today,
+                now_s=self.now_s,
+                by=request.by,
+                write=write,
+            )
+        except BadCells:
+            raise _outdated() from None
 
     def _unchanged(self, request: ApprovalRequest, preview: Preview) -> Preview:
         with self.records.change_log() as log:

@@ -52,7 +52,7 @@ def list_changes(
         customers = records.customers()
         problem = str(error)
     before = None if before is None else max(0, min(before, LAST_NUMBER))
-    waiting = waiting_for_approval(town, records, customers)
+    waiting = waiting_for_approval(records, customers)
     unapproved = [each for each in waiting if home in (None, each.home)][:most]
     with records.change_log() as log:
         changes = log.entries(home=home, before=before, most=most)

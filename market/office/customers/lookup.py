@@ -14,7 +14,12 @@ from msgspec.structs import replace
 from market.billing.bank.payout_limit import PayoutLimit
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, MarketCustomers, Utility, read_customers
-from market.office.customers.second_person import is_needed, unapproved_ibans
+from market.office.customers.second_person import (
+    approval_limit_cents,
+    has_four_eyes,
+    is_needed,
+    unapproved_ibans,
+)
 from market.town.folder import Town
 from market.town.records import Records
 
@@ -53,14 +58,14 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
         homes=homes,
         unapproved=unapproved,
         payable=payable,
-        has_payout_limit=town.settings.accounts.approval_above is not None,
+        has_payout_limit=has_four_eyes(town),
     )
 
 
 def payout_limit_of(town: Town) -> PayoutLimit | None:
     """Return the limit above which payouts need two people, or None if the market has none."""
-    above = town.settings.accounts.approval_above
-    return None if above is None else PayoutLimit(town.invoices, limit_cents=100 * above)
+    limit_cents = approval_limit_cents(town)
+    return None if limit_cents is None else PayoutLimit(town.invoices, limit_cents=limit_cents)
 
 
 def _as_sender(town: Town, utility: Utility) -> Utility:

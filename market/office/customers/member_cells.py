@@ -55,26 +55,25 @@ def doubts_of_member(customer: Customer, before: Customer | None) -> Iterator[Ce
             yield CellProblem("has no first day, so months that are invoiced already are corrected", column)
 
 
-def changed_billed_tariff(customer: Customer, before: Customer | None, free: date) -> Iterator[CellProblem]:
-    """Yield an error if a member gets another tariff for any day before `free`."""
+def changes_billed_tariff(customer: Customer, before: Customer | None, free: date) -> bool:
+    """Tell whether a member gets another tariff for any day before `free`."""
     if before is None:
-        return
+        return False
     starts = {each.since or date.min for it in (customer, before) for each in it.tariffs or ()}
-    if any(chosen(customer.tariffs, day) != chosen(before.tariffs, day) for day in starts if day < free):
-        yield _needs_approval("member_tariff_since", free)
+    return any(chosen(customer.tariffs, day) != chosen(before.tariffs, day) for day in starts if day < free)
 
 
-def changed_billed_price(
+def changes_billed_price(
     points: Sequence[MeteringPoint], before: Sequence[MeteringPoint], free: date
-) -> Iterator[CellProblem]:
-    """Yield an error if a metering point gets another price or tariff for any day before `free`."""
+) -> bool:
+    """Tell whether a metering point gets another price or tariff for any day before `free`."""
     for new in (each for each in points if each.since < free):
         billed = [old for old in before if old.overlaps(new) and old.since < free]
         is_changed = any((old.cents_per_kwh, old.tariff) != (new.cents_per_kwh, new.tariff) for old in billed)
         # Otherwise a clerk could end the point, and add it again with any price.
         if is_changed or (new.cents_per_kwh is not None and not billed):
-            yield _needs_approval("since", free)
-            return
+            return True
+    return False
 
 
 def sets_own_price(points: Sequence[MeteringPoint], before: Sequence[MeteringPoint]) -> bool:
@@ -92,15 +91,6 @@ def needs_price_permission(column: str) -> CellProblem:
         "this sets a price or a tariff, which needs the permission for prices; leave it as it is, or ask a "
         "colleague",
         column,
-    )
-
-
-def _needs_approval(column: str, free: date) -> CellProblem:
-    return CellProblem(
-        "this would correct invoiced prices without a second person; let the change begin on %(day)s or "
-        "later, and write a credit or a charge for earlier days",
-        column,
-        day=free,
     )
 
 

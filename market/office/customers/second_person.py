@@ -1,4 +1,8 @@
-"""Two-person rule: payouts to a new IBAN wait until someone other than the person who entered it approves."""
+"""Two-person rules: when they apply, and the approval of a new IBAN by someone who has not entered it.
+
+The rules begin with the second staff account. Accounts are counted whatever their permissions, because an
+administrator can change those. The console never removes one of the last two, so only the operator can.
+"""
 
 import time
 from collections import defaultdict
@@ -21,6 +25,9 @@ _STAFF: Final = select(_ACCOUNTS.c.name, _ACCOUNTS.c.permissions).where(_ACCOUNT
 _STAFF_COUNT: Final = select(func.count()).where(_ACCOUNTS.c.role == "staff")
 """These read the portal's staff accounts; the service asks too, and it runs without the portal's code."""
 
+USUAL_LIMIT: Final = 500
+"""The amount above which two people are needed if the market states none, in whole units of the currency."""
+
 
 def payout_approvers(town: Town) -> list[ChangeAuthor]:
     """Return the staff accounts that may approve payouts. May raise `DatabaseUnusable`."""
@@ -34,8 +41,6 @@ def payout_approvers(town: Town) -> list[ChangeAuthor]:
 
 def is_needed(town: Town) -> bool:
     """Tell whether an IBAN that is entered now needs an approval; it does if staff cannot be counted."""
-    if not town.settings.accounts.second_person:
-        return False
     try:
         town.require_accounts()
         return any(count >= 2 for (count,) in read_once(town.accounts_url, _STAFF_COUNT))
@@ -43,15 +48,20 @@ def is_needed(town: Town) -> bool:
         return True
 
 
+def approval_limit_cents(town: Town) -> int | None:
+    """Return the amount above which two people are needed; None if one person may work alone."""
+    if (stated := town.settings.accounts.approval_above) is not None:
+        return 100 * stated
+    return 100 * USUAL_LIMIT if is_needed(town) else None
+
+
 def has_four_eyes(town: Town) -> bool:
-    """Tell whether large amounts or new IBANs need a second person."""
-    return town.settings.accounts.approval_above is not None or is_needed(town)
+    """Tell whether large amounts need a second person."""
+    return approval_limit_cents(town) is not None
 
 
 def unapproved_ibans(town: Town, records: Records, in_file: Mapping[str, Customer]) -> dict[str, list[str]]:
     """Return the IBANs awaiting approval, by home; `in_file` are the customers in `customers.yaml`."""
-    if not town.settings.accounts.second_person:
-        return {}
     found: dict[str, list[str]] = defaultdict(list)
     with records.change_log() as log:
         # This comes first: an IBAN that somebody logs meanwhile is then in one of the two.
@@ -68,12 +78,8 @@ def unapproved_ibans(town: Town, records: Records, in_file: Mapping[str, Custome
     return dict(found)
 
 
-def waiting_for_approval(
-    town: Town, records: Records, customers: Mapping[str, Customer]
-) -> list[LoggedChange]:
+def waiting_for_approval(records: Records, customers: Mapping[str, Customer]) -> list[LoggedChange]:
     """Return the change log entries of current IBANs that still need approval, oldest first."""
-    if not town.settings.accounts.second_person:
-        return []
     with records.change_log() as log:
         present = {
             each.home: each

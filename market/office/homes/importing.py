@@ -19,6 +19,9 @@ from market.billing.customers import Customer, Language
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.numbering import writing
 from market.households.household import Household
+from market.office.approval_requests.actions import MemberPrices
+from market.office.approval_requests.previews import Preview, PreviewLine
+from market.office.approval_requests.store import ApprovalNeeded, store_request
 from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
 from market.office.changes.change_log import command_user, follow_files, log_homes, log_points
 from market.office.customers.customer_cells import cells_of, customer_from, doubts_of_email
@@ -29,14 +32,15 @@ from market.office.customers.lookup import CUSTOMERS, homes_customers
 from market.office.customers.member_cells import (
     CHOICES,
     MEMBER_COLUMNS,
-    changed_billed_price,
-    changed_billed_tariff,
+    changes_billed_price,
+    changes_billed_tariff,
     doubts_of_member,
     foreign_treatments,
     needs_price_permission,
     sets_own_price,
     unknown_tariffs,
 )
+from market.office.customers.second_person import has_four_eyes
 from market.office.homes.doubts import (
     LONG_IDS,
     doubts_of_customer,
@@ -57,6 +61,8 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, FieldChange
 from market.town.records.changes import Transaction
 from market.town.records.points import MeteringPoint
+
+NO_TEXT: Final = "\N{EN DASH}"
 
 HOME_COLUMNS: Final = tuple(home_cells(Household(home="", meter="")))
 COLUMNS: Final = (*HOME_COLUMNS[:-1], *cells_of(None), HOME_COLUMNS[-1])
@@ -138,6 +144,7 @@ def import_homes(
     say: Say = in_english,
     by: ChangeAuthor | None = None,
     may_set_prices: bool = True,
+    is_approved: bool = False,
 ) -> ImportResult:
     """Return a table's changes, and with `apply` store them, all in one transaction.
 
@@ -149,10 +156,12 @@ def import_homes(
     say : translates remarks
     by : for the log of changes; None: the user of this process
     may_set_prices : whether rows may change the prices and tariffs of members
+    is_approved : whether a second person has approved changes of the prices of invoiced months
 
     Raises
     ------
     BillingError : `customers.yaml` has a mistake
+    ApprovalNeeded : the table changes prices of invoiced months, so all of it waits for a second person
     """
     if not apply:
         return _ImportPlan(town, records, table, today, say, may_set_prices).result
@@ -160,6 +169,8 @@ def import_homes(
         follow_files(town, records)  # else a file's edit would vanish behind this change
         plan = _ImportPlan(town, records, table, today, say, may_set_prices)
         if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):
+            if plan.corrects_prices and not is_approved and has_four_eyes(town):
+                raise ApprovalNeeded(town, _ask_approval(records, table, plan.result, by or command_user()))
             people = {name: (plan.customers_before[name], each) for name, each in plan.customers.items()}
 
             def log(transaction: Transaction, change: PeriodChange) -> None:
@@ -176,6 +187,26 @@ def import_homes(
             plan.result.is_applied = True
             mark_preview_outdated(town)
     return plan.result
+
+
+def import_preview(result: ImportResult) -> Preview:
+    """Return what a second person sees of an import: each changed column of each home."""
+    changes = [*result.new, *result.changed]
+    notes = [
+        f"{change.name} ({change.home}), {field.column}: {field.before or NO_TEXT} → {field.after or NO_TEXT}"
+        for change in changes
+        for field in change.fields
+    ]
+    return Preview(lines=[PreviewLine(home=each.home, cents=0) for each in changes], note="\n".join(notes))
+
+
+def _ask_approval(records: Records, table: HomeTable, result: ImportResult, by: ChangeAuthor) -> int:
+    """Store the good rows of a table as a request, and return its number."""
+    bad_lines = {each.line for each in result.faults}
+    rows = {row.line: dict(row.cells) for row in table.rows if row.line not in bad_lines}
+    homes = [*(each.home for each in (*result.new, *result.changed)), *result.unchanged]
+    action = MemberPrices(rows=rows, by_point=table.by_point, homes=homes)
+    return store_request(records, by, action, import_preview(result))
 
 
 def one_row(home: str, cells: Cells) -> HomeTable:
@@ -275,9 +306,9 @@ class _ImportPlan:
         self._language = Language(town.settings.language)
         # A treasurer bills a quarter after it has ended, so a new member may have left already.
         self._unbilled_from = town.earliest_day(today) if town.mode.bills_days_on_request else None
-        # An import cannot wait for approval, so it must keep billed prices where correcting them needs one.
-        is_guarded = town.mode.has_member_terms and town.settings.accounts.approval_above is not None
-        self._prices_free_from = town.mode.first_free_day(town, records) if is_guarded else date.min
+        has_terms = town.mode.has_member_terms
+        self._prices_free_from = town.mode.first_free_day(town, records) if has_terms else date.min
+        self.corrects_prices = False
         if table.by_point or self._mode.has_metering_points:
             of_points, others = rows_by_point(table, self._points_before, self._roster.customers)
             folded = fold_members(of_points, self._points_before, self._roster.customers)
@@ -355,9 +386,6 @@ class _ImportPlan:
         customer = customer_before
         points = self._members.points.get(row.line)
         changes = list(point_changes(self._points_before.get(name, ()), points)) if points is not None else []
-        if changes:
-            stored_points = self._points_before.get(name, ())
-            problems += changed_billed_price(points or (), stored_points, self._prices_free_from)
         with noting(problems):
             if points is not None:
                 home = self._member(name, before, points if changes or before is None else None)
@@ -378,11 +406,15 @@ class _ImportPlan:
                 problems += roster.problems_of_mandate(name, customer) if customer != customer_before else ()
                 stored = customer_before.vat_treatments if customer_before else ()
                 problems += foreign_treatments(customer.vat_treatments, stored, self._currency)
-                problems += changed_billed_tariff(customer, customer_before, self._prices_free_from)
         if not self._may_set_prices:
             problems += self._price_problems(name, points or (), customer)
         if problems or home is None:
             raise BadCells(problems)
+        free = self._prices_free_from
+        if changes and changes_billed_price(points or (), self._points_before.get(name, ()), free):
+            self.corrects_prices = True
+        if customer and changes_billed_tariff(customer, customer_before, free):
+            self.corrects_prices = True
         home = replace(home, home=name or roster.lost_name(home, customer, points or ()) or roster.new_name())
         return _GoodRow(
             replace(home, meter=home.meter or home.home), customer, before, customer_before, changes

@@ -18,8 +18,12 @@ from market.billing.invoicing.meter_weights import (
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import writing
 from market.households.household import Household
+from market.office.approval_requests.actions import ChangedWeights
+from market.office.approval_requests.previews import Preview, PreviewLine
+from market.office.approval_requests.store import ApprovalNeeded, store_request
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day
 from market.office.changes.change_log import log_action
+from market.office.customers.second_person import has_four_eyes
 from market.office.invoice_runs.progress import forget_preview
 from market.office.invoice_runs.report import invoiced_through
 from market.office.prices.price_kinds import Limits, read_number
@@ -44,7 +48,14 @@ def first_month(town: Town, records: Records, meter: Household) -> date:
 
 
 def save_weights(
-    town: Town, records: Records, meter: Household, cells: Cells, *, today: date, by: ChangeAuthor
+    town: Town,
+    records: Records,
+    meter: Household,
+    cells: Cells,
+    *,
+    today: date,
+    by: ChangeAuthor,
+    is_approved: bool = False,
 ) -> None:
     """Store a meter's weights from the month in the cell `since`. The next run corrects invoiced months.
 
@@ -52,26 +63,46 @@ def save_weights(
     ------
     BadCells : with a problem for each cell that cannot be used
     BillingError : the market has no such meters, or invoices are being written
+    ApprovalNeeded : the weights change invoiced months, and wait for a second person
     """
     if not town.mode.has_other_meters:
         raise BillingError("only a community that supplies its members in full can split a meter")
     with writing(town.invoices, patience_s=TIMEOUT_S):
-        problems = list[CellProblem]()
-        weights = Weights()
-        for home in (each.home for each in records.households() if each.home != meter.home):
-            with noting(problems):
-                text = cells.get(weight_cell(home), "").strip()
-                if weight := read_number(text or "0", weight_cell(home), WEIGHT):
-                    weights[home] = weight
-        with noting(problems):
-            since = _read_month(town, records, meter, cells, today=today, is_split=bool(weights))
-        if problems:
-            raise BadCells(problems)
-        new = MeterWeights(meter=meter.home, since=since, weights=weights, entered_on=today)
-        entries = read_weights(town.invoices)
-        _require_no_chain(new, entries)
-        _require_no_ignored_zero(new, entries, records.households(), cells)
+        new = plan_weights(town, records, meter, cells, today=today)
+        if not is_approved and new.since < first_month(town, records, meter) and has_four_eyes(town):
+            typed = {weight_cell(home): str(weight) for home, weight in new.weights.items()}
+            action = ChangedWeights(meter=meter.home, cells=typed | {"since": str(new.since)})
+            raise ApprovalNeeded(town, store_request(records, by, action, weights_preview(town, new)))
         _store(town, records, new, by)
+
+
+def plan_weights(
+    town: Town, records: Records, meter: Household, cells: Cells, *, today: date
+) -> MeterWeights:
+    """Return the weights that a form's cells state. May raise `BadCells`."""
+    problems = list[CellProblem]()
+    weights = Weights()
+    for home in (each.home for each in records.households() if each.home != meter.home):
+        with noting(problems):
+            text = cells.get(weight_cell(home), "").strip()
+            if weight := read_number(text or "0", weight_cell(home), WEIGHT):
+                weights[home] = weight
+    with noting(problems):
+        since = _read_month(town, records, meter, cells, today=today, is_split=bool(weights))
+    if problems:
+        raise BadCells(problems)
+    new = MeterWeights(meter=meter.home, since=since, weights=weights, entered_on=today)
+    entries = read_weights(town.invoices)
+    _require_no_chain(new, entries)
+    _require_no_ignored_zero(new, entries, records.households(), cells)
+    return new
+
+
+def weights_preview(town: Town, new: MeterWeights) -> Preview:
+    """Return what a second person sees of new weights."""
+    before = _as_text(_weights_before(town, new)) or "\N{EN DASH}"
+    note = f"{new.meter}, {new.since}: {before} → {_as_text(new.weights)}"
+    return Preview(lines=[PreviewLine(home=new.meter, cents=0)], note=note)
 
 
 def further_meters(
@@ -126,8 +157,6 @@ def _read_month(
     free = first_month(town, records, meter)
     own = [months_later(month, 1) for each in invoices_of(town.invoices, meter.home) for month in each.months]
     earliest = max([min(town.earliest_day(today).replace(day=1), free), *own]) if is_split else free
-    if town.settings.accounts.approval_above is not None:  # the corrections would get round a second person
-        earliest = max(earliest, free)
     if since < earliest:
         raise CellProblem("the earliest possible day is %(day)s", "since", day=earliest)
     return since
@@ -165,12 +194,16 @@ def _require_no_ignored_zero(
 
 def _store(town: Town, records: Records, new: MeterWeights, by: ChangeAuthor) -> None:
     records.require_writable()
-    before = weights_in(read_weights(town.invoices), new.since).get(new.meter, {})
+    before = {"meter_weights": _as_text(_weights_before(town, new))}
     add_weights(town.invoices, new)
-    old_text, new_text = (
-        ", ".join(f"{home} {weight}" for home, weight in sorted(each.items()))
-        for each in (before, new.weights)
-    )
-    after = {"meter_weights": new_text, "since": str(new.since)}
-    log_action(records, by, ChangeSubject.TERMS, new.meter, {"meter_weights": old_text}, after)
+    after = {"meter_weights": _as_text(new.weights), "since": str(new.since)}
+    log_action(records, by, ChangeSubject.TERMS, new.meter, before, after)
     forget_preview(town)
+
+
+def _weights_before(town: Town, new: MeterWeights) -> Weights:
+    return weights_in(read_weights(town.invoices), new.since).get(new.meter, {})
+
+
+def _as_text(weights: Weights) -> str:
+    return ", ".join(f"{home} {weight}" for home, weight in sorted(weights.items()))

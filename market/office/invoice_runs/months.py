@@ -3,7 +3,7 @@
 import asyncio
 import dataclasses
 from collections import defaultdict
-from collections.abc import Collection, Container, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from typing import Final, NamedTuple
@@ -19,6 +19,7 @@ from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import BilledPeriod, read_billed, read_trades_of
 from market.billing.bills.correction_deadline import CORRECT_S
 from market.billing.bills.services import read_served
+from market.billing.bills.statement import read_gain_cap
 from market.billing.invoicing.meter_weights import Weights, read_weights, weights_in, with_next_tenants
 from market.billing.invoicing.months import Month, days_of, months_later, name_days
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn
@@ -165,7 +166,7 @@ async def read_month(
         if day in to_open:
             reasons[day] = NOT_OPENED_YET
             continue
-        for home, found in (await _tariff_days(office, day, unbilled, days.periods[day])).items():
+        for home, found in (await _tariff_days(office, day, unbilled, days.periods)).items():
             if (own := days.beyond_ledger(home, found)) is not None:
                 by_tariff[home][day] = own
     prices.late.update(late := await asyncio.to_thread(_late_prices, office, first))
@@ -352,14 +353,24 @@ def _require_prices(
         prices.fetched[day] = exchange.of_day(day)
 
 
+async def _caps_gains(office: InvoiceRunContext, day: date, periods: Mapping[date, Period | None]) -> bool:
+    """Tell whether a day caps gains. One that was never opened follows an opened day of its month."""
+    opened = [each for each, period in periods.items() if period is not None]
+    if not opened:
+        return office.town.mode.has_agents
+    nearest = max((each for each in opened if each <= day), default=opened[0])
+    return await read_gain_cap(office.archive, _ref(office.town, nearest)) is not None
+
+
 async def _tariff_days(
-    office: InvoiceRunContext, day: date, homes: Sequence[str], period: Period | None
+    office: InvoiceRunContext, day: date, homes: Sequence[str], periods: Mapping[date, Period | None]
 ) -> dict[str, TariffDay]:
     """Return a day to be billed by the tariff, for each home with complete readings.
 
-    `period` is None if the day was never opened.
+    `periods` has the days of its month, with None for those that were never opened.
     """
     town = office.town
+    period = periods[day]
     slots = office.town.settings.slots_of(day)
     known = (await asyncio.to_thread(readings_of, town, office.records, day)).known
     ledger = office.archive
@@ -367,7 +378,7 @@ async def _tariff_days(
     served = await read_served(ledger, _ref(town, day)) if period else {}
     trades = await read_trades_of(ledger, period, [town.party(home) for home in read]) if period else {}
     found = {}
-    awaits_meters = town.settings.trading.cap_gains and office.now_s <= slots.stop + CORRECT_S
+    awaits_meters = office.now_s <= slots.stop + CORRECT_S and await _caps_gains(office, day, periods)
     bills_both = town.bills_both_registers(day)
     for home in read:
         party_id = town.party(home)

@@ -156,7 +156,7 @@ async def _make_issuer(
             homes[home].meters_between(start_s, end_s) if home in homes else ()
         ),
         unpaid_nano=unpaid_on_ledger(folder),
-        holds_estimates=office.town.settings.trading.cap_gains,
+        holds_estimates=office.town.mode.has_agents,
         terms=scope.terms,
         through=scope.through,
         ranges=await asyncio.to_thread(NumberRanges, folder, customers.utility),

@@ -218,7 +218,7 @@ def _records_of(homes: Sequence[Household]) -> list[CustomerRecord]:
     portal = the_portal()
     customers = homes_customers(portal.town, portal.records)
     points = portal.records.points()
-    unapproved = {each.home for each in waiting_for_approval(portal.town, portal.records, customers)}
+    unapproved = {each.home for each in waiting_for_approval(portal.records, customers)}
     note_visits((each.home for each in homes), CUSTOMER)
     return [
         CustomerRecord(

@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 from flask import g, request
 
+from market.office.customers.second_person import has_four_eyes
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.official_split import in_place_of, is_offered
@@ -37,7 +38,7 @@ def _sections() -> dict[str, list[Entry]]:
     is_utility = not town.mode.has_treasurer
     has_partners = bool(town.settings.ledger.gateways)
     has_network = is_utility or has_partners
-    has_approvals = town.settings.accounts.approval_above is not None
+    has_approvals = has_four_eyes(town)
     of_homes = ("office.customer", "office.moves", "office.importing", "office.invitations", "office.users")
     of_bank = ("office.bank_files", "office.letters", "office.accounts")
     of_prices = ("office.price_correction",)

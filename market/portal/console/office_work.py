@@ -81,11 +81,7 @@ def waiting_work(portal: Portal) -> dict[str, int]:
 
 
 def _new_ibans(portal: Portal) -> int:
-    if not portal.town.settings.accounts.second_person:
-        return 0
-    return len(
-        waiting_for_approval(portal.town, portal.records, homes_customers(portal.town, portal.records))
-    )
+    return len(waiting_for_approval(portal.records, homes_customers(portal.town, portal.records)))
 
 
 def _late_corrections(portal: Portal) -> int:

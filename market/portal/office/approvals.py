@@ -7,10 +7,18 @@ from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import BillingError
-from market.office.approval_requests.actions import BankAction, DocumentAction, JoinAccounts, Payouts, kind_of
+from market.office.approval_requests.actions import (
+    BankAction,
+    ChangedWeights,
+    DocumentAction,
+    JoinAccounts,
+    Payouts,
+    has_amount,
+    kind_of,
+)
 from market.office.approval_requests.previews import Preview
-from market.office.approval_requests.store import ApprovalRequest, waiting_requests
-from market.office.approvals.service import ApprovalNeeded, ApprovalService, is_own, needs_two_more
+from market.office.approval_requests.store import ApprovalNeeded, ApprovalRequest, waiting_requests
+from market.office.approvals.service import ApprovalService, is_own, needs_two_more
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
@@ -20,6 +28,7 @@ from market.portal.people import permissions
 from market.portal.people.access import PermissionMissing
 
 bp = Blueprint("approvals", __name__)
+bp.add_app_template_global(has_amount)
 
 SHOWN: Final = 200
 """Rows of each table in a request's preview; the JSON has all."""
@@ -120,6 +129,8 @@ def request_kinds() -> dict[str, str]:
         "late-corrections": gettext("Late corrections"),
         "settled-corrections": gettext("Late corrections that are settled already"),
         "corrected-price": gettext("Corrected price"),
+        "member-prices": gettext("Members' prices of invoiced months"),
+        "meter-weights": gettext("Weights of invoiced months"),
     }
 
 
@@ -136,4 +147,8 @@ def _need(waiting: ApprovalRequest) -> permissions.Need:
     """Return the permission to decide on a request, which is the one that it takes to make it."""
     if isinstance(waiting.action, BankAction | Payouts | JoinAccounts):
         return permissions.PAYMENTS
-    return permissions.BILLING if isinstance(waiting.action, DocumentAction) else permissions.PRICES
+    return (
+        permissions.BILLING
+        if isinstance(waiting.action, DocumentAction | ChangedWeights)
+        else permissions.PRICES
+    )

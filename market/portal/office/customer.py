@@ -70,7 +70,7 @@ def customer(name: str) -> PageResponse[CustomerPage]:
     figures = _figures(opened_home(name))
     portal = the_portal()
     own = {name: figures.customer} if figures.customer else {}
-    is_unapproved = bool(waiting_for_approval(portal.town, portal.records, own))
+    is_unapproved = bool(waiting_for_approval(portal.records, own))
     return show("customer.html", figures, cells=_form_of(figures.customer), is_unapproved=is_unapproved)
 
 

@@ -92,7 +92,6 @@ def import_table(
     Meter files that have waited for these changes are then read again, and `g.files_read` has their names.
     """
     portal = the_portal()
-    has_limit = portal.town.settings.accounts.approval_above is not None
     result = import_homes(
         portal.town,
         portal.records,
@@ -104,7 +103,7 @@ def import_table(
         digest=digest,
         say=gettext,
         by=the_author(),
-        may_set_prices=not has_limit or PRICES.is_met_by(the_account().permissions),
+        may_set_prices=PRICES.is_met_by(the_account().permissions),
     )
     columns = {field.column for each in (*result.new, *result.changed) for field in each.fields}
     if (

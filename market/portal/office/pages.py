@@ -7,7 +7,7 @@ from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import RequestEntityTooLarge
 
 from market.billing.bills.key import BillingError
-from market.office.approvals.service import ApprovalNeeded
+from market.office.approval_requests.store import ApprovalNeeded
 from market.office.customers.lookup import customers_in_file, homes_customers
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal

@@ -20,6 +20,8 @@ from market.billing.bank.waiting import waiting_numbers
 from market.billing.customers import MAX_CUSTOMERS_BYTES, read_customers
 from market.billing.invoicing.months import months_later
 from market.households.household import Household
+from market.office.approval_requests.store import reject_imports_of
+from market.office.changes.change_log import SERVICE
 from market.office.customers.lookup import CUSTOMERS, customer_of
 from market.office.invoice_runs.drafts import forget_drafts
 from market.office.invoice_runs.report import last_change, last_run
@@ -159,6 +161,7 @@ def _erase(town: Town, records: Records, home: str) -> None:
     with declared_trades(town) as declared:
         if declared:
             declared.forget_home(town.party(home))
+    reject_imports_of(records, SERVICE, home)
     records.erase(home)
 
 

@@ -69,7 +69,7 @@ async def _request_to_open(market: Market, day: date) -> OpenLatePeriod:
     )
     period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, town.spot_prices)))
     period = await with_allowed_wait(market.utility, period)
-    late = OpenLatePeriod(**asdict(with_gain_cap(market, with_community_price(market, period))))
+    late = OpenLatePeriod(**asdict(await with_gain_cap(market, with_community_price(market, period))))
     # Invoices follow at once, and can pay out only what the ledger has already transferred.
     if town.mode.bills_days_on_request:
         late = replace(late, wait_s=1, window_s=(CORRECTABLE_DAYS + LEEWAY_DAYS) * DAY_S)

@@ -216,7 +216,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     try:
         if not period.provisional:
             await set_book_prices(market, day, market.tariff)
-        period = with_gain_cap(market, with_community_price(market, period))
+        period = await with_gain_cap(market, with_community_price(market, period))
         period = with_stand_ins(market, period)
         period = await with_allowed_wait(market.utility, period)
         await market.utility.submit("metering:open_period", period)

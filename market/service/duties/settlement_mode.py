@@ -10,6 +10,7 @@ from chaincode.metering.joint_records import Community
 from chaincode.metering.records import GainCap, OpenPeriod, Period, PeriodRef, is_peer_to_peer
 from market.agents.forecast.community import find_record
 from market.billing.bills.key import NO_SHARING, BillingError, SharingKey
+from market.service.duties.cap_switch import waits_for_partners
 from market.service.market import Market
 from market.town.settings import TradingSettings
 
@@ -47,10 +48,9 @@ def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod:
     return replace(period, sharing=replace(period.sharing, community_price=True))
 
 
-def with_gain_cap(market: Market, period: OpenPeriod) -> OpenPeriod:
-    """Return the request to open a day with a cap on gains, if the settings allow."""
-    trading = market.settings.trading
-    if not trading.cap_gains:
+async def with_gain_cap(market: Market, period: OpenPeriod) -> OpenPeriod:
+    """Return the request to open a day with a cap on gains, if the market's homes can trade."""
+    if not market.town.mode.has_agents or await waits_for_partners(market, market.day(period.slot_start_s)):
         return period
     return replace(period, gain_cap=GainCap())
 

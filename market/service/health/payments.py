@@ -15,7 +15,7 @@ from market.billing.invoicing.numbering import BANK
 from market.office.approval_requests.actions import Payouts
 from market.office.approval_requests.store import waiting_requests
 from market.office.customers.lookup import CUSTOMERS, customers_of
-from market.office.customers.second_person import payout_approvers
+from market.office.customers.second_person import has_four_eyes, payout_approvers
 from market.office.invoice_runs.old_records import old_records_warning
 from market.service.health.moment import NAMED, CheckMoment, some_of
 from market.town.folder import Town
@@ -48,7 +48,7 @@ def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
     if warning := old_records_warning(moment.town, records):
         yield OLD_RECORDS.warning(warning)
 
-    if moment.town.settings.accounts.approval_above is not None:
+    if has_four_eyes(moment.town):
         yield APPROVERS.run(lambda: _approvers(moment.town))
 
     def probe() -> Check:

@@ -44,6 +44,7 @@ from tests.market.billing.papers import lacking, read_pdf
 from tests.market.office.official import UTILITY
 from tests.market.portal.conftest import PASSWORD, with_ledger
 from tests.market.portal.price_forms import enter, faults, portal_of, prefilled, rows_of
+from tests.market.portal.support import signed_in
 from tests.market.service.on_demand_town import evening, town  # noqa: F401 - fixture
 from tests.market.service.town import start_s
 
@@ -295,6 +296,20 @@ def test_a_backup_needs_the_password_and_a_single_treasurer_and_is_logged(town, 
 
     portal.accounts.accept(portal.accounts.invite(Role.STAFF, "", now_s=0), "colleague", PASSWORD, now_s=0)
     assert staff.post("/office/backup", data={"password": PASSWORD}).status_code == 404
+
+
+def test_new_weights_for_invoiced_months_wait_for_a_second_person(town, app, portal, staff):
+    weigh(staff, **{ANN: "1"})
+    write(town, DAYS)
+    colleague = signed_in(app, portal, Role.STAFF, name="dora")
+    request = weigh(staff, **{BOB: "1"}).location
+    assert request.startswith("/office/approvals/")
+    assert staff.post(request, data={"decision": "approved"}).status_code == 409
+    assert write(town)[0].invoices == []
+    assert f"{ANN} 1 → {BOB} 1" in colleague.get(request).text
+    assert colleague.post(request, data={"decision": "approved"}).status_code == 303
+    # The stairs use 6 kWh of Bob's energy at 20 cents, and 6 kWh from the grid at 30.
+    assert asked(write(town)[0]) == {ANN: -300, BOB: 300}
 
 
 def test_the_list_of_accounts_names_members_and_not_their_ledger_names(town, staff):

@@ -11,6 +11,8 @@ import pytest
 
 from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.documents import pdf_of, read_issued
+from market.office.approval_requests.store import ApprovalNeeded, reject_imports_of, waiting_requests
+from market.office.changes.change_log import SERVICE
 from market.office.invoice_runs.run import preview_run, write_run
 from market.portal.money.shared_months import shared_months
 from market.portal.office.price_words import price_remedy
@@ -238,33 +240,59 @@ def test_a_corrected_price_above_the_limit_waits_for_a_second_person(town, staff
     assert {homes[n]: corrected[n] - billed[n] for n in (1, 2, 3)} == {e["home"]: e["cents"] for e in shown}
 
 
-def test_a_members_own_price_is_no_way_around_the_second_person(town, staff, portal):
+def test_a_members_own_price_for_invoiced_days_waits_for_a_second_person(town, staff, app, portal):
     homes = homes_of(portal)
     import_values(town, VALUES)
     enter(staff, first="2025-01-01", energy_cents="10")
     enter(staff, "?new_tariff=", new_tariff="Sozial", discount_percent="50")
     invoice(town)
-    require_approval(town, above=0)
+    billed = invoiced_cents(town)
+    colleague = signed_in(app, portal, Role.STAFF, name="dora")
 
     def own_price(point, since):
         heading = "home;metering point;direction;since;cents_per_kwh"
         result = import_members(town, f"{heading}\n{homes[4]};{point_id(point)};generation;{since};99\n")
         return [each.sentence for each in result.faults]
 
-    for [refusal] in (
-        own_price(4, "2025-01-30"),
-        own_price(5, "2025-01-30"),
-        change(town, homes[2], member_tariff="Sozial"),
-        change(town, homes[2], member_tariff="Sozial", member_tariff_since="2025-01-01"),
+    for correct in (
+        lambda: own_price(4, "2025-01-30"),
+        lambda: own_price(5, "2025-01-30"),
+        lambda: change(town, homes[2], member_tariff="Sozial"),
+        lambda: change(town, homes[2], member_tariff="Sozial", member_tariff_since="2025-01-01"),
     ):
-        assert "without a second person; let the change begin on 2025-02-01" in refusal
+        with pytest.raises(ApprovalNeeded):
+            correct()
     assert invoice(town, preview_run).invoices == []
     assert own_price(4, "2025-02-01") == []
-    assert change(town, homes[2], member_tariff="Sozial", member_tariff_since="2025-02-01") == []
+    assert change(town, homes[3], member_tariff="Sozial", member_tariff_since="2025-02-01") == []
     assert change(town, homes[2], email="m2@example.org") == []
 
+    outdated, *_, social = [f"/office/approvals/{each.number}" for each in waiting_requests(portal.records)]
+    assert colleague.post(outdated, data={"decision": "approved"}).status_code == 409
+    assert "Sozial" in colleague.get(social).text
+    assert colleague.post(social, data={"decision": "approved"}).status_code == 303
+    invoice(town)
+    corrected = invoiced_cents(town)
+    fee_cents = 120 * 2 / 31  # the discount is only on energy
+    assert corrected[2] - fee_cents == pytest.approx((billed[2] - fee_cents) / 2, abs=1)
+    assert corrected | {2: billed[2]} == billed
 
-def test_under_four_eyes_an_import_of_prices_needs_the_permission_for_prices(town, staff, app, portal):
+
+def test_an_erasure_ends_a_waiting_import_that_has_the_members_data(town, staff, app, portal):
+    homes = homes_of(portal)
+    import_values(town, VALUES)
+    enter(staff, first="2025-01-01", energy_cents="10")
+    invoice(town)
+    signed_in(app, portal, Role.STAFF, name="dora")
+    with pytest.raises(ApprovalNeeded):
+        import_members(town, f"home;member_tariff\n{homes[1]};Sozial\n{homes[2]};Sozial\n")
+    reject_imports_of(portal.records, SERVICE, homes[3])
+    assert len(waiting_requests(portal.records)) == 1
+    reject_imports_of(portal.records, SERVICE, homes[2])
+    assert waiting_requests(portal.records) == []
+
+
+def test_an_import_of_prices_needs_the_permission_for_prices(town, staff, app, portal):
     home = homes_of(portal)[4]
     clerk = signed_in(app, portal, Role.STAFF, name="cleo", permissions=[Permission.CUSTOMERS])
     price = (
@@ -275,8 +303,6 @@ def test_under_four_eyes_an_import_of_prices_needs_the_permission_for_prices(tow
         page = browser.post("/office/import", data={"file": (io.BytesIO(text.encode()), "members.csv")})
         return "needs the permission for prices" in page.text
 
-    assert not is_refused(clerk, price)
-    require_approval(town, above=100)
     assert is_refused(clerk, price)
     assert is_refused(clerk, f"home;member_tariff\n{home};Sozial\n")
     assert not is_refused(clerk, price.replace(";99", ";"))

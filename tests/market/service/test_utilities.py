@@ -178,14 +178,14 @@ def test_agents_order_nothing_in_books_with_other_slots_or_days_and_the_journal_
 async def test_agents_order_nothing_while_only_one_utility_caps_gains_and_the_journal_says_why(tmp_path):
     tariffs = [TARIFF.format(*map(float, (each.top, each.fee, each.feed_in))) for each in (NORTH, EAST)]
 
-    def north_alone(market, period):
-        return with_gain_cap(market, period) if market.settings.organisation == "north" else period
+    async def north_alone(market, period):
+        return await with_gain_cap(market, period) if market.settings.organisation == "north" else period
 
     with patch("market.service.duties.opening.with_gain_cap", north_alone):
         async with two_markets(tmp_path, tariffs, since=FIRST, until=FIRST) as (_, east):
             assert await order(east, 20, Side.BUY, 20) == "FORBIDDEN"
             done = await place_orders(east, start_s(FIRST), {"ann": 100}, due_s=int(east.clock.seconds()))
-    assert "only north caps gains on that day; east needs cap_gains = true" in done.note
+    assert "only north caps gains on that day; east must upgrade its market" in done.note
 
 
 def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_fee(valley):

@@ -107,3 +107,12 @@ async def bill_of(market, home, day=FIRST):
     """Return a home's bill of a day."""
     ref = HomePeriod(party_id=market.town.party(home), slot_start_s=start_s(day))
     return await market.utility.evaluate("metering:read_bill", ref, HomeBill)
+
+
+def open_days_without_cap(monkeypatch):
+    """Let the market open its days as an earlier release did, whose settings had no cap on gains."""
+
+    async def unchanged(_market, period):
+        return period
+
+    monkeypatch.setattr("market.service.duties.opening.with_gain_cap", unchanged)

@@ -1,10 +1,14 @@
 import json
 import tomllib
+from datetime import date
 
+import numpy as np
 import pytest
 from structlog.testing import capture_logs
 
+from market.tariffs.stored_prices import DayPrices, Origin
 from market.town import settings_migration
+from market.town.exchange_prices import days_to_correct
 from market.town.folder import SETTINGS, Town
 from market.town.settings import SettingsError
 from market.town.settings_migration import CHOICES, RETIRED, SettingsNotMigrated
@@ -100,3 +104,18 @@ def test_a_migration_that_cannot_write_says_so_and_is_repeated_later(tmp_path, m
         with pytest.raises(SettingsNotMigrated, match=r"Read-only file system.*make the file and its folder"):
             Town(tmp_path)
     assert not Town(tmp_path).settings.accounts.set_off
+
+
+@pytest.mark.parametrize(
+    ("text", "first"), [("", date(2026, 7, 1)), ("[day]\ncorrect_spot_prices = true\n", None)]
+)
+def test_invoiced_months_keep_substitute_spot_prices_that_were_final(tmp_path, text, first):
+    (tmp_path / "tariffs/spot").mkdir(parents=True)
+    (tmp_path / "invoices").mkdir()
+    (tmp_path / "invoices/last-run.json").write_text('{"today": "2026-07-05", "through": "2026-06-01"}')
+    town = Town(old_folder(tmp_path, text))
+    days = [date(2026, 6, 30), date(2026, 7, 1)]
+    for day in days:
+        town.spot_prices.finish(day, DayPrices(np.zeros(96, dtype=np.int64), Origin.FALLBACK))
+    assert town.settings.day.late_spot_prices_from == first
+    assert days_to_correct(town, date(2026, 7, 20)) == (days[1:] if first else days)

@@ -14,15 +14,15 @@ from market.office.customers import second_person
 from market.office.customers.lookup import customers_of
 from market.office.homes.importing import import_homes, one_row
 from market.portal.people.accounts import Accounts, Role
-from market.town.folder import Town
 from market.town.records.change_log import ChangeAuthor, ChangeWay
+from market.town.settings import AccountsSettings
 from tests.market.backup.towns import june_town, live
 from tests.market.portal.changes.conftest import NEW, OLD, PAGE, THIRD, change, edit, logged
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.customer_forms import confirm
 from tests.market.service.duties.invoiced_month import DAYS, invoices_of
 from tests.market.service.town import opened
-from tests.releases.shell import ask
+from tests.releases.shell import ask, run
 
 
 def test_a_new_iban_waits_for_somebody_else_once_there_are_two_staff_accounts(staff, portal, town):
@@ -48,8 +48,7 @@ def test_a_new_iban_waits_for_somebody_else_once_there_are_two_staff_accounts(st
         ("portal", "dora", "approval", "ann", [("iban", "", NEW)]),
         ("command", "olga", "approval", "bob", [("iban", "", OLD)]),
     ]
-    edit(town, "market.toml", "second_person = true", "")  # as in a market of an earlier release
-    assert (unapproved(), unapproved(Town(town.path))) == ({"ann": [OLD]}, {})
+    assert unapproved() == {"ann": [OLD]}
     assert confirm(dora, dora.get(PAGE), all="1").status_code == 405  # the log itself takes no form
     assert dora.post(f"{PAGE}/approve", data={"offered": bobs + 1, "all": "1"}).status_code == 303
     assert unapproved() == {}
@@ -113,3 +112,21 @@ async def test_no_bank_file_pays_to_a_new_iban_before_its_approval(tmp_path, mon
         enter("bob", THIRD)  # nor does writing the file again get round it
         await bank_files.renew(town, records, bank, name, july, write=True)
         assert payouts() == []
+
+
+def test_the_limit_begins_with_the_second_staff_account_whatever_its_permissions(town, portal, staff):
+    staff("carl")
+    assert second_person.approval_limit_cents(town) is None
+    staff("dora")
+    portal.accounts.set_permissions("dora", [])
+    assert second_person.approval_limit_cents(town) == 50_000
+    run("market remove-user", town.path, "dora")
+    assert second_person.approval_limit_cents(town) is None
+
+
+@pytest.mark.parametrize("names", [[], ["carl", "dora"]])
+def test_a_stated_limit_applies_with_any_number_of_accounts(town, staff, names):
+    for name in names:
+        staff(name)
+    town.settings = structs.replace(town.settings, accounts=AccountsSettings(approval_above=2_000))
+    assert second_person.approval_limit_cents(town) == 200_000

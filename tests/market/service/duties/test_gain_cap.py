@@ -10,6 +10,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api.records import encode
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy
 from chaincode.auction.records import OrderTerms, Request, Side
 from chaincode.metering.records import GainCap, PeriodRef
@@ -21,11 +22,11 @@ from market.households.household import Household
 from market.portal.context import Portal
 from market.portal.money.home_bills import day_bill
 from market.read_model.views import Views
+from market.service.duties.cap_switch import waits_for_partners
 from market.service.views import keeping_views, open_views
 from market.town.proofs import latest_invoice
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
-from tests.market.service.duties.support import changed
-from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s
+from tests.market.service.town import FIRST, make_town, morning_after, open_days_without_cap, opened, start_s
 from tests.market.town.support import METERS, prove
 
 SLOT_S, TOP, FEED_IN = start_s(FIRST) + 8 * 3_600, 200_000, 60_000
@@ -124,20 +125,31 @@ def test_a_proof_cannot_hide_the_cap(day):
     assert "than the statement's" in check_proof(replace(hidden, periods=[unnamed]), day.hash).wrong[0]
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "cap"),
-    [
-        ("cap_gains = true", "", None),
-        ("cap_gains = true", "cap_gains = true", GainCap()),
-    ],
-)
-async def test_the_setting_opens_days_with_a_cap_that_has_no_margin_for_the_peak_price(
-    tmp_path, old, new, cap
-):
+async def test_days_are_opened_with_a_cap_that_has_no_margin_for_the_peak_price(tmp_path):
     town = make_town(tmp_path / "town")
     tariff = town.path / "tariff.yaml"
     tariff.write_text(tariff.read_text() + PEAK)
-    async with opened(changed(town, old, new)) as market:
+    async with opened(town) as market:
         ref = PeriodRef(organisation="town", slot_start_s=start_s(FIRST))
         assert await market.period(FIRST) is not None
-        assert await read_gain_cap(market.utility, ref) == cap
+        assert await read_gain_cap(market.utility, ref) == GainCap()
+
+
+@pytest.mark.parametrize(
+    ("is_on_network", "lacks_vote", "first_capped"), [(False, True, 2), (True, False, 9), (True, True, None)]
+)
+async def test_the_markets_of_a_network_begin_to_cap_gains_on_one_day(
+    tmp_path, monkeypatch, is_on_network, lacks_vote, first_capped
+):
+    """The ledger's rules have been in force since 1 June, on which the days up to 8 June could be opened."""
+    monkeypatch.setattr("market.service.duties.cap_switch.ALL_MARKETS_CAP", NEWEST_RULES + lacks_vote)
+    with monkeypatch.context() as earlier_release:
+        open_days_without_cap(earlier_release)
+        async with opened(make_town(tmp_path / "town")) as market:
+            if is_on_network:
+                ledger = replace(market.settings.ledger, gateways=("node.example:7460",))
+                market.settings = replace(market.settings, ledger=ledger)
+            days = [date(2024, 6, day) for day in range(3, 13)]
+            waiting = [day.day for day in days if await waits_for_partners(market, day)]
+            assert not await waits_for_partners(market, FIRST), "a market's first day has the cap"
+    assert waiting == list(range(3, first_capped or 13))

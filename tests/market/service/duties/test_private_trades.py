@@ -15,13 +15,13 @@ from market.service.duties.registration import gather
 from market.town.agenda import INCOMPLETE
 from market.town.folder import Town
 from market.town.readings.inbox import import_inbox
-from tests.market.service.duties.support import changed
 from tests.market.service.town import (
     FIRST,
     OPENS,
     bill_of,
     make_town,
     morning_after,
+    open_days_without_cap,
     opened,
     start_s,
     write_readings,
@@ -95,10 +95,14 @@ async def test_a_seller_that_has_moved_out_pays_back_what_it_has_sold_for_the_ne
 
 @pytest.mark.parametrize("price_nano_per_wh", [10_000, 900_000])
 @pytest.mark.parametrize("cap_gains", [False, True])
-async def test_nobody_gains_by_a_private_trade_that_does_not_flow(tmp_path, price_nano_per_wh, cap_gains):
+async def test_nobody_gains_by_a_private_trade_that_does_not_flow(
+    tmp_path, monkeypatch, price_nano_per_wh, cap_gains
+):
     trades = [replace(each, price_nano_per_wh=price_nano_per_wh) for each in BOB_SELLS_ALL_THAT_ANN_USES]
     town = make_town(tmp_path / "town")
-    async with opened(town if cap_gains else changed(town, "cap_gains = true", "")) as market:
+    if not cap_gains:
+        open_days_without_cap(monkeypatch)
+    async with opened(town) as market:
         write_readings(market.town.inbox / "idle.csv", kwh="0")
         await morning_after(market, FIRST)
         await bill_day(market, start_s(FIRST), trades)
