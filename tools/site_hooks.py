@@ -1,6 +1,5 @@
 """MkDocs hooks that let one text serve the repository's readers and the site (`mkdocs.yml`)."""
 
-import posixpath
 import re
 from pathlib import Path
 
@@ -20,7 +19,7 @@ LINK_TO_ROOT = re.compile(rf"\]\(\.\./((?:\.\./)*(?:{'|'.join(ROOT_PAGES)}))")
 SEARCH_BOOST = {
     "how-to/": 3,
     "explanation/": 2,
-    "releases/": 0.3,
+    "CHANGELOG.md": 0.3,
     "reference/functions/": 0.3,
 }
 """Weight of pages in the search, by the start of their path: guides come before generated lists."""
@@ -33,55 +32,6 @@ CONTRIBUTOR_PAGES = (
     "reference/market-internals.md",
 )
 """The start of the path of each page that the search leaves out, because it is not meant for users."""
-
-REDIRECTS = {
-    "decisions/0013-fault-tests.md": "decisions/0009-crash-tests.md",
-    "explanation/auction-rounds.md": "reference/coordination.md#auction-rounds",
-    "explanation/crash-safety.md": "explanation/ledger.md#crash-safety",
-    "explanation/existence.md": "reference/meter-receipts.md",
-    "explanation/live-balance.md": "explanation/coordination.md#the-live-balance",
-    "explanation/private-trades.md": "explanation/trading.md#private-trades",
-    "how-to/family/check-a-bill.md": "how-to/family/bills.md#check-a-bill",
-    "how-to/family/check-devices.md": "how-to/family/devices.md#check-your-devices",
-    "how-to/family/energy-community.md": "how-to/family/bills.md#see-what-your-energy-community-saves-you",
-    "how-to/family/evcc-and-mqtt.md": "how-to/family/devices.md",
-    "how-to/family/grid-services.md": "how-to/family/trading.md#earn-by-helping-the-grid",
-    "how-to/family/home-assistant-os.md": "how-to/family/agent-at-home.md#on-home-assistant-os",
-    "how-to/family/page-at-home.md": "how-to/family/agent-at-home.md#your-page",
-    "how-to/family/private-trade.md": "how-to/family/trading.md#trade-in-private",
-    "how-to/operator/backup.md": "reference/deployment.md#backups",
-    "how-to/operator/founding.md": "how-to/operator/network.md#found-the-network",
-    "how-to/operator/load-tests.md": "reference/load-tests.md",
-    "how-to/operator/services.md": "reference/deployment.md",
-    "how-to/utility/accounts.md": "how-to/utility/bank.md#see-a-customers-account",
-    "how-to/utility/bank-files.md": "how-to/utility/bank.md#submit-the-bank-files",
-    "how-to/utility/certified-meters.md": "how-to/utility/readings.md#use-certified-meters",
-    "how-to/utility/change-a-tariff.md": "how-to/utility/tariffs.md",
-    "how-to/utility/changes.md": "how-to/utility/portal.md#review-changes",
-    "how-to/utility/community-invoices.md": "reference/communities.md",
-    "how-to/utility/console.md": "how-to/utility/portal.md#use-the-console",
-    "how-to/utility/invoice-contents.md": "reference/invoices.md#what-an-invoice-states",
-    "how-to/utility/invoice-periods.md": "how-to/utility/invoices.md#invoice-by-quarter-or-year",
-    "how-to/utility/letters.md": "how-to/utility/invoices.md#send-invoices-by-e-mail",
-    "how-to/utility/moves.md": "how-to/utility/customers.md#enter-a-move",
-    "how-to/utility/official-split.md": "how-to/utility/communities.md#bill-by-the-official-split",
-    "how-to/utility/single-invoices.md": "how-to/utility/invoices.md#charge-credit-cancel-or-reissue",
-    "how-to/utility/spot-prices.md": "how-to/utility/tariffs.md#bill-by-spot-prices",
-    "how-to/utility/switzerland.md": "how-to/utility/communities.md#bill-a-vzev-on-demand",
-    "reference/earlier-releases.md": "releases/index.md",
-}
-"""The path of each removed page, which released programs may still print, and the place of its content."""
-
-REDIRECT_PAGE = """\
-<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<meta name="robots" content="noindex">
-<meta http-equiv="refresh" content="0; url={url}">
-<title>This page has moved</title>
-<p>This page has moved to <a href="{url}">a new address</a>.</p>
-</html>
-"""
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
@@ -100,20 +50,6 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
     if page.file.src_uri.startswith(CONTRIBUTOR_PAGES):
         page.meta["search"] = {"exclude": True}
     return for_site(markdown)
-
-
-def on_post_build(config: MkDocsConfig) -> None:
-    """Add the redirects to the built site."""
-    write_redirects(Path(config.site_dir))
-
-
-def write_redirects(site: Path) -> None:
-    """Write a page at each old path that sends the browser to the new place."""
-    for old, new in REDIRECTS.items():
-        url = posixpath.relpath(new.replace(".md", ".html"), posixpath.dirname(old))
-        file = (site / old).with_suffix(".html")
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(REDIRECT_PAGE.format(url=url), "utf-8")
 
 
 def for_site(markdown: str) -> str:

@@ -91,8 +91,9 @@ def calls(page):
     ]
 
 
-@each([page for page in PAGES if calls(page)])
+@each([page for page in PAGES if calls(page) and page.path.name != "CHANGELOG.md"])
 def test_every_command_that_is_mentioned_exists_with_its_options(page):
+    """The changelog is left out, because it names the commands that were removed."""
     for words in calls(page):
         command = max((known for known in COMMANDS if known == tuple(words[: len(known)])), key=len)
         further = words[len(command) :]

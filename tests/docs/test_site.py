@@ -3,8 +3,7 @@
 import pytest
 from markdown import markdown
 
-from tests.docs.pages import ROOT, Page
-from tools.site_hooks import REDIRECTS, for_site, write_redirects
+from tools.site_hooks import for_site
 
 
 @pytest.mark.parametrize(
@@ -33,17 +32,3 @@ def test_links_to_the_root_stay_inside_the_site():
     assert (
         for_site("[a](../../CHANGELOG.md#x) [b](../design.md)") == "[a](../CHANGELOG.md#x) [b](../design.md)"
     )
-
-
-@pytest.mark.parametrize(("old", "new"), REDIRECTS.items())
-def test_a_redirect_leads_from_a_removed_page_to_an_existing_heading(old, new):
-    path, _, anchor = new.partition("#")
-    assert not (ROOT / "docs" / old).exists()
-    assert anchor in ("", *Page(ROOT / "docs" / path).anchors())
-
-
-def test_a_redirect_is_relative_to_the_old_page(tmp_path):
-    write_redirects(tmp_path)
-    folder = tmp_path / "how-to" / "utility"
-    assert 'content="0; url=customers.html#enter-a-move"' in (folder / "moves.html").read_text()
-    assert "url=../../reference/communities.html" in (folder / "community-invoices.html").read_text()
