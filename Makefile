@@ -1,6 +1,5 @@
 # Every target works on a fresh clone with Python 3.11-3.14 and make, and installs what it needs into .venv. See docs/install.md.
 PYTHON ?= python3
-MARKET ?= peer-to-peer
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALL := $(PYTHON) tools/install_packages.py $(VENV)
@@ -43,7 +42,7 @@ demo: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## one market d
 	$(BIN)/wattloom demo $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--keep "$(KEEP)")
 
 serve: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## start here: ten simulated homes trade, and you see one in the portal (MARKET=sharing a sharing community, DATA=FILE measured days, KEEP=FOLDER keeps them, PAST_DAYS=7 a longer past, ADDRESS=HOST:PORT another port, ENGINE=cometbft two utilities on four validators)
-	$(BIN)/wattloom market demo --kind $(MARKET) --batch-orders --quick $(if $(PAST_DAYS),--past-days $(PAST_DAYS)) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
+	$(BIN)/wattloom market demo $(if $(MARKET),--kind $(MARKET)) $(if $(PAST_DAYS),--past-days $(PAST_DAYS)) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
 
 assess: $(ASSESS_PACKAGES)  ## a report on what a market would bring, in build/assessment (DATA=PATH your meter file or a folder of them, TARIFF=FILE your tariff, CUSTOMERS=FILE your customer list, AREAS=COLUMN its column of areas)
 	$(BIN)/wattloom market assess $(if $(DATA),"$(DATA)") $(if $(TARIFF),--tariff "$(TARIFF)") $(if $(CUSTOMERS),--customers "$(CUSTOMERS)") $(if $(AREAS),--areas "$(AREAS)") --to build/assessment

@@ -129,7 +129,6 @@ def set_up(path: str, homes: int, address: str, kind: Literal["sharing", "peer-t
         slot_minutes=15,
         address=address,
         kind=kind,
-        batch_orders=kind == "peer-to-peer",
     )
     households = _households(homes)
     if kind == "peer-to-peer":

@@ -59,7 +59,6 @@ def create_town(folder: Path, homes: int, kind: MarketKind) -> Town:
         slot_minutes=15,
         address="127.0.0.1:0",
         kind=kind,
-        batch_orders=kind == "peer-to-peer",
     )
     first_s = int(time.mktime(FIRST.timetuple()))
     town = Town.create(folder / "town", settings, now_s=first_s)

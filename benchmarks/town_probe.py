@@ -193,7 +193,7 @@ def _create_town(
     path: Path, data: Path, homes: int, days: int, more_settings: str, kind: str = "sharing"
 ) -> Replayed:
     # Earlier releases lack these options.
-    options: dict[str, Any] = {} if kind == "sharing" else {"kind": kind, "batch_orders": True}
+    options: dict[str, Any] = {} if kind == "sharing" else {"kind": kind}
     # Devices stop where the data end, so the morning of the last bills needs a further day.
     replayed = open_town(
         path, data, days=days + 1, tariff=str(data / "tariff.yaml"), most_homes=homes, **options

@@ -27,7 +27,7 @@ from market.commands.market.example import PASSWORD
 from market.town.clock import ReplayClock
 from tests.market.at_home.checks.rig import running
 from tests.market.at_home.harness import Program, pairing_code, read_page
-from tests.market.portal.demos import running_demo
+from tests.market.portal.demos import SLOW_SHARING, running_demo
 from tests.market.portal.visitor import signed_in
 from tests.market.service.town import FIRST, OPENS, bill_of, make_town, start_s
 from tests.needs import missing
@@ -344,7 +344,7 @@ def test_a_market_day_runs_from_the_wheel_with_the_lowest_versions(lowest, tmp_p
 def test_the_demo_writes_invoices_from_the_wheel_with_the_versions_that_pip_chooses(newest, tmp_path_factory):
     with running_demo(
         tmp_path_factory.mktemp("t"),
-        ["--homes", "2", "--past-days", "2"],
+        [*SLOW_SHARING, "--homes", "2", "--past-days", "2"],
         last_words="sign in as staff",
         stop=signal.SIGTERM,
         program=[newest.parent / "wattloom"],

@@ -60,7 +60,6 @@ class BatteryMarket:
             tariff=tariff,
             most_homes=len(net_kwh),
             kind=kind,
-            batch_orders=kind == "peer-to-peer",
             battery_kwh=battery_kwh,
             meter_only=True,
         )

@@ -11,7 +11,7 @@ from chaincode.api import Int64Array
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS
 from chaincode.auction.matching import Pricing, match_orders
 from chaincode.auction.merit import Quote
-from chaincode.auction.records import MAX_ORDERS, Exposure, OrderTerms, Side
+from chaincode.auction.records import Exposure, OrderTerms, Side
 from chaincode.metering.prices import Prices, prices_of
 from chaincode.metering.records import Period, Trades
 from market.agents.batch import live_through
@@ -76,9 +76,8 @@ class TradingInMemory(SharingInMemory):
         calendar = self.ledger.calendar
         period = self.ledger.planned[calendar.day(slot.start_s)][1]
         promised = [Exposure(party_id=home.home) for home in self.homes]
-        places = MAX_BATCHED_ORDERS if self.settings.trading.batch_orders else MAX_ORDERS
         orders = await find_orders(
-            self.agents, slot, period, promised=promised, mandates=self._mandates, places=places
+            self.agents, slot, period, promised=promised, mandates=self._mandates, places=MAX_BATCHED_ORDERS
         )
         absent = self._absent.get(calendar.day(slot.start_s), ())
         orders = [[] if row in absent else own for row, own in enumerate(orders)]

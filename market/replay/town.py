@@ -114,7 +114,6 @@ def open_town(
     join: Callable[[datetime], Membership] | None = None,
     pick: Callable[[Sequence[MeasuredHome]], Sequence[MeasuredHome]] = list,
     kind: MarketKind = "sharing",
-    batch_orders: bool = False,
     battery_kwh: float = BATTERY.capacity_kwh,
     meter_only: bool = False,
     settings: Mapping[str, object] | None = None,
@@ -166,7 +165,7 @@ def open_town(
         households = [home if home.battery else _without_live_data(home) for home in households]
     if kind == "peer-to-peer":
         households = [replace(each, agent_orders=True, orders_follow_sharing=True) for each in households]
-    parameters = {"kind": kind, "batch_orders": batch_orders, **(settings or {})}
+    parameters = {"kind": kind, **(settings or {})}
     with whole_folder(path) as folder:
         made = Replayed(
             _make(folder, whole, tariff, first, place, parameters),

@@ -58,7 +58,6 @@ def open_utilities(
     tariffs: Mapping[str, Path] = TARIFFS,
     is_lopsided: bool = False,
     kind: MarketKind = "sharing",
-    batch_orders: bool = False,
     settings: Mapping[str, object] | None = None,
 ) -> list[Replayed]:
     """Make a network and two towns in a new folder; the homes of `data` go to them by turns.
@@ -99,7 +98,6 @@ def open_utilities(
             join=partial(join, name),
             pick=partial(pick, number),
             kind=kind,
-            batch_orders=batch_orders,
             settings=settings,
         )
         for number, (name, tariff) in enumerate(tariffs.items())

@@ -33,7 +33,6 @@ def first_settings(
     ledger_address: str = LEDGER_ADDRESS,
     network: NetworkParameters | None = None,
     kind: MarketKind = "sharing",
-    batch_orders: bool = False,
 ) -> str:
     """Return the text of a new market's `market.toml`."""
     if is_official:
@@ -51,7 +50,6 @@ def first_settings(
         network=network,
         language=country.language if country else None,
         kind=kind,
-        batch_orders=batch_orders,
     )
 
 

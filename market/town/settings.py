@@ -163,8 +163,6 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
         agent affects only its own circle.
     ask_live_balance : Whether a sharing community asks each family with a battery or a car once whether these
         may follow the live balance. Otherwise the family finds the offer among its devices.
-    batch_orders : Whether a peer-to-peer market sends its hosted homes' orders in batches, from rules 7 on.
-        Such orders emit `batch_placed` instead of `order_placed`.
     gate_closure_minutes : How many minutes before delivery an order book closes. A new market takes the
         members' minimum if that is longer.
     market : The utility in whose order books agents place orders for the homes that have opted in. If it is
@@ -181,7 +179,6 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     may_raise_peak: bool = False
     mask_in_circles: bool = True
     ask_live_balance: bool = True
-    batch_orders: bool = False
     gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
     market: str = ""
     hold_node: str = ""
@@ -483,7 +480,6 @@ battery_resale = false        # true: batteries may buy from the grid to sell to
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
 mask_in_circles = true        # a faulty agent takes only its circle of about four out; members see each sum
 ask_live_balance = true       # families with a battery or a car are asked once whether these may follow it
-$batch_orders # true: a peer-to-peer market sends up to 1,000 homes' orders in one transaction
 gate_closure_minutes = $gate_closure_minutes      # until so long before delivery
 # hold_node = "../node"       # your hold node: bills leave out the private trades that are declared to it
 # backbone = "backbone.yaml"  # with a hold node: families make private trades on their pages

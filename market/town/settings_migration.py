@@ -22,6 +22,7 @@ RETIRED: Final[dict[tuple[str, str], str]] = {
     ("day", "correct_spot_prices"): "invoices always use the real spot prices once these arrive",
     ("day", "open_late"): "missed days are always opened when their readings arrive",
     ("ledger", "closed_to_homes"): "a home can read only its own records and the public ones",
+    ("trading", "batch_orders"): "a peer-to-peer market always sends its hosted homes' orders in batches",
     ("trading", "cap_gains"): "every market that can trade caps the gains from trades",
     ("trading", "settlement"): "sessions only plan; if they made firm trades, later days have other bills",
 }

@@ -32,7 +32,7 @@ TRADED_DAYS, MEASURED_DAYS = 4, 6
 KEY_DAYS = 3_600
 
 
-def town(databases=None, kind="sharing", *, homes=3, batch_orders=False, tariff=TARIFF):
+def town(databases=None, kind="sharing", *, homes=3, tariff=TARIFF):
     """Homes trade from 29 June to 2 July and get June's invoices; one signs in to the portal."""
     data = write_days(Path("data"), days=8 + MEASURED_DAYS, homes=homes, start=JUNE + timedelta(days=20))
     (data / "tariff.yaml").write_text(tariff)
@@ -47,7 +47,6 @@ def town(databases=None, kind="sharing", *, homes=3, batch_orders=False, tariff=
         tariff=str(data / "tariff.yaml"),
         most_homes=homes,
         kind=kind,
-        batch_orders=batch_orders,
         settings={"invoices_on": 2},
     )
     template.template = usual

@@ -159,7 +159,7 @@ async def _trade_ahead(town):
 def batches():
     """A peer-to-peer town with orders in batches, neighbours who stand in, and both registers billed."""
     tariff = f"{TARIFF}bill_both_registers: true\n"
-    making.town(kind="peer-to-peer", homes=6, batch_orders=True, tariff=tariff)
+    making.town(kind="peer-to-peer", homes=6, tariff=tariff)
     asyncio.run(_correct_with_both_registers(Town(Path("town"))))
 
 

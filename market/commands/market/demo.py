@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 import typer
 
-from market.commands.market.options import BatchOrders
 from market.commands.market.portal import ADDRESS, Address, can_listen, portal_beside
 from wattloom.bytecode import compiling_bytecode
 from wattloom.logs import logging_each_sentence_once
@@ -81,8 +80,8 @@ def demo(
         typer.Option(
             min=1,
             max=14,
-            help="Number of days that are replayed and billed first, such as 2 for a quicker start. With 1 "
-            f"there are no invoices. Default: {PAST_DAYS}.",
+            help="Number of days that are replayed and billed first, such as 7. With 1 "
+            f"there are no invoices. Default: as few as the tour needs, or {PAST_DAYS} with --no-quick.",
         ),
     ] = None,
     cache: Annotated[
@@ -97,18 +96,16 @@ def demo(
         Literal["sharing", "peer-to-peer"] | None,
         typer.Option(
             help="Kind of market: neighbours share their surplus (sharing), or their agents trade in the "
-            "order book (peer-to-peer). A kept demo keeps its kind. Default: sharing."
+            "order book (peer-to-peer). A kept demo keeps its kind. Default: peer-to-peer."
         ),
     ] = None,
-    batch_orders: BatchOrders = False,
     quick: Annotated[
         bool,
         typer.Option(
-            "--quick",
             help="Pass through each night quickly, unless a visitor is trading, and let agents order "
             "beside the visitor. Without --past-days, replay only the shortest past that the tour needs.",
         ),
-    ] = False,
+    ] = True,
 ) -> None:
     """Simulate a small market, and show it in the web portal. Start here.
 
@@ -162,7 +159,6 @@ def demo(
             speed=speed,
             past_days=past_days,
             kind=kind,
-            batch_orders=batch_orders,
             quick=quick,
         )
         if examples[0].town.settings.trading.coordination != "admm":  # a kept demo may have other settings
@@ -210,8 +206,7 @@ def _open(
     speed: float,
     past_days: int | None,
     kind: "MarketKind | None" = None,
-    batch_orders: bool = False,
-    quick: bool = False,
+    quick: bool = True,
 ) -> "tuple[list[Replayed], DemoState]":
     """Make or resume the demo's markets; return them, and the state with which the demo starts."""
     from market.commands.market import example
@@ -224,7 +219,7 @@ def _open(
         past = example.Past(past_days or PAST_DAYS)
     elif data is not None:
         past = example.Past(2)  # measured homes are harder to forecast, so a first day says little about them
-    elif network is not None and kind != "peer-to-peer":
+    elif network is not None and kind == "sharing":
         past = example.Past(2)  # what two utilities have shared appears only with the second day's bills
     else:
         past = example.Past(1, is_short=True)
@@ -239,8 +234,7 @@ def _open(
                 past_days=days,
                 is_short=past.is_short,
                 settings=settings,
-                kind=kind or "sharing",
-                batch_orders=batch_orders,
+                kind=kind or "peer-to-peer",
             )
         ]
     else:
@@ -252,8 +246,7 @@ def _open(
             past_days=days,
             is_short=past.is_short,
             settings=settings,
-            kind=kind or "sharing",
-            batch_orders=batch_orders,
+            kind=kind or "peer-to-peer",
         )
     if kind not in (None, kept_kind := examples[0].town.settings.trading.kind):
         warn(f"--kind {kind}: {path} keeps its kind, {kept_kind}; name a new folder for the other")

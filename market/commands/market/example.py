@@ -152,7 +152,6 @@ def open_example(
     data: Path | None = None,
     past_days: int = 1,
     kind: MarketKind = "sharing",
-    batch_orders: bool = False,
     is_short: bool = False,
     settings: Mapping[str, object] | None = None,
 ) -> Replayed:
@@ -168,7 +167,6 @@ def open_example(
         most_homes=homes,
         live_balance=True,
         kind=kind,
-        batch_orders=batch_orders,
         settings=settings,
     )
     data = data or _generated(path, homes, Past(past_days, is_short))
@@ -183,7 +181,6 @@ def open_two_examples(
     speed: int,
     past_days: int = 1,
     kind: MarketKind = "sharing",
-    batch_orders: bool = False,
     is_short: bool = False,
     settings: Mapping[str, object] | None = None,
 ) -> list[Replayed]:
@@ -204,7 +201,6 @@ def open_two_examples(
         speed=speed,
         is_lopsided=True,
         kind=kind,
-        batch_orders=batch_orders,
         settings=settings,
     )
     data = data or _generated(path / "all", homes, Past(past_days, is_short), is_lopsided=True)

@@ -9,7 +9,6 @@ import typer
 
 from chaincode.api.versions import MARKET_CAS_LIMITED
 from identity.verify import is_market_authority
-from market.commands.market.options import BatchOrders
 from market.local_time import time_zone as zone_named
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.tariffs.cautions import current_cautions
@@ -98,7 +97,6 @@ def init(
             "pay their tariff for the rest (peer-to-peer)."
         ),
     ] = "sharing",
-    batch_orders: BatchOrders = False,
     replace: Annotated[
         bool,
         typer.Option(
@@ -134,7 +132,6 @@ def init(
         time_zone=time_zone,
         network=None if place is None else place.parameters(),
         kind=kind,
-        batch_orders=batch_orders,
     )
     town = Town.create(folder, text, now_s=int(time.time()), membership=place)
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")

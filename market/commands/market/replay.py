@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from market.commands.market.options import BatchOrders
 from market.households.consent import Purpose
 from market.local_time import local_time
 from market.town.agenda import Duty, Event
@@ -104,7 +103,6 @@ def replay(
             "trade in the order book (peer-to-peer)."
         ),
     ] = "sharing",
-    batch_orders: BatchOrders = False,
     battery_kwh: Annotated[
         float,
         typer.Option(
@@ -155,7 +153,6 @@ def replay(
             live_balance=live_balance,
             signed_meters=signed_meters,
             kind=kind,
-            batch_orders=batch_orders,
             battery_kwh=battery_kwh,
             meter_only=meter_only,
             show=shown.begin,

@@ -6,13 +6,10 @@ This has no entry of its own in the journal. Its note becomes part of the next s
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from itertools import zip_longest
 from typing import Final, NoReturn
 
-from chaincode.api import Mandate
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS
-from chaincode.auction.messages import PlaceOrder
-from chaincode.auction.records import MAX_ORDERS, Exposure
+from chaincode.auction.records import Exposure
 from chaincode.metering.records import Period, is_peer_to_peer
 from market.agents.agent import Agent
 from market.agents.orders.demand import OrderSlot
@@ -21,10 +18,9 @@ from market.agents.position import read_positions
 from market.agents.private.desk import PRIVATE
 from market.negotiation.errors import Unreadable
 from market.service.duties.order_amounts import read_exposures
-from market.service.duties.order_batches import delegated_mandates, send_batches, uses_batches
-from market.service.duties.orders import send_orders, with_left_out
+from market.service.duties.order_batches import delegated_mandates, send_batches
+from market.service.duties.orders import with_left_out
 from market.service.duties.registration import gather
-from market.service.duties.sessions import client_ids_of, mandates_of
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from market.town.agenda import INCOMPLETE, DutyResult
@@ -71,7 +67,7 @@ async def order_before(market: Market, at_s: int) -> None:
     with suppress(WattloomError):  # the ledger may be back in time
         if await _peer_to_peer_period(market, slot) is None:
             return
-        if not market.ordered_for_s and await uses_batches(market):  # the first delegations can take minutes
+        if not market.ordered_for_s:  # the first delegations can take minutes
             await delegated_mandates(
                 market, [home.home for home in willing if home.is_hosted and home.home in market.on_ledger]
             )
@@ -105,8 +101,7 @@ async def _order(market: Market, slot: OrderSlot, due_s: int) -> DutyResult:
         return DutyResult()
     agents = await _ordering_agents(market, slot, due_s)
     names = [agent.household.home for agent in agents]
-    is_batched = await uses_batches(market)
-    mandates, without_key = await (delegated_mandates if is_batched else _own_mandates)(market, names)
+    mandates, without_key = await delegated_mandates(market, names)
     exposures = await read_exposures(market, slot.start_s)
     promised, unreadable = await asyncio.to_thread(_promised, market, agents, exposures, slot)
     able = promised.keys() & mandates.keys()
@@ -118,21 +113,10 @@ async def _order(market: Market, slot: OrderSlot, due_s: int) -> DutyResult:
         promised=[promised[name] for name in names],
         mandates=[mandates[name] for name in names],
         executor=market.hosting.executor,
-        places=MAX_BATCHED_ORDERS if is_batched else MAX_ORDERS,
+        places=MAX_BATCHED_ORDERS,
     )
-    if is_batched:
-        result = await send_batches(market, slot.start_s, found)
-        return with_left_out(result, without_key=without_key, unreadable=unreadable)
-    by_home = {home: own async for home, own in found}
-    # Each home's first order goes first, in case the book closes before all have arrived.
-    orders = [
-        (name, PlaceOrder(market_id=market.settings.market_id, slot_start_s=slot.start_s, terms=terms))
-        for same_rank in zip_longest(*by_home.values())
-        for name, terms in zip(by_home, same_rank, strict=True)
-        if terms is not None
-    ]
-    sent_s = min(due_s, int(market.clock.seconds()))
-    return await send_orders(market, orders, due_s=sent_s, without_key=without_key, unreadable=unreadable)
+    result = await send_batches(market, slot.start_s, found)
+    return with_left_out(result, without_key=without_key, unreadable=unreadable)
 
 
 async def _ordering_agents(market: Market, slot: OrderSlot, due_s: int) -> list[Agent]:
@@ -149,12 +133,6 @@ async def _ordering_agents(market: Market, slot: OrderSlot, due_s: int) -> list[
     day = market.day(slot.start_s)
     hosted = await market.hosting.agents_at(homes, due_s)
     return [agent for agent in hosted if agent.household.agent_orders and agent.household.trades_on(day)]
-
-
-async def _own_mandates(market: Market, homes: Sequence[str]) -> tuple[dict[str, Mandate], list[str]]:
-    """Return the mandates of the homes' hosted keys, and the homes whose keys cannot be read."""
-    client_ids, without_key = await asyncio.to_thread(client_ids_of, market, homes)
-    return await mandates_of(market, client_ids), list(without_key)
 
 
 def _promised(

@@ -6,7 +6,6 @@ from collections.abc import AsyncIterable, Sequence
 from typing import Final
 
 from chaincode.api import AlreadyExists, Mandate
-from chaincode.api.versions import ORDER_BATCHES
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS, MAX_ROWS, BatchResult, PlaceBatch, Row
 from chaincode.auction.records import OrderTerms, Side
 from chaincode.registry.delegations import DelegateOrders, HomeIds
@@ -19,13 +18,6 @@ from network.client import ClientError, Refused
 from wattloom.logs import log
 
 UNANSWERED: Final = "unanswered"
-
-
-async def uses_batches(market: Market) -> bool:
-    """Tell whether the market has chosen batches, and its ledger's rules have them."""
-    if not market.settings.trading.batch_orders:
-        return False
-    return (await market.utility.describe()).rules_version >= ORDER_BATCHES
 
 
 async def delegated_mandates(market: Market, homes: Sequence[str]) -> tuple[dict[str, Mandate], list[str]]:

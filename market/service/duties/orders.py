@@ -50,7 +50,6 @@ async def send_orders(
     orders: Sequence[tuple[str, PlaceOrder]],
     *,
     due_s: int,
-    without_key: Sequence[str] = (),
     unreadable: Sequence[str] = (),
 ) -> DutyResult:
     """Send homes' orders for one slot. The note also names the homes that were left out before."""
@@ -73,7 +72,7 @@ async def send_orders(
     result = summarise_orders(
         len(orders) - len(unsigned), len(placed) - displaced, refused, displaced, places=MAX_ORDERS
     )
-    return with_left_out(result, without_key={*without_key, *unsigned}, unreadable=unreadable)
+    return with_left_out(result, without_key=set(unsigned), unreadable=unreadable)
 
 
 def with_left_out(

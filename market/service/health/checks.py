@@ -194,7 +194,6 @@ def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterato
     if views is not None:
         yield from work.check_days(moment, records, views, homes)
     yield from work.check_late_corrections(moment, records)
-    yield from work.check_order_batches(moment.town, homes)
     # No cheap key shows a change of a certified meter, so this one changes twice a minute.
     check_meters = partial(meter_checks.check_meters, moment, records)
     yield from moment.cache.get("meters", moment.now_s // 30, lambda: list(check_meters()))

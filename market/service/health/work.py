@@ -5,7 +5,6 @@ from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final, NamedTuple
 
-from chaincode.api import versions
 from market.billing.bills.correction_deadline import CORRECT_S, CORRECTION_DAYS
 from market.billing.bills.key import BillingError
 from market.households.household import Household
@@ -42,15 +41,7 @@ DUTIES: Final = CheckDefinition(
     "All homes: plans, orders, bills or invoices are not made.",
     "Remove the cause that the check names; the service tries again. A skipped duty shows for two days.",
 )
-MANY_ORDERING_HOMES: Final = 200
-"""Above this number, single orders add about a gigabyte to the ledger's blocks in three weeks."""
 
-ORDER_BATCHES: Final = CheckDefinition(
-    Part.MARKET,
-    "order_batches",
-    "All members: the ledger grows by 250 kB a day for each home, and a large market's orders come too late.",
-    "Set `batch_orders = true` under [trading], and restart the service. A network must vote for rules 7.",
-)
 DAYS: Final = CheckDefinition(
     Part.MARKET,
     "days",
@@ -200,23 +191,6 @@ def _duties(moment: CheckMoment, last: Entry, failing: Sequence[FailingDuty]) ->
         "After a stop, wait while the service catches up. If nothing else fails and it does not, restart it."
     )
     return DUTIES.found(state, f"are late: {sentence}", since_s=last.at_s + slot_s, remedy=remedy)
-
-
-def check_order_batches(town: Town, homes: Sequence[Household]) -> Iterator[Check]:
-    """Recommend batches to a large peer-to-peer market that sends its orders one by one."""
-    trading = town.settings.trading
-    if trading.kind != "peer-to-peer":
-        return
-    ordering = sum(home.is_hosted and home.agent_orders for home in homes)
-    if ordering <= MANY_ORDERING_HOMES:
-        return
-    noted = read_next(town)
-    if not trading.batch_orders:
-        yield ORDER_BATCHES.warning(f"{ordering:,} hosted homes send their orders one by one")
-    elif noted is not None and noted.rules_version < versions.ORDER_BATCHES:
-        yield ORDER_BATCHES.warning(f"the ledger has rules {noted.rules_version}, which take no batches")
-    else:
-        yield ORDER_BATCHES.ok(f"the orders of {ordering:,} hosted homes are sent in batches")
 
 
 def check_days(

@@ -17,6 +17,9 @@ from wattloom.ports import free_ports
 
 FROM_CHECKOUT = (sys.executable, "-m", "wattloom")
 
+SLOW_SHARING = ("--kind", "sharing", "--no-quick")
+"""The options of a sharing community whose past has whole days."""
+
 FAULT = re.compile(r"duty fails|Connection refused|Traceback|\w*Warning: |^error|^\{", re.MULTILINE)
 BUG = re.compile(r"Traceback|\w*Warning: ")
 """What must not appear even after a test has stopped a validator, when a duty may need a second attempt."""

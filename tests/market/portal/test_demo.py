@@ -26,7 +26,7 @@ from market.portal.tour.page import DemoState
 from market.town.folder import SETTINGS
 from market.town.settings import SettingsError
 from network.client import NotAnswered
-from tests.market.portal.demos import check_clean_stop, read_until, started_demo
+from tests.market.portal.demos import SLOW_SHARING, check_clean_stop, read_until, started_demo
 from tests.market.portal.visitor import (
     signed_in,
 )
@@ -48,7 +48,10 @@ main()
 def test_a_duty_that_keeps_failing_stops_the_demo_with_its_error(tmp_path_factory):
     scratch = tmp_path_factory.mktemp("t")
     program = [sys.executable, "-c", WITH_BROKEN_BILLS]
-    with started_demo(scratch, ["--homes", "2", "--past-days", "1"], program=program) as (demo, _):
+    with started_demo(scratch, [*SLOW_SHARING, "--homes", "2", "--past-days", "1"], program=program) as (
+        demo,
+        _,
+    ):
         said = demo.stderr.read()
         assert demo.wait() == 1
     assert "error: the demo stops, because its bill duty has failed 5 times: TypeError: type complex" in said
@@ -62,7 +65,7 @@ def test_the_picture_moves_while_the_solver_is_compiled_and_an_interrupted_past_
 ):
     scratch, cache = tmp_path_factory.mktemp("t"), tmp_path_factory.mktemp("cache")
     settings = {"WATTLOOM_DEMO_CACHE": "1", "XDG_CACHE_HOME": str(cache), "NUMBA_CACHE_DIR": str(cache)}
-    with started_demo(scratch, ["--homes", "2"], **settings) as (demo, url):
+    with started_demo(scratch, [*SLOW_SHARING, "--homes", "2"], **settings) as (demo, url):
 
         def find_compiler():
             with suppress(psutil.Error):  # another child has just ended
@@ -114,7 +117,7 @@ def test_a_single_compressed_meter_file_gives_the_demo_its_homes(tmp_path):
         assert [home.meter for home in records.households()] == ["h0", "h1"]
 
 
-def opened(path, *, past_days=None, data=None, kind=None, quick=False):
+def opened(path, *, past_days=None, data=None, kind="sharing", quick=False):
     [made], state = _open(
         path,
         None,
@@ -163,10 +166,10 @@ def test_a_peer_to_peer_demo_of_measured_homes_lets_all_agents_order_and_keeps_i
     assert "keeps its kind, peer-to-peer" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("variables", "kind"), [([], "peer-to-peer"), (["MARKET=sharing"], "sharing")])
-def test_make_serve_shows_a_peer_to_peer_market_unless_it_is_asked_for_sharing(variables, kind):
+@pytest.mark.parametrize(("variables", "options"), [([], []), (["MARKET=sharing"], ["--kind", "sharing"])])
+def test_make_serve_is_the_demo_without_options(variables, options):
     planned = subprocess.check_output(["make", "-n", "serve", *variables], cwd=Path(__file__).parents[3])
-    assert f"market demo --kind {kind} " in planned.decode()
+    assert re.search(r"market demo(.*)", planned.decode())[1].split() == options
 
 
 def test_a_portal_that_has_stopped_no_longer_indexes_blocks_in_the_demos_folder(tmp_path, monkeypatch):

@@ -11,7 +11,7 @@ import pytest
 from market.commands.market.example import PASSWORD
 from market.town.agenda import WAITS
 from market.town.folder import Town
-from tests.market.portal.demos import BUG, running_demo
+from tests.market.portal.demos import BUG, SLOW_SHARING, running_demo
 from tests.market.portal.touring import STEPS, check_past, follow_tour, incomplete_duties, skip_to
 from tests.market.portal.visitor import (
     sell_in_private,
@@ -24,7 +24,7 @@ from tests.network.waiting import wait_for
 @pytest.mark.parametrize("kind", ["sharing", "peer-to-peer"])
 def test_the_demo_of_two_utilities_bills_a_day_on_four_validators(tmp_path_factory, kind):
     scratch = tmp_path_factory.mktemp("t")
-    options = ["--homes", "4", "--past-days", "1", "--engine", "cometbft", "--kind", kind]
+    options = ["--homes", "4", "--past-days", "1", "--engine", "cometbft", "--kind", kind, "--no-quick"]
     with running_demo(scratch, options, last_words="network start", stop=signal.SIGINT) as demo:
         assert [child.name() for child in demo.process.children(recursive=True)].count("cometbft") == 4
         east_url = re.search(r"east has its portal at (\S+),", demo.said)[1]
@@ -41,7 +41,7 @@ def test_the_demo_of_two_utilities_bills_a_day_on_four_validators(tmp_path_facto
 def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(tmp_path_factory):
     homes, past_days = 6, 2  # a utility with fewer than three homes sends no plan to a joint session
     scratch = tmp_path_factory.mktemp("t")
-    options = ["--homes", str(homes), "--past-days", str(past_days), "--engine", "cometbft"]
+    options = [*SLOW_SHARING, "--homes", str(homes), "--past-days", str(past_days), "--engine", "cometbft"]
     with running_demo(
         scratch, options, last_words="network start", stop=signal.SIGINT, later_fault=BUG
     ) as demo:

@@ -86,10 +86,9 @@ def market_left_open(visit):
 @pytest.mark.long
 @pytest.mark.timeout(1_800)
 def test_the_quick_demo_has_no_empty_stop_at_noon_or_late_in_the_evening(tmp_path_factory):
-    options = ["--kind", "peer-to-peer", "--batch-orders", "--quick"]
     program = [sys.executable, "-c", WITH_SKIP_TO_EVENING]
     with running_demo(
-        tmp_path_factory.mktemp("t"), options, last_words="first stops", stop=signal.SIGTERM, program=program
+        tmp_path_factory.mktemp("t"), [], last_words="first stops", stop=signal.SIGTERM, program=program
     ) as demo:
         anna = signed_in(demo.url, "anna", PASSWORD)
 

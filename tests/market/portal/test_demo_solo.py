@@ -9,7 +9,7 @@ import pytest
 
 from market.commands.market.example import PASSWORD
 from market.homes.batch.compiled import cache_of_sources
-from tests.market.portal.demos import running_demo
+from tests.market.portal.demos import SLOW_SHARING, running_demo
 from tests.market.portal.touring import STEPS, check_past, follow_tour, incomplete_duties, skip_to_own_bill
 from tests.market.portal.visitor import (
     buy_from_public_offer,
@@ -29,7 +29,7 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory):
     start = partial(
         running_demo,
         tmp_path_factory.mktemp("t"),
-        [],
+        SLOW_SHARING,
         last_words="sell energy in private",
         stop=signal.SIGTERM,
         port=free_ports(1)[0],
@@ -71,7 +71,7 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory):
 
 @pytest.mark.long
 def test_a_visitor_trades_in_the_peer_to_peer_demo_and_their_agent_then_stops(tmp_path_factory):
-    options = ["--kind", "peer-to-peer", "--homes", "4", "--past-days", "2"]
+    options = ["--no-quick", "--homes", "4", "--past-days", "2"]
     with running_demo(
         tmp_path_factory.mktemp("t"), options, last_words="sell energy in private", stop=signal.SIGTERM
     ) as demo:

@@ -57,12 +57,11 @@ def test_books_that_are_cleared_again_give_the_same_cost_unless_a_home_changes_i
     assert town.cost_with_factor(0, 1) == pytest.approx(month.market[0])
 
 
-@pytest.mark.parametrize("batch_orders", [False, True])
-def test_a_restart_just_after_the_orders_changes_no_bill(tmp_path, data, result, batch_orders):
+def test_a_restart_just_after_the_orders_changes_no_bill(tmp_path, data, result):
     class Stopped(BaseException):
         pass
 
-    town = opened(tmp_path / "town", data, batch_orders=batch_orders)
+    town = opened(tmp_path / "town", data)
     noon_s = town.town.settings.slots_of(town.first).start + 12 * 3_600
 
     async def stop_after_the_orders():
@@ -84,7 +83,7 @@ def test_a_restart_just_after_the_orders_changes_no_bill(tmp_path, data, result,
 
 
 def test_a_home_with_its_own_agent_trades_too(tmp_path, data, result):
-    town = opened(tmp_path / "town", data, batch_orders=True)
+    town = opened(tmp_path / "town", data)
     with closing(town.town.records()) as records:
         move_home(town.town, records, "home0003")
     assert lived(town).saved[2] > result.saved[2] / 2

@@ -100,9 +100,9 @@ class Flood:
             await home.close()
 
 
-def peer_to_peer_town(path, *, batch_orders):
+def peer_to_peer_town(path):
     settings = make_town(path, [replace(home, agent_orders=True) for home in HOMES]).path / SETTINGS
-    settings.write_text(with_kind(settings.read_text(), "peer-to-peer", batch_orders=batch_orders))
+    settings.write_text(with_kind(settings.read_text(), "peer-to-peer"))
     town = Town(path)
     quality = [int(Quality.MEASURED)] * 24
     day = {
@@ -116,10 +116,9 @@ def peer_to_peer_town(path, *, batch_orders):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("batch_orders", [True, False], ids=["the utility orders", "agents order"])
-async def test_a_market_orders_imports_readings_and_bills_during_a_flood(tmp_path, monkeypatch, batch_orders):
+async def test_a_market_orders_imports_readings_and_bills_during_a_flood(tmp_path, monkeypatch):
     monkeypatch.setattr(SoloEngine, "organisation", "town")  # as on the utility's node of a network
-    town = peer_to_peer_town(tmp_path / "town", batch_orders=batch_orders)
+    town = peer_to_peer_town(tmp_path / "town")
     book = SlotRef(market_id="town", slot_start_s=SLOT_S)
     async with opened(town) as market, aclosing(Flood(market, monkeypatch)) as flood, asyncio.timeout(300):
         moved = market.clock

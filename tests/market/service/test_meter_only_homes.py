@@ -30,11 +30,11 @@ def reading(net_wh):
     return Reading(net_wh=[net_wh] * 24, quality=[int(Quality.MEASURED)] * 24)
 
 
-@pytest.fixture(params=[True, False], ids=["in batches", "one by one"])
-def town(tmp_path, request):
+@pytest.fixture
+def town(tmp_path):
     homes = [replace(home, agent_orders=True) for home in HOMES]
     settings = make_town(tmp_path / "town", homes).path / SETTINGS
-    settings.write_text(with_kind(settings.read_text(), "peer-to-peer", batch_orders=request.param))
+    settings.write_text(with_kind(settings.read_text(), "peer-to-peer"))
     town = Town(settings.parent)
     with closing(town.records()) as records:
         for back in range(1, 8):

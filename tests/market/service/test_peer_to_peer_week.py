@@ -75,7 +75,7 @@ def as_peer_to_peer(town, standing_in):
     text = text.replace("gate_closure_minutes = 60 ", "gate_closure_minutes = 5 ")
     if town.settings.organisation not in standing_in:
         text = text.replace("stand_ins = true", "stand_ins = false")
-    (town.path / SETTINGS).write_text(with_kind(text, "peer-to-peer", batch_orders=bool(standing_in)))
+    (town.path / SETTINGS).write_text(with_kind(text, "peer-to-peer"))
     return Town(town.path)
 
 

@@ -10,8 +10,8 @@ def with_setting(text, name, value):
     return text
 
 
-def with_kind(text, kind, *, batch_orders=False):
-    return with_setting(with_setting(text, "kind", kind), "batch_orders", batch_orders)
+def with_kind(text, kind):
+    return with_setting(text, "kind", kind)
 
 
 def on_network(text, membership):

@@ -26,7 +26,7 @@ def membership():
 
 
 def test_each_parameter_changes_only_its_own_setting():
-    trading = {"kind": "peer-to-peer", "coordination": "admm", "batch_orders": True, "market": "n" * 32}
+    trading = {"kind": "peer-to-peer", "coordination": "admm", "market": "n" * 32}
     expected = tomllib.loads(TEMPLATE.substitute(**NAMES))
     expected["trading"] |= trading
     expected["day"]["invoices_on"] = 20

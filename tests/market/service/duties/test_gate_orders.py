@@ -18,7 +18,6 @@ from market.service import market as market_module
 from market.service import run as service
 from market.service.duties.order_amounts import read_exposures
 from market.service.duties.order_batches import delegated_mandates, send_batches
-from market.service.health.work import check_order_batches
 from market.service.known_trades import KnownTrades
 from market.service.views import keeping_views, open_views
 from market.town.agenda import INCOMPLETE, Duty
@@ -26,22 +25,21 @@ from market.town.folder import SETTINGS, Town
 from network.client import NotSubmitted
 from tests.market.service.town import FIRST, HOMES, FollowingClock, make_town, opened, start_s
 from tests.market.town.editing import with_kind
-from wattloom.health import State
 from wattloom.supervision import running
 
 NOON_S = start_s(FIRST) + 12 * 3_600
 WILLING = [replace(home, agent_orders=True) for home in HOMES]
 
 
-def peer_to_peer_town(path, *, batch_orders):
+def peer_to_peer_town(path):
     settings = make_town(path, WILLING).path / SETTINGS
-    settings.write_text(with_kind(settings.read_text(), "peer-to-peer", batch_orders=batch_orders))
+    settings.write_text(with_kind(settings.read_text(), "peer-to-peer"))
     return Town(path)
 
 
 @pytest.fixture
 def town(tmp_path):
-    return peer_to_peer_town(tmp_path / "town", batch_orders=True)
+    return peer_to_peer_town(tmp_path / "town")
 
 
 async def book_of(market, slot_start_s):
@@ -174,10 +172,3 @@ async def test_a_batch_without_an_answer_does_not_keep_the_next_one_back(town, m
         result = await send_batches(market, NOON_S, bids())
         assert (result.status, result.note) == (INCOMPLETE, "the ledger has not confirmed 1 orders")
         assert list(await read_exposures(market, NOON_S)) == ["town.bob"]
-
-
-def test_status_recommends_batches_only_to_a_large_market_without_them(town, tmp_path):
-    one_by_one = peer_to_peer_town(tmp_path / "other", batch_orders=False)
-    assert list(check_order_batches(one_by_one, WILLING)) == []
-    assert [check.state for check in check_order_batches(one_by_one, WILLING * 101)] == [State.WARNING]
-    assert [check.state for check in check_order_batches(town, WILLING * 101)] == [State.OK]
