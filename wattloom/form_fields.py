@@ -41,7 +41,10 @@ _kind_of: Callable[[type], kinds.Type] = cache(kinds.type_info)
 
 
 def fill_record(tree: object, record: type[RecordT]) -> RecordT:
-    """Convert a parsed form to a record; raise `WrongField` for the first mistake."""
+    """Convert a parsed form to a record; raise `WrongField` for the first mistake.
+
+    A record's class may have `REFUSED_FIELDS`, which says why it lacks some fields that people expect.
+    """
     kind = _kind_of(record)
     return msgspec.convert(_Filler(kind).value({} if tree is None else tree, kind, ()), record)
 
@@ -75,6 +78,8 @@ class _Filler:
     def _record(self, given: dict[Any, Any], kind: kinds.StructType, place: Place) -> object:
         fields = {field.encode_name: field for field in kind.fields}
         for name, each in given.items():
+            if problem := getattr(kind.cls, "REFUSED_FIELDS", {}).get(name):
+                raise WrongField((*place, name), problem)
             if name not in fields and kind.forbid_unknown_fields:
                 raise self._unknown(name, each, list(fields), place)
         values = {

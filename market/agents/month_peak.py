@@ -25,7 +25,7 @@ _UNBILLED_SOURCES = (Source.METER, Source.FEED_IN_METER, Source.LIVE)
 
 
 class HighestSlot(NamedTuple):
-    """The slot in which a home drew most during some days; `start_s` is None if it drew nothing.
+    """The interval in which a home drew most during some days; `start_s` is None if it drew nothing.
 
     `known_slots` counts the slots of these days that have a reading.
     """
@@ -41,12 +41,20 @@ class HighestSlot(NamedTuple):
         return highest._replace(known_slots=self.known_slots + later.known_slots)
 
 
+class PeakRule(NamedTuple):
+    """How a tariff measures a peak: over intervals of whole slots, and perhaps with export netted."""
+
+    interval_s: int
+    is_netted: bool = True
+
+
 class MonthPeak(msgspec.Struct, frozen=True, kw_only=True):
     """The month's peak so far, and what the tariff charges for it.
 
     Fields
     ------
-    power_w, start_s : the highest mean power of a slot, and when that slot began; None: nothing was drawn
+    power_w, start_s : the highest mean power of an interval, and when that began; None: nothing was drawn
+    slot_s : the length of the interval, which is the tariff's
     billed_w : that power, or the tariff's minimum if it is higher
     charge_nano, nano_per_kw : the month's charge if the peak stays, and the price of one more kW; with VAT
     is_billed : whether the slot's day has a bill. Until then, the meter or shared energy can change the peak
@@ -74,15 +82,16 @@ def month_peak(
     peaks = tariff.peaks_in_month(today, since=first)
     if not home.takes_part(today) or not any(peak.per_kw_month for peak in peaks):
         return None
-    [highest] = highest_slots(calendar, store, [home], first, today)
-    charges = [peak_charge(peak, np.array(highest.energy_wh), calendar.slot_s) for peak in peaks]
+    rule = PeakRule(peaks[0].interval_s(calendar.slot_s), is_netted=not tariff.bill_both_registers)
+    [highest] = highest_slots(calendar, store, [home], first, today, rule=rule)
+    charges = [peak_charge(peak, np.array(highest.energy_wh), rule.interval_s) for peak in peaks]
     with_vat = 1 + tariff.vat_percent / 100
     # The slot that has just ended may not be stored yet.
     due_slots = (at_s - calendar.slots_of(first).start) // calendar.slot_s - 1
     return MonthPeak(
-        power_w=highest.energy_wh * 3600 // calendar.slot_s,
+        power_w=highest.energy_wh * 3600 // rule.interval_s,
         start_s=highest.start_s,
-        slot_s=calendar.slot_s,
+        slot_s=rule.interval_s,
         billed_w=max(int(billed_w) for billed_w, _ in charges),
         charge_nano=round(with_vat * sum(int(amount_nano) for _, amount_nano in charges)),
         nano_per_kw=round(with_vat * sum(peak.per_kw_month for peak in peaks) * 10**9),
@@ -93,9 +102,15 @@ def month_peak(
 
 
 def highest_slots(
-    calendar: SlotCalendar, store: Store, homes: Sequence[Household], first: date, last: date
+    calendar: SlotCalendar,
+    store: Store,
+    homes: Sequence[Household],
+    first: date,
+    last: date,
+    *,
+    rule: PeakRule,
 ) -> list[HighestSlot]:
-    """Return each home's highest slot from the day `first` to the day `last`, inclusive."""
+    """Return each home's highest interval from the day `first` to the day `last`, inclusive."""
     found = {home.home: HighestSlot() for home in homes}
     days = [first + timedelta(days=more) for more in range((last - first).days + 1)]
     end_s = calendar.slots_of(last).stop
@@ -106,7 +121,7 @@ def highest_slots(
         for home in (each for each in homes if each.takes_part(day)):
             bill = billed.get(slots.start, {}).get(home.home)
             if bill is not None and len(bill.net_wh) == len(slots):  # a former market's slots may differ
-                highest = _highest(bill.net_wh, slots)._replace(is_billed=True)
+                highest = _highest(bill.net_wh, slots, rule)._replace(is_billed=True)
             else:
                 # Most days have a bill, so the other sources are read only from the first day without one.
                 others = others or {
@@ -114,13 +129,13 @@ def highest_slots(
                     for source in _UNBILLED_SOURCES
                 }
                 of_day = {source: by_day.get(slots.start, {}) for source, by_day in others.items()}
-                highest = _highest(_unbilled_wh(home, of_day, slots), slots)
+                highest = _highest(_unbilled_wh(home, of_day, slots, rule), slots, rule)
             found[home.home] = found[home.home].followed_by(highest)
     return [found[home.home] for home in homes]
 
 
 def _unbilled_wh(
-    home: Household, readings: Mapping[Source, Mapping[str, Reading]], slots: range
+    home: Household, readings: Mapping[Source, Mapping[str, Reading]], slots: range, rule: PeakRule
 ) -> list[int | None]:
     """Return the energy in each slot of a day by the meter, or else by the telemetry; None if unknown."""
     found: list[int | None] = [None] * len(slots)
@@ -131,16 +146,19 @@ def _unbilled_wh(
             found[place] = None
     if home.home in readings[Source.METER]:
         counted = metered(home, readings[Source.METER], readings[Source.FEED_IN_METER], slots)
+        two_way_wh = [0] * len(slots) if rule.is_netted else counted.two_way_or_zero_wh
         for place, quality in enumerate(counted.quality):
             if quality != Quality.MISSING:
-                found[place] = counted.net_wh[place]
+                found[place] = max(counted.net_wh[place], 0) + two_way_wh[place]
     return found
 
 
-def _highest(energy_wh: Sequence[int | None], slots: range) -> HighestSlot:
-    known_wh = [each for each in energy_wh if each is not None]
-    highest_wh = max(known_wh, default=0)
-    if highest_wh <= 0:
-        return HighestSlot(known_slots=len(known_wh))
-    start_s = slots.start + energy_wh.index(highest_wh) * slots.step
-    return HighestSlot(highest_wh, start_s, known_slots=len(known_wh))
+def _highest(energy_wh: Sequence[int | None], slots: range, rule: PeakRule) -> HighestSlot:
+    known_slots = len(energy_wh) - energy_wh.count(None)
+    drawn_wh = [max(each or 0, 0) for each in energy_wh]
+    if (count := rule.interval_s // slots.step) > 1:
+        drawn_wh = [sum(drawn_wh[first : first + count]) for first in range(0, len(drawn_wh), count)]
+    if not (highest_wh := max(drawn_wh, default=0)):
+        return HighestSlot(known_slots=known_slots)
+    start_s = slots.start + drawn_wh.index(highest_wh) * rule.interval_s
+    return HighestSlot(highest_wh, start_s, known_slots=known_slots)

@@ -12,12 +12,12 @@ from market.assessment.customers import CustomerList
 from market.assessment.files import Readings
 from market.assessment.invoices import Outcome
 from market.assessment.prices import shareable_wh
-from market.assessment.readings import SLOT_LENGTHS_S, MeterReadings
+from market.assessment.readings import MeterReadings
 from market.data.curves.recording import read_options
 from market.data.meter_file import NO_REGISTERS
 from market.data.meter_table.words import fold
 from market.local_time import local_time
-from market.tariffs.cautions import Caution, cannot_pay, sharing_cautions
+from market.tariffs.cautions import Caution, cannot_pay, coarse_peak_caution, sharing_cautions
 from market.tariffs.mistakes import doubts, spot_unit_doubts
 from market.tariffs.tariff import Tariff
 
@@ -50,8 +50,10 @@ def tariff_cautions(tariff: Tariff, name: str, readings: Readings) -> Iterator[C
     days = readings.selection.days
     yield from sharing_cautions(tariff, name, days[0], days[-1])
     yield from map(_divided, doubts(tariff))
-    if tariff.bill_both_registers and summary.may_be_behind_meter:
+    if tariff.bill_both_registers and summary.has_unclear_columns:
         yield _divided(f"the tariff bills both registers, but a meter's {NO_REGISTERS}")
+    if coarse := coarse_peak_caution(tariff, max(summary.steps_s), days[0], days[-1]):
+        yield coarse._replace(finding=f"for some meters, {coarse.finding}")
     if days[0] < tariff.valid_from:
         yield Caution(
             f"the tariff begins on {tariff.valid_from}. Earlier days are billed at its first prices"
@@ -130,12 +132,6 @@ def _unused_column_cautions(customers: CustomerList) -> Iterator[Caution]:
 
 def _list_cautions(readings: Readings, customers: CustomerList) -> Iterator[Caution]:
     yield from _unused_column_cautions(customers)
-    slot_s = readings.selection.months[0].calendar.slot_s
-    if customers.areas and slot_s > max(min(readings.summary.steps_s), SLOT_LENGTHS_S[0]):
-        yield Caution(
-            f"some meters have intervals of {slot_s // 60} minutes, so all areas are assessed in these",
-            "assess the areas with shorter intervals by themselves, with --only-area",
-        )
     pairing = readings.pairing
     if pairing.without_readings:
         yield Caution(

@@ -106,6 +106,27 @@ def join_outcomes(parts: Sequence[Outcome]) -> Outcome:
     )
 
 
+class _HighestInterval:
+    """Each home's highest energy in an interval of `slots` slots. The month's slots come in any pieces."""
+
+    def __init__(self, homes: int, slots: int) -> None:
+        self.energy_wh = np.zeros(homes, dtype=np.int64)
+        self._slots = slots
+        self._divided_wh = defaultdict[int, Ints](lambda: np.zeros(homes, dtype=np.int64))
+
+    def add(self, homes: slice, first: int, energy_wh: Ints) -> None:
+        """Add the energy of some homes, (N, T), in the slots from the month's slot `first` on."""
+        if self._slots > 1:
+            intervals = (first + np.arange(energy_wh.shape[1])) // self._slots
+            numbers, starts, counts = np.unique(intervals, return_index=True, return_counts=True)
+            energy_wh = np.add.reduceat(energy_wh, starts, axis=1)
+            for place in np.flatnonzero(counts < self._slots):
+                so_far_wh = self._divided_wh[numbers[place]]
+                so_far_wh[homes] += energy_wh[:, place]
+                energy_wh[:, place] = so_far_wh[homes]
+        self.energy_wh[homes] = np.maximum(self.energy_wh[homes], energy_wh.max(axis=1))
+
+
 class MonthInvoices:
     """The invoices of a month's N homes in one case."""
 
@@ -123,7 +144,9 @@ class MonthInvoices:
             self._rates[line.part, line.energy_from] += line.nano_per_wh(calendar)
         self._dearest_nano = max(int(np.abs(rates).max()) for rates in [*self._rates.values(), np.ones(1)])
         self._by_part = defaultdict[str, Ints](lambda: np.zeros(homes, dtype=np.int64))
-        self._highest_wh = {peak.energy_from: np.zeros(homes, dtype=np.int64) for peak in tariff.peak}
+        slot_s = month.calendar.slot_s
+        due = [peak for peak in tariff.peak if peak.covers(month.days[0].toordinal())]
+        self._peaks = [(peak, _HighestInterval(homes, peak.interval_s(slot_s) // slot_s)) for peak in due]
         self._neighbours_nano = {side: np.zeros(homes, dtype=np.int64) for side in (1, -1)}
         self._has_neighbours = {side: np.zeros(homes, dtype=bool) for side in (1, -1)}
         self._flow_wh, self._local_wh, self._import_wh, self._shareable_wh = np.zeros(
@@ -177,8 +200,8 @@ class MonthInvoices:
             )
         for (part, source), nano_per_wh in self._rates.items():
             self._by_part[part][homes] += energy_wh[source] @ nano_per_wh[places]
-        for source, highest_wh in self._highest_wh.items():
-            highest_wh[homes] = np.maximum(highest_wh[homes], delivered.peak_wh(source).max(axis=1))
+        for peak, highest in self._peaks:
+            highest.add(homes, places.start, delivered.peak_wh(peak.energy_from))
         self._local_wh_by_home[homes] += energy_wh[EnergyFrom.NEIGHBOURS].sum(axis=1)
         self._local_wh[places] += energy_wh[EnergyFrom.NEIGHBOURS].sum(axis=0)
 
@@ -188,10 +211,9 @@ class MonthInvoices:
         lines = [*self._by_part.items(), ("fixed", self._fixed_nano())]
         for part, side in ((ChargePart.ENERGY, 1), (INCOME, -1)):
             lines.append((part, self._neighbours_nano[side] * self._has_neighbours[side]))
-        for peak in self._tariff.peak:
-            if peak.covers(month.days[0].toordinal()):
-                _, amount_nano = peak_charge(peak, self._highest_wh[peak.energy_from], month.calendar.slot_s)
-                lines.append(("peak", amount_nano))
+        for peak, highest in self._peaks:
+            _, amount_nano = peak_charge(peak, highest.energy_wh, peak.interval_s(month.calendar.slot_s))
+            lines.append(("peak", amount_nano))
 
         charges_nano, income_nano = np.zeros((2, len(month.meters)), dtype=np.int64)
         for part, amount_nano in lines:

@@ -12,6 +12,7 @@ from numpy.typing import NDArray
 
 from market.assessment.workers import Workers
 from market.data.curves.quality import Quality
+from market.data.curves.series import shortest_slot_s
 from market.data.large.checking import Summary
 from market.data.large.joining import JoinedHome, join_pieces, pieces_by_meter
 from market.data.large.parsing import Progress
@@ -20,7 +21,6 @@ from market.data.meter_days import slots_of
 from market.data.tables.table import DataError
 from market.local_time import Ints, SlotCalendar, day_start_s
 
-SLOT_LENGTHS_S: Final = (900, 1_800, 3_600)
 SLOT_BYTES: Final = 8
 """A slot on the disk has two integers of 32 bits: its net energy and its two-way energy, in Wh."""
 
@@ -116,7 +116,7 @@ def store_readings(
     """Move the pieces from their shelf into `folder`; return the period, and the meters by ID."""
     assert summary.first is not None  # noqa: S101 - files without readings have been refused
     assert summary.last is not None  # noqa: S101
-    calendar = SlotCalendar(zone=zone, slot_s=_slot_length_s(summary.steps_s))
+    calendar = SlotCalendar(zone=zone, slot_s=shortest_slot_s(summary.steps_s))
     first = calendar.day(summary.first.at_s)
     period = Period(calendar, first, (calendar.day(summary.last.at_s - 1) - first).days + 1)
     tasks = [
@@ -128,33 +128,27 @@ def store_readings(
     return period, sorted(meters, key=lambda each: each.meter)
 
 
-def _slot_length_s(steps_s: set[int]) -> int:
-    """Return the shortest slot that fits all meters, apart from those that no market could bill."""
-    usable_s = [step_s for step_s in steps_s if SLOT_LENGTHS_S[-1] % step_s == 0]
-    return next(slot_s for slot_s in SLOT_LENGTHS_S if all(slot_s % step_s == 0 for step_s in usable_s))
-
-
 def _store_bucket(
     files: Sequence[Path], period: Period, file: Path, _progress: Progress
 ) -> list[MeterReadings]:
     found = []
     with writing_temporary(file), file.open("wb") as stream:
         for meter, pieces in pieces_by_meter(files).items():
-            joined = join_pieces(pieces, period.calendar, int(period.midnights_s[0]))
-            energy_wh, quality = _slots(joined, pieces[0].file, period)
+            joined = join_pieces(pieces, period.calendar.zone, int(period.midnights_s[0]))
+            energy_wh, quality = _slots(joined, period)
             slots = StoredSlots(str(file), stream.tell())
             found.append(_summarise(meter, slots, joined, energy_wh[:, 0], quality, period))
             stream.write(energy_wh.tobytes())
     return found
 
 
-def _slots(joined: JoinedHome, file: Path, period: Period) -> tuple[NDArray[np.int32], Ints]:
+def _slots(joined: JoinedHome, period: Period) -> tuple[NDArray[np.int32], Ints]:
     """Return a meter's energy as it is stored, (T, 2), and its quality, (T,)."""
     energy_wh = np.zeros((period.edges[-1], 2), dtype=np.int32)
     if joined.home is None:
         return energy_wh, np.zeros(period.edges[-1], dtype=np.int64)
     start_s, end_s = period.midnights_s[[0, -1]].tolist()
-    energy_wh[:, 0], quality, smaller_wh = slots_of(file, joined.home, start_s, end_s, period.calendar.slot_s)
+    energy_wh[:, 0], quality, smaller_wh = slots_of(joined.home, start_s, end_s, period.calendar.slot_s)
     if joined.home.has_registers:
         energy_wh[:, 1] = smaller_wh
     return energy_wh, quality

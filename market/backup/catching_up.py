@@ -12,6 +12,7 @@ from datetime import date, timedelta
 from itertools import count
 from typing import Final
 
+import msgspec
 import numpy as np
 
 from chaincode.accounts.records import Amount
@@ -341,8 +342,13 @@ def _keep_prices(town: Town, day: date, period: Period) -> bool:
     with suppress(TariffError):
         stated = town.stated_tariff()
     is_newest = day > max(town.tariffs.first_days(), default=date.min)
-    may_begin = stated is not None and stated != kept and stated.valid_from <= day and is_newest
-    for tariff in (kept, stated if may_begin else None):
+    candidates = [kept]
+    if is_newest and kept is not None:
+        candidates.append(kept.with_registers_stated())
+    if is_newest and stated is not None and stated.valid_from <= day:
+        # Up to release 0.10.0, a day was opened without the default of this field.
+        candidates += [stated, msgspec.structs.replace(stated, bill_both_registers=msgspec.UNSET)]
+    for tariff in candidates:
         if tariff is not None and _may_be_of(tariff, day, period):
             if tariff != kept:
                 town.tariffs.add(tariff, day)

@@ -31,8 +31,9 @@ from market.data.curves.coverage import Coverage, coverage_of, coverage_warnings
 from market.data.curves.plausibility import MAX_IN_WHOLE_KWH, parse_connections
 from market.data.curves.registers import in_steps
 from market.data.findings import FileFindings, Treatment
+from market.data.large.joining import netted
 from market.data.large.survey import survey
-from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
+from market.data.meter_file import BEHIND_METER, MeteredHome, MeterFile, read_meter_file
 from market.data.meter_table.layouts import OPEN, draft_text
 from market.data.tables.table import Unclear
 from market.local_time import local_time
@@ -256,16 +257,19 @@ def convert(
         fail(f"{twins[0]} is in several files; give each home's file the home's name")
     if formulas := [home_id for home_id in ids if home_id.startswith(FORMULA) and '"' in home_id]:
         fail(f"a spreadsheet would take the home {formulas[0]} for a formula; rename it")
+    has_registers = any(home.has_registers for each in found for home in each.homes)
     has_connections = any(_needs_connection(home) for each in found for home in each.homes)
     with io.TextIOWrapper(open_private(to), encoding="utf-8", newline="") as out:
         rows = csv.writer(out, lineterminator="\n")
-        names = ["slot_start", "home_id", "load_kwh", "pv_kwh", "pv_capacity_kw"]
+        energy_names = ["import_kwh", "export_kwh"] if has_registers else BEHIND_METER
+        names = ["slot_start", "home_id", *energy_names, "pv_capacity_kw"]
         rows.writerow(names + ["connection_kw"] * has_connections)
         for result in found:
             times: dict[int, str] = {}
             for home in result.homes:
                 more = [_number(home.connection_kw or np.nan)] * has_connections
-                rows.writerows((*row, *more) for row in _rows(home, result, times))
+                written = netted(home) if has_registers and home.may_be_behind_meter else home
+                rows.writerows((*row, *more) for row in _rows(written, result, times))
     for result in found:
         typer.echo(f"{result.file}: {result.understood}")
         warnings = _warnings(result, list(map(coverage_of, result.homes)))

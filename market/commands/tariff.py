@@ -15,7 +15,7 @@ from market.commands import meter_file_options as options
 from market.communities.measurements import read_homes
 from market.data.curves.plausibility import parse_connections
 from market.local_time import day_after, day_start_s, local_time
-from market.tariffs.cautions import current_cautions
+from market.tariffs.cautions import coarse_peak_caution, current_cautions
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.files import published_name, published_names, read_tariff
 from market.tariffs.invoice_lines import Invoice, InvoiceLine, make_invoice
@@ -277,6 +277,7 @@ def bill(
         zone=terms.zone,
         leave_out_faults=True,
         connections_kw=connections_kw,
+        for_bills=True,
     )
     named = {meter.home_id for meter in measured.homes} | set(measured.faults)
     for unknown in sorted(set(connections_kw) - named):
@@ -293,7 +294,11 @@ def bill(
     if not invoices:
         known = ", ".join(each.home_id for each in measured.homes)
         fail(f"--home {home}: is not in {readings}; it has {known}")
-    warn_of_netting(terms, [meter for meter in measured.homes if meter.home_id in invoices])
+    billed = [meter for meter in measured.homes if meter.home_id in invoices]
+    warn_of_netting(terms, billed)
+    for meter in billed:
+        if caution := coarse_peak_caution(terms, meter.reading_s, first, first):
+            warn(f"{meter.home_id}: {caution}")
     if as_json:
         typer.echo(json.dumps({name: as_facts(invoice) for name, invoice in invoices.items()}, indent=2))
         return

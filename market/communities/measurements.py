@@ -14,7 +14,8 @@ from market.data.curves.clocks import zone_of
 from market.data.curves.late_times import require_whole_minute
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Answers, Recording
-from market.data.curves.series import MAX_BRIDGED_S, TimeSeries, bridged, place_in_time
+from market.data.curves.registers import in_steps
+from market.data.curves.series import MAX_BRIDGED_S, TimeSeries, bridged, place_in_time, shortest_slot_s
 from market.data.file_formats import record_file
 from market.data.findings import FileWarning
 from market.data.meter_file import NO_ANSWERS, MeteredHome, MeterFile, read_meter_file
@@ -29,7 +30,8 @@ MAX_WARNINGS = 20
 class MeasuredHome:
     """One home's days: kWh per slot, (T,); `pv_kwh` is zero without generation, `pv_kw` its known rating.
 
-    `has_registers` and `may_be_behind_meter` are as in `MeteredHome`.
+    `has_registers` and `has_unclear_columns` are as in `MeteredHome`. `reading_s` is the interval in which
+    its use was measured, or 0 if that is unknown.
     """
 
     home_id: str
@@ -37,7 +39,8 @@ class MeasuredHome:
     pv_kwh: FloatArray
     pv_kw: float | None = None
     has_registers: bool = False
-    may_be_behind_meter: bool = False
+    has_unclear_columns: bool = False
+    reading_s: int = 0
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -97,6 +100,7 @@ def read_homes(
     leave_out_gaps: bool = False,
     leave_out_faults: bool = False,
     connections_kw: Mapping[str, float] | None = None,
+    for_bills: bool = False,
 ) -> MeasuredDays:
     """Read each home's load and generation for `days` days from `day` (default: the first complete day).
 
@@ -105,6 +109,9 @@ def read_homes(
     Gaps of up to two hours are filled by a straight line between their neighbours. With `leave_out_gaps`
     homes that lack a slot are left out instead. With `leave_out_faults` so are homes whose values cannot be
     used, unless no home remains. `connections_kw` is as in `read_meter_file`.
+
+    Slots are as long as the longest interval. `for_bills` they are as short as any meter allows, and longer
+    intervals are spread evenly, so that a neighbour's meter cannot hide a home's peak or its dear hours.
 
     Raises
     ------
@@ -120,6 +127,8 @@ def read_homes(
     first = day or _first_day(found, days)
     _require_days(found, first, days)
     span = _Span(found, first, days)
+    steps_s = {series.step_s for home in found.homes for series in home.series}
+    slot_s = shortest_slot_s(steps_s) if for_bills else found.step_s
     measured = list[MeasuredHome]()
     faults = dict(found.faults)
     for home in found.homes:
@@ -128,7 +137,7 @@ def read_homes(
             faults[home.home_id] = DataError(file=file, problem=problem, remedy=remedy)
             continue
         try:
-            measured.append(span.measured(home))
+            measured.append(span.measured(home, slot_s))
         except DataError as fault:
             if not leave_out_faults:
                 raise
@@ -136,13 +145,13 @@ def read_homes(
     if faults and not measured and not leave_out_gaps:
         raise next(iter(faults.values()))
     filled = f", {span.filled} missing interval{'s' * (span.filled > 1)} filled" if span.filled else ""
-    slots = (span.end_s - span.start_s) // found.step_s
+    slots = (span.end_s - span.start_s) // slot_s
     return MeasuredDays(
         file,
         first,
         days,
         slots,
-        found.step_s,
+        slot_s,
         span.start_s,
         found.zone,
         tuple(measured),
@@ -232,11 +241,12 @@ class _Span:
         """Return the energy of each interval on these days, with short gaps filled."""
         return bridged(self._between(series).values, most=MAX_BRIDGED_S // series.step_s)
 
-    def measured(self, home: MeteredHome) -> MeasuredHome:
-        """Return a home's measurements on these days in the file's slots; raise `DataError` on long gaps."""
-        slots = (self.end_s - self.start_s) // self._found.step_s
+    def measured(self, home: MeteredHome, slot_s: int) -> MeasuredHome:
+        """Return a home's measurements on these days in slots; raise `DataError` on long gaps."""
+        slots = (self.end_s - self.start_s) // slot_s
         load_kwh, pv_kwh = (
-            np.zeros(slots) if series is None else self._in_slots(series) for series in (home.load, home.pv)
+            np.zeros(slots) if series is None else self._in_slots(series, slot_s)
+            for series in (home.load, home.pv)
         )
         parts = [self._between(series) for series in home.series]
         self.filled += max(int(np.isnan(each.values).sum()) for each in parts)
@@ -244,7 +254,13 @@ class _Span:
             text = f"{home.home_id}: {guessed} of its intervals are estimates, which may be revised"
             self._found.findings.warn(text, home=home.home_id)
         return MeasuredHome(
-            home.home_id, load_kwh, pv_kwh, home.pv_kw, home.has_registers, home.may_be_behind_meter
+            home.home_id,
+            load_kwh,
+            pv_kwh,
+            home.pv_kw,
+            home.has_registers,
+            home.has_unclear_columns,
+            home.series[0].step_s,
         )
 
     def _between(self, series: TimeSeries) -> TimeSeries:
@@ -258,7 +274,7 @@ class _Span:
             raise self._fail(series, 0, problem, remedy)
         return series.between(self.start_s, self.end_s)
 
-    def _in_slots(self, series: TimeSeries) -> FloatArray:
+    def _in_slots(self, series: TimeSeries, slot_s: int) -> FloatArray:
         measured = self._between(series)
         energy_kwh = self.cut(series)
         missing = np.flatnonzero(np.isnan(energy_kwh))
@@ -268,8 +284,7 @@ class _Span:
             problem = f"home {series.raw.home} lacks {missing.size} values from {since}"
             remedy = "fill the gap, leave the home out, or choose another day"
             raise self._fail(measured, max(int(missing[0]) - 1, 0), problem, remedy)
-        per_slot = self._found.step_s // series.step_s
-        return np.asarray(energy_kwh.reshape(-1, per_slot).sum(axis=1))
+        return in_steps(replace(measured, values=energy_kwh), slot_s, like_s=self.start_s).values
 
     def _fail(self, series: TimeSeries, place: int, problem: str, remedy: str) -> DataError:
         line = int(series.lines[place]) if series.lines.size else 0

@@ -1,5 +1,6 @@
 """Split a home's readings into local days, with whole Wh and a quality for each slot."""
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -13,6 +14,7 @@ import numpy as np
 from market.data.curves.late_times import require_whole_minute
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Answers
+from market.data.curves.registers import in_steps
 from market.data.curves.series import MAX_BRIDGED_S, TimeSeries, bridged
 from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
 from market.data.tables.table import DataError, Unclear
@@ -86,7 +88,9 @@ def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iter
     midnights = [
         day_start_s(first + timedelta(days=number), zone) for number in range((last - first).days + 2)
     ]
-    net_wh, quality, smaller_wh = slots_of(file, home, midnights[0], midnights[-1], slot_s)
+    for series in home.series:
+        require_fit(file, series, midnights[0], slot_s)
+    net_wh, quality, smaller_wh = slots_of(home, midnights[0], midnights[-1], slot_s)
     has_registers = home.has_registers
     for start_s, end_s in pairwise(midnights):
         places = slice((start_s - midnights[0]) // slot_s, (end_s - midnights[0]) // slot_s)
@@ -95,21 +99,34 @@ def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iter
             yield MeterDay(start_s, net_wh[places], quality[places], two_way_wh)
 
 
-def slots_of(file: Path, home: MeteredHome, start_s: int, end_s: int, slot_s: int) -> tuple[Ints, Ints, Ints]:
-    """Return a home's net Wh, its quality, and the smaller of use and generation, in each slot."""
+def slots_of(home: MeteredHome, start_s: int, end_s: int, slot_s: int) -> tuple[Ints, Ints, Ints]:
+    """Return a home's net Wh, its quality, and the smaller of use and generation, in each slot.
+
+    Intervals that are longer than a slot are spread evenly, and keep their sum.
+    """
     slots = (end_s - start_s) // slot_s
     net_kwh = np.zeros(slots)
     smaller_kwh = np.full(slots, np.inf)
     quality = np.full(slots, Quality.MEASURED, dtype=np.int64)
     for sign, series in ((1, home.load), (-1, home.pv)):
         if series is not None:
-            energy_kwh, marks = _in_slots(file, series, start_s, end_s, slot_s)
+            energy_kwh, marks = _in_slots(series, start_s, end_s, slot_s)
             net_kwh = net_kwh + sign * energy_kwh
             smaller_kwh = np.minimum(smaller_kwh, energy_kwh.clip(min=0))
             quality = np.minimum(quality, marks)
     known_kwh = np.where(quality == Quality.MISSING, 0.0, [net_kwh, smaller_kwh])
-    net_wh, smaller_wh = np.rint(known_kwh * WH_PER_KWH).astype(np.int64)
+    shares = math.lcm(slot_s, *(series.step_s for series in home.series)) // slot_s
+    net_wh, smaller_wh = _whole_wh(known_kwh, shares)
     return net_wh, quality, smaller_wh
+
+
+def _whole_wh(energy_kwh: FloatArray, shares: int) -> Ints:
+    """Round rows of slots so that each run of `shares` slots has its own rounded sum."""
+    if shares == 1:
+        return np.asarray(np.rint(energy_kwh * WH_PER_KWH).astype(np.int64))
+    runs_kwh = np.pad(energy_kwh, ((0, 0), (0, -energy_kwh.shape[1] % shares))).reshape(2, -1, shares)
+    counted_wh = np.rint(runs_kwh.cumsum(axis=2) * WH_PER_KWH).astype(np.int64)
+    return np.asarray(np.diff(counted_wh, prepend=0).reshape(2, -1)[:, : energy_kwh.shape[1]])
 
 
 def require_fit(file: Path, series: TimeSeries, start_s: int, slot_s: int) -> None:
@@ -124,13 +141,10 @@ def require_fit(file: Path, series: TimeSeries, start_s: int, slot_s: int) -> No
         raise DataError(file=file, column=series.raw.column, problem=problem, remedy=remedy)
 
 
-def _in_slots(
-    file: Path, series: TimeSeries, start_s: int, end_s: int, slot_s: int
-) -> tuple[FloatArray, Ints]:
+def _in_slots(series: TimeSeries, start_s: int, end_s: int, slot_s: int) -> tuple[FloatArray, Ints]:
     """Return each slot's energy and quality; a slot is missing if any of its intervals is missing."""
-    require_fit(file, series, start_s, slot_s)
     filled = bridged(series.values, most=MAX_BRIDGED_S // series.step_s)
     known = np.where(np.isnan(filled), Quality.MISSING, np.maximum(series.qualities, Quality.ESTIMATED))
-    whole = replace(series, values=filled, qualities=known).between(start_s, end_s)
-    shape = -1, slot_s // series.step_s
-    return np.asarray(whole.values.reshape(shape).sum(axis=1)), whole.qualities.reshape(shape).min(axis=1)
+    slots = in_steps(replace(series, values=filled, qualities=known), slot_s, like_s=start_s)
+    whole = slots.between(start_s, end_s)
+    return whole.values, whole.qualities.astype(np.int64)

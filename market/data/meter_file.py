@@ -27,6 +27,7 @@ NO_REGISTERS = (
     "use and generation are netted, because they may be measured behind the meter; if they are its "
     "registers, name them import and export, or give the export the meaning `generation, register`"
 )
+BEHIND_METER = ["load_kwh", "pv_kwh"]
 LENGTHS = {3600: "hourly", 1800: "half-hourly", 900: "quarter-hourly", 60: "every minute"}
 
 
@@ -58,6 +59,11 @@ class MeteredHome:
         """Whether it has use and generation, but nothing says that they are a meter's registers."""
         generates = self.pv is not None and bool(np.nansum(self.pv.values))
         return generates and self._has_two_measurements and not self.has_registers
+
+    @property
+    def has_unclear_columns(self) -> bool:
+        """Whether it may be measured behind the meter, and lacks the columns of homes.csv that say so."""
+        return self.may_be_behind_meter and [each.raw.column for each in self.series] != BEHIND_METER
 
     @property
     def _has_two_measurements(self) -> bool:

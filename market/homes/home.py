@@ -38,6 +38,9 @@ class SlotTariff:
         bills, or that of the grid's energy alone, as in Yang and Wang (2020)
     fixed_charge : $ for the connection during the horizon, whatever is planned
     vat_rate : the VAT that an invoice adds to these charges, such as 0.2; a plan's costs leave it out
+    is_netted : whether import and export within a slot cancel each other on the bill
+    peak_interval_s : the time over which the billed peak is a mean, if that is longer than a slot. A plan
+        keeps each slot below the peak, and so each interval
     """
 
     energy_price_per_kwh: npt.ArrayLike
@@ -49,6 +52,8 @@ class SlotTariff:
     peak_at_meter: bool = False
     fixed_charge: float = 0.0
     vat_rate: float = 0.0
+    is_netted: bool = True
+    peak_interval_s: int = 0
 
     def __post_init__(self) -> None:
         prices = checks.prices("energy_price_per_kwh", self.energy_price_per_kwh, low=-np.inf)

@@ -68,6 +68,20 @@ def cannot_pay(when: str = "") -> Caution:
     )
 
 
+def coarse_peak_caution(tariff: Tariff, measured_s: int, first: date, last: date) -> Caution | None:
+    """Return a caution if readings or slots of `measured_s` are too long for a peak charge of some days."""
+    first_day, last_day = (nearest_day(tariff, day).toordinal() for day in (first, last))
+    due = [peak for peak in tariff.peak if peak.first <= last_day and first_day < peak.end]
+    if not any(peak.is_finer_than(measured_s) for peak in due):
+        return None
+    minutes = measured_s // 60
+    return Caution(
+        f"the peak charge may be too low, because the energy is known only for every {minutes} minutes",
+        f"use readings and slots of 15 minutes, or write interval_minutes: {minutes} in the tariff's peak "
+        "if it is billed that way",
+    )
+
+
 def _grid_fee_cautions(tariff: Tariff, days: Sequence[int]) -> Iterator[Caution]:
     fees = [charge for charge in tariff.charges if charge.part is ChargePart.GRID]
     on_neighbours = [fee for fee in fees if fee.energy_from is not EnergyFrom.UTILITY]

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from enum import StrEnum
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 import msgspec
 import numpy as np
@@ -27,6 +27,9 @@ FACTOR_PARTS = 10_000
 HIGHEST_CENTS = 10_000
 """Largest absolute price, cents per kWh; a larger one is taken for a wrong unit."""
 
+
+TIMES_OF_WEEK = ("months", "days", "hours")
+SEASONS = "remove it. For a season, give the line valid_from and valid_until"
 
 Name = Annotated[str, Meta(min_length=1, max_length=60)]
 Percent = Annotated[Decimal, Meta(description="a number such as 80, without the % sign")]
@@ -115,12 +118,18 @@ class Peak(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
     per_kw_month : whole units of the currency, with at most six decimals
     least_kw : the lowest power that is billed
     energy_from : with `utility`, energy from neighbours does not count
+    interval_minutes : the peak is the highest mean power of such an interval by the clock. The default is 15
     """
+
+    REFUSED_FIELDS: ClassVar = dict.fromkeys(
+        TIMES_OF_WEEK, f"a tariff cannot express a peak charge that counts only at certain times; {SEASONS}"
+    )
 
     name: Name
     per_kw_month: Decimal
     least_kw: Decimal = Decimal(0)
     energy_from: EnergyFrom = EnergyFrom.ANY
+    interval_minutes: Literal[15, 30, 60] | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         Validity.__post_init__(self)
@@ -128,6 +137,14 @@ class Peak(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
         whole_units("least_kw", self.least_kw, per_unit=1_000, highest=100)
         if self.energy_from is EnergyFrom.NEIGHBOURS:
             raise WrongField("energy_from", "is neighbours; write any, or utility")
+
+    def interval_s(self, measured_s: int) -> int:
+        """Return the interval by which energy in steps of `measured_s` is billed: the longer of the two."""
+        return max(60 * (self.interval_minutes or 0), measured_s)
+
+    def is_finer_than(self, measured_s: int) -> bool:
+        """Tell whether energy in steps of `measured_s` cannot show the peak that the tariff means."""
+        return 60 * (self.interval_minutes or 15) < measured_s
 
 
 def exempts_neighbours(peaks: Iterable[Peak]) -> bool:
@@ -144,6 +161,11 @@ class Fixed(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
     per_month : whole units of the currency for each month, with at most six decimals
     per_day : the same for each day
     """
+
+    REFUSED_FIELDS: ClassVar = dict.fromkeys(
+        TIMES_OF_WEEK,
+        f"a tariff cannot express a standing charge that is due only at certain times; {SEASONS}",
+    )
 
     name: Name
     per_month: Decimal = Decimal(0)

@@ -46,7 +46,8 @@ def tariff_bytes(name_or_file: str | Path) -> bytes:
 def read_tariff(name_or_file: str | Path, *, stored: bool = False) -> Tariff:
     """Return a published tariff by its name, or the one that a file holds.
 
-    A `stored` file has been used for billing, so it skips the checks for likely mistakes.
+    A `stored` file has been used for billing, so it skips the checks for likely mistakes, and gets no
+    default for `bill_both_registers`.
 
     Raises
     ------
@@ -88,7 +89,7 @@ def _with_feed_in(text: str, name: str) -> str:
 @lru_cache(maxsize=64)
 def _parsed(text: str) -> Tariff:
     """Parse and check a tariff, with a cache: a large tariff takes seconds, and is read very often."""
-    return parse_form(text, Tariff, check=refuse_mistakes)
+    return parse_form(text, Tariff, check=refuse_mistakes).with_registers_stated()
 
 
 @lru_cache(maxsize=4_096)  # one a day for eleven years: they are joined in turn, so all must fit

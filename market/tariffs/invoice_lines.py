@@ -20,6 +20,7 @@ from msgspec import UNSET, UnsetType
 from market.local_time import Bools, Ints
 from market.tariffs.charges import ChargePart, EnergyFrom, Fixed, Peak, Rate, by_name, times_of
 from market.tariffs.private_energy import PrivateSlot, PrivateTotals
+from market.tariffs.spot import QUARTER_S
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import Calendar, Validity
 
@@ -60,6 +61,7 @@ class Delivered:
     two_way_wh : what the meter counted both as import and as export, which `metered_wh` cancels. It is billed
         as energy from the utility and as feed-in; None: nothing of it is billed
     netted_wh : the total of such energy that is not billed
+    reading_s : the meter's own interval, if its readings were spread evenly over shorter slots
     """
 
     slot_start_s: int
@@ -76,6 +78,7 @@ class Delivered:
     compensation_nano: int = 0
     two_way_wh: Ints | None = None
     netted_wh: int = 0
+    reading_s: int = 0
 
     @classmethod
     def alone(cls, slot_start_s: int, slot_s: int, metered_wh: Ints) -> "Delivered":
@@ -407,17 +410,28 @@ def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Ite
     for first, slots, _ in _months(calendar):
         for peak in tariff.peak:
             if peak.covers(first.toordinal()):
-                highest_wh = delivered.peak_wh(peak.energy_from)[slots].max()
-                billed_w, amount_nano = map(int, peak_charge(peak, highest_wh, delivered.slot_s))
+                interval_s = peak.interval_s(max(delivered.slot_s, delivered.reading_s))
+                energy_wh = delivered.peak_wh(peak.energy_from)[slots]
+                if interval_s > delivered.slot_s:
+                    energy_wh = in_intervals(energy_wh, calendar.quarter[slots], interval_s)
+                billed_w, amount_nano = map(int, peak_charge(peak, energy_wh.max(), interval_s))
                 name = f"{peak.name}, {first:%Y-%m}"
                 yield InvoiceLine(
                     "peak", name, Decimal(billed_w) / 1000, "kW", peak.per_kw_month, amount_nano
                 )
 
 
-def peak_charge(peak: Peak, highest_wh: Ints, slot_s: int) -> tuple[Ints, Ints]:
-    """Return the billed power in W and its price in nano, from each home's highest energy in a slot."""
-    billed_w = np.maximum(highest_wh * 3600 // slot_s, int(peak.least_kw * 1000))
+def in_intervals(energy_wh: Ints, quarters: Ints, interval_s: int) -> Ints:
+    """Add up shorter slots, (..., T), to intervals by the clock; `quarters` are their places in the day."""
+    intervals = quarters * QUARTER_S // interval_s
+    is_repeated_hour = np.diff(quarters, prepend=0) < 0
+    begins = (np.diff(intervals, prepend=-1) != 0) | is_repeated_hour
+    return np.asarray(np.add.reduceat(energy_wh, np.flatnonzero(begins), axis=-1))
+
+
+def peak_charge(peak: Peak, highest_wh: Ints, interval_s: int) -> tuple[Ints, Ints]:
+    """Return the billed power in W and its price in nano, from each home's highest energy in an interval."""
+    billed_w = np.maximum(highest_wh * 3600 // interval_s, int(peak.least_kw * 1000))
     return billed_w, int(peak.per_kw_month * 10**6) * billed_w
 
 

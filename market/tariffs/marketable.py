@@ -41,6 +41,9 @@ def require_marketable(tariff: Tariff) -> None:
             raise TariffError(
                 f"{tariff.name}, peak: {problem} from {day}, which homes cannot plan by; {remedy}"
             )
+        if len({peak.interval_s(QUARTER_S) for peak in peaks}) > 1:
+            problem = f"differ in interval_minutes from {day}, which homes cannot plan by"
+            raise TariffError(f"{tariff.name}, peak: {problem}; write the same for all")
         peak_nano_per_wh = int(per_kw * 100 * CENT_PER_KWH) * 3_600 // QUARTER_S
         highest = np.abs([prices.utility, prices.neighbours, prices.feed_in]).max(axis=0) + peak_nano_per_wh
         faults = {
@@ -66,7 +69,7 @@ def require_shared_only(tariff: Tariff) -> None:
         for e in (*tariff.charges, *(one for each in tariff.tariffs or () for one in each.charges or ()))
         if e.part != ChargePart.ENERGY or e.energy_from == EnergyFrom.NEIGHBOURS
     ]
-    others += [name for name in ("peak", "spot", "bill_both_registers") if getattr(tariff, name)]
+    others += [name for name in ("peak", "spot") if getattr(tariff, name)]
     if named := ", ".join(dict.fromkeys(others)):
         raise TariffError(
             f"{tariff.name}: the official split bills only shared energy and fixed fees; remove {named}, and "

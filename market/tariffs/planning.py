@@ -47,6 +47,8 @@ def lay_over(
         grid_limit_kw=grid_limit_kw,
         fixed_charge=_fixed_charge(tariff, calendar),
         vat_rate=float(tariff.vat_percent) / 100,
+        is_netted=not tariff.bill_both_registers,
+        peak_interval_s=max((peak.interval_s(0) for peak in peaks), default=0),
     )
 
 

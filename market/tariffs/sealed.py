@@ -49,6 +49,10 @@ def seal(tariff: Tariff, first: date, days: int = 1) -> str:
         tariff = replace(tariff, spot=tariff.spot.with_source(WITHHELD))
     if tariff.earlier_vat or tariff.includes_suppliers_vat:  # earlier releases could not check the proof
         tariff = replace(tariff.taxed_as_on(first), includes_suppliers_vat=msgspec.UNSET)
+    peaks = [
+        replace(it, interval_minutes=msgspec.UNSET) if it.interval_minutes == 15 else it for it in tariff.peak
+    ]
+    tariff = replace(tariff, peak=tuple(peaks))  # without the default, earlier agents can check the proof
     tree = _with_values(msgspec.to_builtins(_Sealed(tariff, spot)))
     return json.dumps(tree, sort_keys=True, separators=(",", ":"))
 

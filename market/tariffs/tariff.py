@@ -86,7 +86,8 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     peak : the prices of each kW of a month's highest draw
     fixed : standing charges
     spot : the source of the prices that lines with a `spot_factor` follow
-    bill_both_registers : whether import and export are billed in full. By default, each slot is netted
+    bill_both_registers : whether import and export are billed in full, which is the default. With `false`,
+        only their difference in each slot is billed
     meter_fees : under the official split, fees for each metering point
     joining_fees : under the official split, fees that each member pays once
     discounts : under the official split, percentages that are taken off the received energy
@@ -151,6 +152,17 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         if self.spot is None:
             return self
         return self._with(_spot_prices=prices)
+
+    def with_registers_stated(self) -> "Tariff":
+        """Return the tariff for days that are not opened yet: it bills both registers unless it nets them.
+
+        In a market's stored copies and in proofs, a missing field means netting, as it did when they were
+        written. The default is therefore written out, which also lets earlier agents check their bills.
+        """
+        if self.bill_both_registers is not UNSET:
+            return self
+        stated = msgspec.structs.replace(self, bill_both_registers=True)
+        return stated._with(**vars(self))  # noqa: SLF001 - it is a tariff too
 
     def with_holidays(self, holidays: Container[date]) -> "Tariff":
         """Return a copy in which these days have Sunday's prices. They are neither compared nor stored."""
@@ -253,7 +265,8 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         current = {(part, line.undated()) for part, line in lines if line.covers(day)}
         is_hourly = self.spot is not None and self.spot.hourly and self.follows_spot(date.fromordinal(day))
         vat_percent = self.vat_on(date.fromordinal(day))
-        return self.time_zone, self.currency, vat_percent, current, is_hourly, bool(self.bill_both_registers)
+        states_netting = self.bill_both_registers is False
+        return self.time_zone, self.currency, vat_percent, current, is_hourly, states_netting
 
     def peaks_in_month(self, day: date, *, since: date = date.min) -> list[Peak]:
         """Return the peak charges in the month of `day`: those of the month's first day from `since` on."""

@@ -1,4 +1,4 @@
-"""Steer by the energy of the whole slot, which is what is billed, instead of the instantaneous power.
+"""Steer by the energy of the whole slot, which is what is shared, instead of the instantaneous power.
 
 A battery that follows every short load wastes energy and writes, and always lags by one reading. So the
 control gets smoothed telemetry. Power is in W, and positive where it is drawn.
@@ -58,6 +58,8 @@ def steers_battery(targets: SlotTargets, telemetry: Telemetry) -> bool:
 
 def catch_up_w(targets: SlotTargets, aim: SlotAim, *, left_h: float) -> float:
     """Return the power that makes up for the missed energy by the end of the slot."""
+    if not targets.may_offset:
+        return 0.0
     most_w = CATCH_UP_SHARE * targets.connection_w
     return min(max(aim.missed_wh / left_h, -most_w), most_w)
 
@@ -70,9 +72,10 @@ def aimed(
     The home first offsets what it has drawn or fed in unasked. Connection and peak bound the present power.
     """
     more_w = aim.expected_w + catch_up_w(targets, aim, left_h=left_h) - (telemetry.load_w - telemetry.sun_w)
+    offset_w = aim.own_wh / left_h if targets.may_offset else 0.0
     targets = replace(
         targets,
-        firm_w=targets.firm_w - aim.own_wh / left_h,
+        firm_w=targets.firm_w - offset_w,
         peak_w=targets.peak_w + min(more_w, 0.0),
         connection_w=targets.connection_w - max(more_w, 0.0),
     )

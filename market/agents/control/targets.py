@@ -143,6 +143,8 @@ class SlotTargets(msgspec.Struct, frozen=True, kw_only=True):
     peak_w : the highest draw that devices may cause; less than the connection under a peak charge
     bounds : the home's share of the grid's limits; None: the slot has none
     duty : the targets from its obligation to the grid; None while the home has promised nothing
+    may_offset : whether the battery may make up for an earlier import of the slot by an export, and the
+        reverse. Where both registers are billed, the family would pay for that
     """
 
     start_s: int
@@ -156,6 +158,7 @@ class SlotTargets(msgspec.Struct, frozen=True, kw_only=True):
     heat_pump_c: float | None = None
     bounds: PowerBounds | None = None
     duty: ObligationTargets | None = None
+    may_offset: bool = True
 
 
 def targets_of(
@@ -240,8 +243,7 @@ def targets_of(
 
     # 4. Add each home's devices and promises to its targets.
     return [
-        _with_devices(targets, batch, row, levels, alone, paid_peak_w=1_000 * tariffs[row].peak_so_far_kw)
-        for row, targets in enumerate(plain)
+        _with_devices(targets, batch, row, levels, alone, tariffs[row]) for row, targets in enumerate(plain)
     ]
 
 
@@ -251,8 +253,7 @@ def _with_devices(
     row: int,
     levels: Mapping[int, tuple[list[Levels], list[Step]]],
     alone: Mapping[int, tuple[Levels, Levels]],
-    *,
-    paid_peak_w: float,
+    tariff: SlotTariff,
 ) -> SlotTargets:
     """Add the devices and promises of one home in the batch to its plain targets."""
     home = batch.homes[row]
@@ -274,10 +275,11 @@ def _with_devices(
     if home.car is not None and planned.car_wh:
         car = _car(home.car, planned, batch.prices[row], slot_h=slot_h)
         if batch.peaks_w[row] < plain.connection_w:
-            car = _under_peak_charge(car, batch, row, paid_peak_w)
+            car = _under_peak_charge(car, batch, row, 1_000 * tariff.peak_so_far_kw)
     return replace(
         plain,
         peak_w=batch.peaks_w[row],
+        may_offset=tariff.is_netted or battery is None,
         battery=battery,
         car=car,
         heat_pump_c=_heat_pump_c(pump, planned, slot_h) if pump and planned.indoor_c else None,

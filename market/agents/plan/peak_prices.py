@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import date, timedelta
 
 from market.agents.agent import Agent, EarlierPeak
-from market.agents.month_peak import highest_slots
+from market.agents.month_peak import PeakRule, highest_slots
 from market.agents.store import CountingStore
 from market.homes.home import SlotTariff
 from market.households.devices import Outlook
@@ -30,16 +30,18 @@ def own_tariffs(agents: Sequence[Agent], starts: range) -> list[SlotTariff]:
     ]
     if not rows:
         return tariffs
-    peaks_wh = _peaks_so_far_wh([agents[row] for row in rows], ledger.calendar.day(starts.start))
+    common = tariffs[rows[0]]
+    rule = PeakRule(max(common.peak_interval_s, starts.step), common.is_netted)
+    peaks_wh = _peaks_so_far_wh([agents[row] for row in rows], ledger.calendar.day(starts.start), rule)
     for row, peak_wh in zip(rows, peaks_wh, strict=True):
         tariff = tariffs[row]
-        peak_kw = max(peak_wh / WH_PER_KWH * 3600 / starts.step, tariff.peak_so_far_kw)
+        peak_kw = max(peak_wh / WH_PER_KWH * 3600 / rule.interval_s, tariff.peak_so_far_kw)
         tariffs[row] = dataclasses.replace(tariff, peak_so_far_kw=min(peak_kw, tariff.grid_limit_kw))
     return tariffs
 
 
-def _peaks_so_far_wh(agents: Sequence[Agent], day: date) -> list[int]:
-    """Return each home's highest energy in a slot of the month, up to and including `day`.
+def _peaks_so_far_wh(agents: Sequence[Agent], day: date, rule: PeakRule) -> list[int]:
+    """Return each home's highest energy in an interval of the month, up to and including `day`.
 
     The earlier days are read again only if the store cannot rule out that their readings have changed.
     """
@@ -50,10 +52,12 @@ def _peaks_so_far_wh(agents: Sequence[Agent], day: date) -> list[int]:
     stale = [agent for agent in agents if changes is None or not agent.earlier_peak.holds(day, changes)]
     if stale:
         homes = [agent.household for agent in stale]
-        earlier = highest_slots(calendar, store, homes, day.replace(day=1), day - timedelta(days=1))
+        earlier = highest_slots(
+            calendar, store, homes, day.replace(day=1), day - timedelta(days=1), rule=rule
+        )
         for agent, highest in zip(stale, earlier, strict=True):
             agent.earlier_peak = EarlierPeak(day, changes, highest.energy_wh)
-    of_day = highest_slots(calendar, store, [agent.household for agent in agents], day, day)
+    of_day = highest_slots(calendar, store, [agent.household for agent in agents], day, day, rule=rule)
     return [
         max(agent.earlier_peak.energy_wh, highest.energy_wh)
         for agent, highest in zip(agents, of_day, strict=True)

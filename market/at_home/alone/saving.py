@@ -13,7 +13,7 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from market.agents.month_peak import highest_slots
+from market.agents.month_peak import PeakRule, highest_slots
 from market.agents.saving import day_of, wear_nano
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.at_home.store import HomeStore
@@ -150,9 +150,10 @@ class SavingsBook:
             return saving
         first = saving.day.replace(day=1)
         month = {each.day: each for each in (*self._days, saving) if each.day >= first}
+        rule = PeakRule(self._calendar.slot_s)
         real_wh = normal_wh = 0
         for day in (first + timedelta(days=more) for more in range(saving.day.day)):
-            [real] = highest_slots(self._calendar, self._store, [self._store.known], day, day)
+            [real] = highest_slots(self._calendar, self._store, [self._store.known], day, day, rule=rule)
             simulated_wh = month[day].normal_peak_wh if day in month else None
             real_wh = max(real_wh, real.energy_wh)
             normal_wh = max(normal_wh, real.energy_wh if simulated_wh is None else simulated_wh)

@@ -1,6 +1,7 @@
 """The inputs of bills: readings, private trades, and the grid operator's split of shared energy."""
 
 from collections.abc import Container, Iterable, Sequence
+from dataclasses import replace
 
 import numpy as np
 
@@ -64,7 +65,8 @@ def paid_per_slot(trades: Iterable[PrivateTrade], slots: range) -> dict[str, Int
 def alone(measured: MeasuredDays, home: MeasuredHome) -> Delivered:
     """Return a home's energy as if nothing were shared, rounded to Wh so that the total is preserved."""
     counted_wh = np.rint(1000 * np.cumsum(home.load_kwh - home.pv_kwh)).astype(np.int64)
-    return Delivered.alone(measured.slot_start_s, measured.slot_s, np.diff(counted_wh, prepend=0))
+    delivered = Delivered.alone(measured.slot_start_s, measured.slot_s, np.diff(counted_wh, prepend=0))
+    return replace(delivered, reading_s=home.reading_s)
 
 
 def two_way_wh(home: MeasuredHome) -> Ints:
@@ -75,13 +77,7 @@ def two_way_wh(home: MeasuredHome) -> Ints:
 
 
 def warn_of_netting(tariff: Tariff, homes: Sequence[MeasuredHome]) -> None:
-    """Warn if the bills of these homes cancel import against export."""
-    if tariff.bill_both_registers:
-        for home in homes:
-            if home.may_be_behind_meter:
-                warn(f"{home.home_id}: {NO_REGISTERS}")
-    elif netted_wh := sum(int(two_way_wh(home).sum()) for home in homes):
-        warn(
-            f"{netted_wh / WH_PER_KWH:.3f} kWh of import are netted against export of the same slot; "
-            "to bill both, write bill_both_registers: true in the tariff"
-        )
+    """Warn of the homes that are netted only because their columns do not say where they were measured."""
+    for home in homes:
+        if tariff.bill_both_registers and home.has_unclear_columns:
+            warn(f"{home.home_id}: {NO_REGISTERS}")

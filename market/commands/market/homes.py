@@ -242,9 +242,6 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
     log_readings(records, command_user(), file.name, taken.homes, len(taken.days))
     typer.echo(f"{file}: {taken.understood}", err=True)
     typer.echo(f"{len(taken.homes)} homes, new readings on {len(taken.days)} days", err=True)
-    if taken.netted_wh:
-        netted = f"{taken.netted_wh / 1000:.3f} kWh of import are netted against export of the same slot"
-        typer.echo(f"{netted}; a tariff with bill_both_registers: true bills both", err=True)
     if taken.history_days:
         history = f"{len(taken.history_days)} days from before the homes' first days are not billed"
         typer.echo(f"{history}; those of the last eight weeks serve forecasts", err=True)

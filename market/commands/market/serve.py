@@ -1,6 +1,7 @@
 """`wattloom market serve`: run a market."""
 
 from contextlib import ExitStack, closing, suppress
+from datetime import date
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -9,7 +10,7 @@ import typer
 
 from market.commands.market import portal as portal_commands
 from market.replay.practice import PRACTICE
-from market.tariffs.cautions import current_cautions
+from market.tariffs.cautions import coarse_peak_caution, current_cautions
 from market.tariffs.errors import TariffError
 from market.town.folder import Town
 from wattloom import logs
@@ -48,6 +49,7 @@ def serve(
     if (folder / PRACTICE).exists():  # its ledger would jump to today, for good
         fail(f"{folder}: is a practice market; run it with `wattloom market practice {folder}`")
     _caution_new_market(town)
+    _caution_of_long_slots(town)
     run = partial(serve_market, town, metrics_port=metrics_port, tell=tell)
     try:
         with town.acquire_service_lock(tell), ExitStack() as stack:
@@ -71,6 +73,13 @@ def _caution_new_market(town: Town) -> None:
         if not town.settings.is_official and not town.tariffs.first_days():
             for caution in current_cautions(town.stated_tariff()):
                 warn(caution)
+
+
+def _caution_of_long_slots(town: Town) -> None:
+    """Warn if the market's slots are too long for the tariff's peak charge."""
+    with suppress(TariffError):
+        if coarse := coarse_peak_caution(town.stated_tariff(), town.settings.slot_s, date.max, date.max):
+            warn(str(coarse))
 
 
 def confirm_clock(folder: Folder) -> None:

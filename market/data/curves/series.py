@@ -1,5 +1,6 @@
 """Convert a raw series to a regular time grid, resolving labels, units and running totals."""
 
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import UTC, tzinfo
 from typing import NamedTuple
@@ -18,6 +19,9 @@ from market.local_time import Ints, local_time
 
 STEPS_S = (60, 300, 600, 900, 1800, 3600)
 """Accepted interval lengths, s."""
+
+SLOT_LENGTHS_S = (900, 1_800, 3_600)
+"""The slots in which a market can count, s."""
 
 MAX_BRIDGED_S = 2 * 3600
 """Longest gap in a series that is filled by interpolation, s."""
@@ -70,6 +74,12 @@ class TimeSeries:
             lines=np.pad(self.lines[cut], (before, after))[: last - first],
             qualities=np.pad(self.qualities[cut], (before, after))[: last - first],
         )
+
+
+def shortest_slot_s(steps_s: Collection[int]) -> int:
+    """Return the shortest of a market's slots that any of these intervals fill exactly."""
+    fitting_s = (slot_s for slot_s in SLOT_LENGTHS_S if any(slot_s % step_s == 0 for step_s in steps_s))
+    return next(fitting_s, SLOT_LENGTHS_S[0])
 
 
 def bridged(values: FloatArray, *, most: int) -> FloatArray:

@@ -87,7 +87,7 @@ class Summary:
     used_meanings: set[str] = field(default_factory=set)
     first_fault: DataError | None = None
     repeats: int = 0
-    may_be_behind_meter: bool = False
+    has_unclear_columns: bool = False
 
     def add(self, other: "Summary") -> None:
         """Add the summary of other files, or of other homes."""
@@ -111,7 +111,7 @@ class Summary:
             )
         self.first_fault = self.first_fault or other.first_fault
         self.repeats += other.repeats
-        self.may_be_behind_meter |= other.may_be_behind_meter
+        self.has_unclear_columns |= other.has_unclear_columns
 
     def drop_warnings(self, is_void: Callable[[FileWarning], bool]) -> None:
         """Remove the warnings that other files, or the customer list, have explained."""
@@ -242,7 +242,7 @@ class Reader:
                 summary.first_fault = summary.first_fault or piece.fault
             for home in piece.readings:
                 summary.usable_meters.add(piece.meter)
-                summary.may_be_behind_meter |= home.may_be_behind_meter
+                summary.has_unclear_columns |= home.has_unclear_columns
                 for series in home.series:
                     summary.steps_s.add(series.step_s)
                     summary.cover(*(Edge(at_s, file) for at_s in _span_s(series)))

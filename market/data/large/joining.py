@@ -3,6 +3,7 @@
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from datetime import tzinfo
 from pathlib import Path
 from typing import Final
 
@@ -11,14 +12,14 @@ import numpy as np
 from market.data.curves.meter_sides import is_register
 from market.data.curves.recording import RawSeries
 from market.data.curves.registers import in_steps
-from market.data.curves.series import TimeSeries
+from market.data.curves.series import SLOT_LENGTHS_S, TimeSeries
 from market.data.large.checking import Piece
 from market.data.large.parsing import detached
 from market.data.large.shelf import load_bucket
 from market.data.meter_days import require_fit
 from market.data.meter_file import MeteredHome
 from market.data.tables.table import DataError
-from market.local_time import SlotCalendar, local_time
+from market.local_time import local_time
 
 SAME_KWH: Final = 0.000_5
 """Two readings agree if they differ by no more than this, because files round in different ways."""
@@ -55,8 +56,8 @@ def pieces_by_meter(bucket: Sequence[Path]) -> dict[str, list[Piece]]:
     return found
 
 
-def join_pieces(pieces: Sequence[Piece], calendar: SlotCalendar, midnight_s: int) -> JoinedHome:
-    """Join a meter's pieces, apart from readings that do not fit into slots from `midnight_s` on."""
+def join_pieces(pieces: Sequence[Piece], zone: tzinfo, midnight_s: int) -> JoinedHome:
+    """Join a meter's pieces, apart from readings that do not fit into the hours from `midnight_s` on."""
     joined = JoinedHome()
     homes = list[tuple[Path, MeteredHome]]()
     for piece in sorted(pieces, key=lambda piece: piece.file):
@@ -65,7 +66,7 @@ def join_pieces(pieces: Sequence[Piece], calendar: SlotCalendar, midnight_s: int
         for home in piece.readings:
             try:
                 for series in home.series:
-                    require_fit(piece.file, series, midnight_s, calendar.slot_s)
+                    require_fit(piece.file, series, midnight_s, SLOT_LENGTHS_S[-1])
             except DataError as fault:
                 joined.fault = joined.fault or detached(fault)
             else:
@@ -77,7 +78,7 @@ def join_pieces(pieces: Sequence[Piece], calendar: SlotCalendar, midnight_s: int
     # Where files overlap, the first one counts, so their order must not depend on their names.
     homes.sort(key=lambda each: _rank(each[1]))
     if any(home.has_registers for _, home in homes):
-        homes = [(file, _netted(home) if home.may_be_behind_meter else home) for file, home in homes]
+        homes = [(file, netted(home) if home.may_be_behind_meter else home) for file, home in homes]
     loads = [(file, home.load) for file, home in homes if home.load is not None]
     pvs = [(file, home.pv) for file, home in homes if home.pv is not None]
     only_loads = [home.series[0] for _, home in homes if home.pv is None]
@@ -89,8 +90,8 @@ def join_pieces(pieces: Sequence[Piece], calendar: SlotCalendar, midnight_s: int
         only_pvs = []
     first_export_s = _first_energy_s(pvs)
     only_loads = [series for series in only_loads if series.start_s < first_export_s]
-    load = _join(joined, loads, only_pvs, calendar, midnight_s)
-    pv = _join(joined, pvs, only_loads, calendar, midnight_s)
+    load = _join(joined, loads, only_pvs, zone, midnight_s)
+    pv = _join(joined, pvs, only_loads, zone, midnight_s)
     joined.home = replace(homes[0][1], load=load, pv=pv)
     return joined
 
@@ -100,17 +101,17 @@ def _rank(home: MeteredHome) -> list[tuple[int, int, bytes]]:
     return [(each.start_s, -int(each.qualities.sum()), each.values.tobytes()) for each in home.series]
 
 
-def _netted(home: MeteredHome) -> MeteredHome:
+def netted(home: MeteredHome) -> MeteredHome:
     """Return the import and export that follow from use and generation behind the meter."""
     load, pv = home.series
     step_s = math.lcm(load.step_s, pv.step_s)
     like_s = max(home.series, key=lambda each: each.step_s).start_s
     load, pv = (in_steps(each, step_s, like_s=like_s) for each in (load, pv))
-    netted = []
+    registers = []
     for own, other in ((load, pv), (pv, load)):
         other_kwh = np.nan_to_num(other.between(own.start_s, own.end_s).values)
-        netted.append(replace(own, values=(own.values - other_kwh).clip(0)))
-    return replace(home, load=netted[0], pv=netted[1])
+        registers.append(replace(own, values=(own.values - other_kwh).clip(0)))
+    return replace(home, load=registers[0], pv=registers[1])
 
 
 def _description(sources: Sequence[_Source]) -> RawSeries:
@@ -132,7 +133,7 @@ def _join(
     joined: JoinedHome,
     sources: Sequence[_Source],
     idle: Sequence[TimeSeries],
-    calendar: SlotCalendar,
+    zone: tzinfo,
     midnight_s: int,
 ) -> TimeSeries | None:
     """Join one direction. It is 0 where only the `idle` series of the other direction have values."""
@@ -161,9 +162,7 @@ def _join(
             disputed_s = (series.start_s + step_s * np.flatnonzero(difference_kwh > SAME_KWH)).tolist()
             if disputed_s and not joined.dispute:
                 earlier = sources[origins[(disputed_s[0] - start_s) // step_s]][0]
-                joined.dispute = _dispute(
-                    (earlier, whole), (sources[number][0], series), disputed_s[0], calendar
-                )
+                joined.dispute = _dispute((earlier, whole), (sources[number][0], series), disputed_s[0], zone)
             joined.disputed_s += disputed_s
         np.copyto(whole.values[span], series.values, where=is_new)
         np.copyto(whole.lines[span], series.lines, where=is_new)
@@ -172,10 +171,10 @@ def _join(
     return whole
 
 
-def _dispute(one: _Source, other: _Source, at_s: int, calendar: SlotCalendar) -> str:
+def _dispute(one: _Source, other: _Source, at_s: int, zone: tzinfo) -> str:
     claims = []
     for file, series in (one, other):
         place = (at_s - series.start_s) // series.step_s
         claims.append(f"{series.values[place]:g} kWh in {file}, line {series.lines[place]}")
-    when = f"{local_time(at_s, calendar.zone):%Y-%m-%d %H:%M}"
+    when = f"{local_time(at_s, zone):%Y-%m-%d %H:%M}"
     return f"meter {one[1].raw.home} on {when} has {claims[0]}, but {claims[1]}"

@@ -14,7 +14,7 @@ from market.data.large.parsing import ReadingScope
 from market.data.large.shelf import Shelf
 from market.data.meter_file import MeterFile, read_meter_file
 from market.data.tables.table import DataError, NoReadings, TooLarge
-from market.local_time import SlotCalendar, day_start_s
+from market.local_time import day_start_s, local_time
 
 
 def survey(
@@ -46,14 +46,13 @@ def survey(
 def _joined(path: Path, summary: Summary, pieces: Shelf) -> tuple[MeterFile, list[Coverage]]:
     assert summary.first is not None  # noqa: S101 - files without readings have been refused
     zone = summary.main_zone()
-    calendar = SlotCalendar(zone=zone, slot_s=3_600)
-    midnight_s = day_start_s(calendar.day(summary.first.at_s), zone)
+    midnight_s = day_start_s(local_time(summary.first.at_s, zone).date(), zone)
     findings = _findings(path, summary)
     homes = []
     faults: dict[str, DataError] = {}
     for files in pieces.buckets().values():
         for meter, own in pieces_by_meter(files).items():
-            joined = join_pieces(own, calendar, midnight_s)
+            joined = join_pieces(own, zone, midnight_s)
             if joined.home is not None:
                 homes.append(coverage_of(joined.home))
                 for reason in filter(None, (joined.fault, joined.dispute)):

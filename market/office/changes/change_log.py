@@ -386,16 +386,22 @@ def _follow_customers(town: Town, records: Records, log: ChangeLog) -> None:
 
 def _unseen_tariff(town: Town, log: ChangeLog) -> Texts | None:
     with suppress(TariffError):
-        if (texts := _tariff_texts(town.stated_tariff())) != log.seen(ChangeSubject.TARIFF).get(""):
+        if (texts := _tariff_texts(town.stated_tariff())) != _seen_tariff(log):
             return texts
     return None
+
+
+def _seen_tariff(log: ChangeLog) -> Texts | None:
+    """Return the tariff that was logged last. A default that it lacks is nobody's change of the file."""
+    seen = log.seen(ChangeSubject.TARIFF).get("")
+    return None if seen is None else {"bill_both_registers": "True", **seen}
 
 
 def _follow_tariff(town: Town, log: ChangeLog, by: ChangeAuthor | None) -> None:
     """Log a changed tariff file; without `by`, as an edit of the file."""
     if (after := _unseen_tariff(town, log)) is None:
         return
-    if (before := log.seen(ChangeSubject.TARIFF).get("")) is not None or by is not None:
+    if (before := _seen_tariff(log)) is not None or by is not None:
         author = by or ChangeAuthor(ChangeWay.FILE, town.settings.tariff)
         _log_whole(log, author, ChangeSubject.TARIFF, before or {}, after)
     log.put_seen(ChangeSubject.TARIFF, {"": after})

@@ -392,7 +392,9 @@ def _amount(lines: Sequence[object], field: str) -> Decimal:
 
 
 def as_yaml(record: object) -> str:
-    """Return a record as YAML, without the fields that are None."""
+    """Return a record as YAML, without the fields that are None, and without a tariff's default."""
+    if isinstance(record, Tariff) and record.bill_both_registers:
+        record = msgspec.structs.replace(record, bill_both_registers=msgspec.UNSET)
 
     def stated(tree: object) -> object:
         if isinstance(tree, dict):

@@ -21,6 +21,7 @@ from market.office.invoice_runs.months import MorePrices
 from market.office.invoice_runs.tariff_entry import first_day, follow_tariff_file, read_next
 from market.office.prices.tariff_text import parse_tariff
 from market.office.today import market_today
+from market.tariffs.cautions import coarse_peak_caution
 from market.tariffs.files import published_names
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.marketable import require_marketable
@@ -141,6 +142,7 @@ def enter_tariff(
         first = first_day(town, tariff, last_opened, today)
     replaces = waiting.tariff.name if waiting and waiting.tariff != tariff else None
     changes = list(_changes(kept, tariff, first))
+    coarse = coarse_peak_caution(tariff, town.settings.slot_s, first, date.max)
     preview = TariffPreview(
         name=tariff.name,
         currency=tariff.currency,
@@ -149,7 +151,7 @@ def enter_tariff(
         changes=changes,
         replaces=replaces,
         recent=_recent_bills(town, records, _as_on(tariff, changes[-1].first if changes else first), today),
-        warnings=[*doubts(tariff), *ends_soon(tariff, today)],
+        warnings=[*doubts(tariff), *ends_soon(tariff, today), *([str(coarse)] if coarse else [])],
         digest=hashlib.sha256(msgspec.json.encode([text, first, changes, replaces])).hexdigest(),
     )
     if not apply or digest not in (None, preview.digest):
@@ -214,9 +216,8 @@ def _changes(kept: Tariff | None, tariff: Tariff, first: date) -> Iterator[TermC
 
 def _terms(tariff: Tariff, lines: list[tuple[range, str, str]], day: int) -> dict[str, str]:
     """Return a tariff's fields and lines on a day, by name; URLs are hashed, as they may hold secrets."""
-    terms = {
-        name: str(getattr(tariff, name) or "") for name in ("name", "valid_until", "bill_both_registers")
-    }
+    terms = {name: str(getattr(tariff, name) or "") for name in ("name", "valid_until")}
+    terms["bill_both_registers"] = "false" if tariff.bill_both_registers is False else "true"
     terms["vat_percent"] = str(tariff.vat_percent)
     for field, value in msgspec.to_builtins(tariff.spot or {}).items():
         is_url = "://" in str(value)

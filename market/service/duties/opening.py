@@ -196,6 +196,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     town, settings = market.town, market.settings
     kept = town.tariffs.newest()
     tariff = stated if stated and stated.valid_from <= day else kept or town.stated_tariff()
+    tariff = tariff.with_registers_stated()
     period = make_period(
         tariff.with_spot(None),
         await key_to_open(market, day),

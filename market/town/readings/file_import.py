@@ -365,7 +365,7 @@ def _report_netting(town: Town, read: _ReadFile, imported: ImportedFile) -> None
     for start_s, energy_wh in imported.two_way_wh.items():
         if energy_wh and not town.bills_both_registers(day_of(start_s)):
             imported.netted_wh += energy_wh
-    unclear = [meter.home_id for meter in read.ours if meter.may_be_behind_meter]
+    unclear = [meter.home_id for meter in read.ours if meter.has_unclear_columns]
     if unclear and imported.days and town.bills_both_registers(day_of(max(imported.days))):
         imported.warnings.append(f"{read.path}: {_named(unclear)}: {NO_REGISTERS}")
 

@@ -56,6 +56,28 @@ def test_the_peak_is_a_quarter_hours_mean_and_costs_its_price_with_vat(tariff_wi
     assert (peak.is_billed, peak.has_gaps) == (False, False)
 
 
+def test_the_peak_and_the_plans_have_the_tariffs_interval(tariff_with):
+    tariff = tariff_with("peak: [{name: Capacity, per_kw_month: 3, interval_minutes: 60}]\n")
+    store = MemoryStore([HOME])
+    put(store, june(1), Source.LIVE, 1_250)
+    peak = month_peak(HOME, store, CALENDAR, tariff, june(2).start)
+    [planned] = own_tariffs([Agent(HOME, StandaloneLedger(CALENDAR, tariff), store, None)], june(2))
+    assert (peak.power_w, peak.start_s, peak.slot_s) == (1_550, june(1)[48], 3_600)
+    assert planned.peak_so_far_kw == 1.55
+
+
+@pytest.mark.parametrize(("setting", "power_w"), [("", 4_000), ("bill_both_registers: false\n", 3_000)])
+def test_the_peak_of_a_day_without_a_bill_follows_the_tariffs_netting(tariff_with, setting, power_w):
+    tariff = tariff_with(PEAK + setting)
+    store = MemoryStore([HOME])
+    reading = Reading.of_meter([750] * 96, [Quality.MEASURED] * 96, [250] * 96)
+    store.put_readings(june(1).start, {"ann": reading}, source=Source.METER)
+    [planned] = own_tariffs([Agent(HOME, StandaloneLedger(CALENDAR, tariff), store, None)], june(2))
+    assert month_peak(HOME, store, CALENDAR, tariff, june(2).start).power_w == power_w
+    assert planned.peak_so_far_kw == power_w / 1_000
+    assert planned.is_netted == bool(setting)
+
+
 @pytest.mark.parametrize(
     ("readings", "power_w"),
     [

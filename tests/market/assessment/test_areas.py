@@ -107,10 +107,12 @@ def test_chosen_areas_get_the_same_results_without_a_caution_about_the_others(tm
     assert "leaves out the 10 homes of other areas" in first_page(tmp_path)
 
 
-def test_a_caution_says_that_one_areas_longer_intervals_apply_to_all(tmp_path):
-    town = {"Hill": HILL, "Valley": street(starts("2026-05-21", 8 + 7, minutes=15), 2, "V")}
-    [caution] = assess_town(tmp_path, town, areas="transformer")["cautions"]
-    assert "intervals of 60 minutes" in caution
+def test_one_areas_longer_intervals_do_not_apply_to_the_others(tmp_path):
+    valley = street(starts("2026-05-21", 8 + 7, minutes=15), 2, "V")
+    report = assess_town(tmp_path, {"Hill": HILL, "Valley": valley}, areas="transformer")
+    assert report["slot_minutes"] == 15
+    assert report["cautions"] == []
+    assert saving(report) == pytest.approx(saving_by_hand(HILL) + saving_by_hand(valley), abs=0.01)
 
 
 def test_an_area_without_readings_is_named(tmp_path):

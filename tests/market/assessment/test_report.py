@@ -79,7 +79,7 @@ def test_todays_bills_and_the_saving_by_sharing_follow_from_the_meters(tmp_path,
     shared_kwh = np.minimum(drawn_kwh.sum(axis=0), spare_kwh.sum(axis=0)).sum()
     costs = 0.27 * import_kwh - 0.06 * export_kwh if both_registers else 0.27 * drawn_kwh - 0.06 * spare_kwh
 
-    report = assessed(tmp_path, f"{TARIFF}bill_both_registers: {str(both_registers).lower()}\n")
+    report = assessed(tmp_path, TARIFF if both_registers else f"{TARIFF}bill_both_registers: false\n")
 
     today, sharing = report["cases"]["today"], report["cases"]["sharing"]
     assert report["days_by_month"] == {"2026-03": 3, "2026-04": 1}
@@ -122,8 +122,8 @@ def test_the_report_names_what_it_left_out_and_keeps_meter_ids_as_text(tmp_path)
 def test_the_report_warns_if_it_nets_against_the_tariff(tmp_path):
     write_meters(tmp_path)
     file = tmp_path / "meters.csv"
-    file.write_text(file.read_text().replace("import_kwh,export_kwh", "load_kwh,pv_kwh"))
-    report = assessed(tmp_path, TARIFF + "bill_both_registers: true\n")
+    file.write_text(file.read_text().replace("import_kwh,export_kwh", "Consumption kWh,Generation kWh"))
+    report = assessed(tmp_path, TARIFF)
     assert any("use and generation are netted" in caution for caution in report["cautions"])
 
 

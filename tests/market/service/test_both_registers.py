@@ -1,6 +1,7 @@
 """A running market bills a meter's import and export in full, or says how much it has netted."""
 
 import csv
+import re
 from contextlib import contextmanager
 from datetime import date
 from decimal import Decimal
@@ -15,14 +16,18 @@ from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.items import Receivables
 from market.billing.bills.proof import BillProof, check_proof
 from market.billing.invoicing.documents import invoices_of, read_issued
-from market.office.changes.change_log import command_user
+from market.office.changes.change_log import _unseen_tariff, command_user, follow_files
 from market.office.invoice_runs.late_invoicing import add_late_correction
 from market.office.invoice_runs.run import write_run
 from market.office.prices.price_corrections import billed_prices, plan_correction, save_correction
 from market.office.prices.tariff_preview import _recent_bills
 from market.portal.people.accounts import Role
 from market.service.duties.spot_prices import fetch_late_prices
+from market.tariffs import files
+from market.tariffs.sealed import digest_of
+from market.tariffs.tariff import Tariff
 from market.town.clock import ReplayClock
+from market.town.proofs import sealed_tariff
 from market.town.readings.file_import import take_file
 from tests.market.billing.papers import printed
 from tests.market.office.invoice_runs.support import JULY_5, office_of
@@ -38,7 +43,7 @@ from tests.market.service.town import FIRST, morning_after, opened, start_s, wri
 
 pytestmark = pytest.mark.long
 
-BOTH = TARIFF + "bill_both_registers: true\n"
+NETTED = TARIFF + "bill_both_registers: false\n"
 
 
 def total_cents(import_kwh, export_kwh, *, bought_kwh=0, sold_kwh=0):
@@ -75,7 +80,7 @@ def checked_proof(browser):
 @pytest.fixture(scope="module", params=["sharing", "peer-to-peer"])
 def street(request, tmp_path_factory):
     """A street that bills both registers. A correction has added 10 kWh to each of Ann's."""
-    with invoiced_street(tmp_path_factory.mktemp("registers"), request.param, BOTH) as street:
+    with invoiced_street(tmp_path_factory.mktemp("registers"), request.param, TARIFF) as street:
         write_registers(street.market.town.inbox / "corrected.csv", DAY, ANN=(15, 12))
         street._follow(morning_after(street.market, JULY_5))
         street._follow(write_run(office_of(street.market)))
@@ -127,8 +132,8 @@ def test_the_page_of_the_day_agrees_with_the_invoice(street):
     assert "kWh both in and out" in text_of(ann, f"/money/day/{DAY}")
 
 
-def test_a_tariff_that_says_nothing_nets_and_the_invoice_says_how_much(tmp_path):
-    with invoiced_street(tmp_path, "sharing", TARIFF) as street:
+def test_a_tariff_that_nets_makes_the_invoice_say_how_much(tmp_path):
+    with invoiced_street(tmp_path, "sharing", NETTED) as street:
         town = street.market.town
         [issued] = invoices_of(town.invoices, "ann")
         ann = street.browser("ann")
@@ -146,9 +151,9 @@ def test_a_tariff_that_says_nothing_nets_and_the_invoice_says_how_much(tmp_path)
 
 async def test_each_day_follows_its_own_tariff_also_off_the_ledger(tmp_path):
     """8 June is open before the change, 9 June is opened after it, and 10 June is corrected too late."""
-    town = town_of(tmp_path, june(8), june(10), TARIFF)
+    town = town_of(tmp_path, june(8), june(10), NETTED)
     async with opened(town) as market:
-        state(town, BOTH)
+        state(town, TARIFF)
         await open_on(market, 4)
         for day in map(june, (8, 9, 10)):
             write_registers(town.inbox / f"{day}.csv", day, AT1=(5, 1), AT2=(1, 0))
@@ -164,9 +169,34 @@ async def test_each_day_follows_its_own_tariff_also_off_the_ledger(tmp_path):
     assert issued.reconciliation.rounding_nano == 0
 
 
+@pytest.mark.parametrize("stated", [TARIFF, re.sub("valid_from: .*", "valid_from: 2025-01-01", TARIFF)])
+async def test_after_an_upgrade_opened_days_stay_netted_and_later_ones_are_not(tmp_path, monkeypatch, stated):
+    """Release 0.10.0 has opened the days up to 8 June. The tariff file may hold next year's prices."""
+    town = town_of(tmp_path, june(8), june(9), TARIFF)
+    with monkeypatch.context() as earlier:
+        earlier.setattr(Tariff, "with_registers_stated", lambda tariff: tariff)
+        earlier.setattr(files, "_parsed", files._parsed.__wrapped__)
+        async with opened(town) as market:
+            digest = (await market.period(june(8))).tariff_digest
+            follow_files(town, market.records)
+    assert "bill_both_registers" not in sealed_tariff(town, june(8), None)
+    async with opened(town) as market:
+        with market.records.change_log() as log:
+            assert _unseen_tariff(town, log) is None
+        state(town, stated)
+        await open_on(market, 4)
+        for day in map(june, (8, 9)):
+            write_registers(town.inbox / f"{day}.csv", day, AT1=(5, 1), AT2=(1, 0))
+            await morning_after(market, day)
+        await write_due_invoices(market, JULY_5)
+    [issued] = invoices_of(town.invoices, "ann")
+    assert digest_of(sealed_tariff(town, june(8), None)) == digest
+    assert issued.invoice.total_cents == total_cents(4 + 5, 1)
+
+
 async def test_a_quarter_bills_both_registers_at_late_and_corrected_prices(tmp_path):
     """The ledger bills both days at the fallback of 10 cents."""
-    tariff = spot() + "\nfeed_in: [{cents_per_kwh: 6}]\nbill_both_registers: true\n"
+    tariff = spot() + "\nfeed_in: [{cents_per_kwh: 6}]\n"
     days = [date(2024, 7, 31), date(2024, 8, 1)]
     town = changed(town_of(tmp_path, *days, tariff), 'invoice_period = "month"', 'invoice_period = "quarter"')
     async with opened(town, ReplayClock(start_s(days[0]) - 23 * 3_600)) as market:
@@ -191,7 +221,7 @@ async def test_a_quarter_bills_both_registers_at_late_and_corrected_prices(tmp_p
 
 def test_the_console_says_how_much_of_an_upload_is_netted(tmp_path):
     file = write_registers(tmp_path / "day.csv", FIRST, ANN=(5, 2))
-    with request_street(tmp_path / "town") as street, file.open("rb") as upload:
+    with request_street(tmp_path / "town", tariff=NETTED) as street, file.open("rb") as upload:
         accounts = street.portal.accounts
         accounts.accept(accounts.invite(Role.STAFF, "", now_s=0), "clerk", PASSWORD, now_s=0)
         page = street.browser("clerk").post("/office/readings", data={"file": upload}).text

@@ -17,15 +17,15 @@ from tests.market.agents.control.support import WILLING
 HOUR, EVEN = replace(WILLING, end_s=3_600), Signal(at_s=1_800, share=0)
 
 
-def street(loads_w, *, late_min=0, others_w=0.0, aims=True, obeys=True):
+def street(loads_w, *, late_min=0, others_w=0.0, aims=True, obeys=True, may_offset=True):
     """Return the community's flow in each minute, and each home's battery power and reported draw.
 
     `loads_w` is (minutes, homes); the last home has no battery. `others_w` is reported as it is, as by an
     agent of release 0.2.0 or a liar, and is no part of the flow.
     """
     minutes, homes = np.shape(loads_w)
-    whole = replace(WILLING, end_s=60 * minutes)
-    targets = [*[whole] * (homes - 1), replace(whole, battery=None)]
+    whole = replace(WILLING, end_s=60 * minutes, may_offset=may_offset)
+    targets = [*[whole] * (homes - 1), replace(whole, battery=None, may_offset=True)]
     energies = [SlotEnergy(Telemetry(at_s=0, grid_w=0.0)) if aims else None for _ in targets]
     balance, due = BalanceAggregator(), deque([[0.0] * homes] * (late_min + 1))
     batteries_w, draws_w = [], []
@@ -127,11 +127,22 @@ def test_the_connection_bounds_the_present_power():
     assert after_half_an_hour(filling, grid_w=13_000.0)[1] == pytest.approx(1_000)
 
 
-def test_a_battery_does_not_discharge_for_what_its_home_has_fed_in_during_the_slot():
+@pytest.mark.parametrize(("may_offset", "battery_w"), [(True, 0), (False, None)], ids=["netted", "registers"])
+def test_a_battery_counts_on_earlier_feed_in_of_the_slot_only_if_the_bill_does(may_offset, battery_w):
+    targets = replace(HOUR, may_offset=may_offset)
     energy, powers_w = SlotEnergy(Telemetry(at_s=0, grid_w=0.0)), []
     for at_s in range(60, 3_600, 60):
         sun_w = 2_000.0 if at_s <= 1_800 else 0.0
         full = Telemetry(at_s=at_s, grid_w=500 - sun_w, sun_w=sun_w, battery_w=0.0, stored_wh=20_000.0)
         energy.add(full, 60)
-        powers_w.append(set_points(HOUR, full, Signal(at_s=at_s, share=0), until_s=at_s, energy=energy))
-    assert {each.battery_w for each in powers_w[45:]} == {0}
+        powers_w.append(set_points(targets, full, Signal(at_s=at_s, share=0), until_s=at_s, energy=energy))
+    assert {each.battery_w for each in powers_w[45:]} == {battery_w}
+
+
+def test_where_both_registers_are_billed_a_battery_does_not_feed_in_to_make_up_for_a_kettle():
+    loads_w = np.array([[300 + 6_000 * (minute < 3), 0] for minute in range(15)])
+    fed_in_wh = {}
+    for may_offset in (True, False):
+        batteries_w = street(loads_w.tolist(), may_offset=may_offset)[1]
+        fed_in_wh[may_offset] = np.maximum(-(loads_w + batteries_w)[:, 0], 0).sum() / 60
+    assert fed_in_wh[False] < 0.6 * fed_in_wh[True]

@@ -7,7 +7,6 @@ import pytest
 from market.data.large.checking import Piece
 from market.data.large.joining import join_pieces
 from market.data.meter_file import read_meter_file
-from market.local_time import SlotCalendar
 from tests.market.billing.samples import write_readings
 
 MIDNIGHT_S = 1_780_272_000
@@ -21,5 +20,5 @@ def piece(folder, name, load_kwh):
 @pytest.mark.parametrize(("load_kwh", "disputed_hours"), [(0.5004, 0), (0.501, 24), (0.55, 24)])
 def test_files_that_differ_by_a_watt_hour_or_more_disagree(tmp_path, load_kwh, disputed_hours):
     pieces = [piece(tmp_path, "first.csv", 0.5), piece(tmp_path, "second.csv", load_kwh)]
-    joined = join_pieces(pieces, SlotCalendar(UTC, 3_600), MIDNIGHT_S)
+    joined = join_pieces(pieces, UTC, MIDNIGHT_S)
     assert len(joined.disputed_s) == disputed_hours

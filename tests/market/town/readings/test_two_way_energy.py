@@ -17,7 +17,8 @@ from tests.market.service.town import FIRST, HOMES, make_town, start_s, write_re
 from wattloom.cli import app
 
 MIDNIGHT = datetime.fromtimestamp(start_s(FIRST), UTC)
-BOTH = TARIFF + "bill_both_registers: true\n"
+NETTED = TARIFF + "bill_both_registers: false\n"
+UNCLEAR = "Consumption kWh,Generation kWh"
 
 
 @pytest.fixture
@@ -33,38 +34,62 @@ def noon_wh(market, home="ann"):
 
 
 @pytest.mark.parametrize(
-    ("tariff", "columns", "options", "cents", "warning"),
+    ("tariff", "columns", "cents", "warning"),
     [
-        (TARIFF, "import_kwh,export_kwh", [], 4 * 24, "1.000 kWh of import are netted"),
-        (TARIFF, "load_kwh,pv_kwh", [], 4 * 24, ""),
-        (BOTH, "import_kwh,export_kwh", [], 5 * 24 - 6, ""),
-        (BOTH, "1.29.0 kWh,Einspeisung kWh", [], 5 * 24 - 6, ""),
-        (BOTH + "peak: [{name: Peak, per_kw_month: 1}]", "import_kwh,export_kwh", [], 5 * 144 - 6, ""),
-        (BOTH, "load_kwh,pv_kwh", [], 4 * 24, "may be measured behind the meter"),
-        (BOTH, "load_kwh,pv_kwh", ["--read", "pv_kwh=generation, register"], 5 * 24 - 6, ""),
+        (NETTED, "import_kwh,export_kwh", 4 * 24, ""),
+        (NETTED, UNCLEAR, 4 * 24, ""),
+        (TARIFF, "load_kwh,pv_kwh", 4 * 24, ""),
+        (TARIFF, "import_kwh,export_kwh", 5 * 24 - 6, ""),
+        (TARIFF + "bill_both_registers: true", "import_kwh,export_kwh", 5 * 24 - 6, ""),
+        (TARIFF, "1.29.0 kWh,Einspeisung kWh", 5 * 24 - 6, ""),
+        (TARIFF + "peak: [{name: Peak, per_kw_month: 1}]", "import_kwh,export_kwh", 5 * 144 - 6, ""),
+        (TARIFF, UNCLEAR, 4 * 24, "may be measured behind the meter"),
     ],
-    ids=["netted", "own use", "both", "codes", "peak", "unclear", "answered"],
+    ids=["netted", "netted anyway", "own use", "default", "stated", "codes", "peak", "unclear"],
 )
-def test_a_bill_from_a_file_follows_the_tariff(tmp_path, tariff, columns, options, cents, warning):
+def test_a_bill_from_a_file_follows_the_tariff(tmp_path, tariff, columns, cents, warning):
     file = write_registers(tmp_path / "meter.csv", FIRST, columns, ann=(5, 1))
-    (tmp_path / "tariff.yaml").write_text(tariff)
-    command = ["tariff", "bill", file, "--tariff", tmp_path / "tariff.yaml", "--period", FIRST, "--json"]
-    result = CliRunner().invoke(app, [*map(str, command), *options])
-    bill = json.loads(result.stdout)["ann"]
-    assert bill["total_cents"] == cents
-    assert warning in result.stderr
-    assert ("netted" in result.stderr) == bool(warning)
+    total_cents, said = bill_of(file, tariff)
+    assert total_cents == cents
+    assert warning in said
+    assert ("netted" in said) == bool(warning)
 
 
-def test_an_import_states_the_netted_energy_without_a_warning(market, tmp_path):
+@pytest.mark.parametrize(
+    ("columns", "options", "cents"),
+    [
+        ("import_kwh,export_kwh", [], 5 * 24 - 6),
+        (UNCLEAR, ["--read", "Generation kWh=generation, register"], 5 * 24 - 6),
+        (UNCLEAR, [], 4 * 24),
+    ],
+)
+@pytest.mark.parametrize("neighbours_columns", ["import_kwh,export_kwh", "load_kwh,pv_kwh"])
+def test_converting_a_file_changes_no_bill(tmp_path, columns, options, cents, neighbours_columns):
+    own = write_registers(tmp_path / "ann.csv", FIRST, columns, ann=(5, 1))
+    other = write_registers(tmp_path / "bob.csv", FIRST, neighbours_columns, bob=(2, 1))
+    command = ["readings", "convert", own, other, "--to", tmp_path / "all.csv", *options]
+    assert CliRunner().invoke(app, list(map(str, command))).exit_code == 0
+    assert bill_of(tmp_path / "all.csv", TARIFF)[0] == cents
+
+
+def bill_of(file, tariff):
+    """Return Ann's total in cents, and the warnings."""
+    (terms := file.with_name("tariff.yaml")).write_text(tariff)
+    command = ["tariff", "bill", file, "--tariff", terms, "--period", FIRST, "--json"]
+    result = CliRunner().invoke(app, list(map(str, command)))
+    return json.loads(result.stdout)["ann"]["total_cents"], result.stderr
+
+
+@pytest.mark.parametrize(("tariff", "netted_wh"), [(TARIFF, 0), (NETTED, 3_000)])
+def test_an_import_states_the_netted_energy_without_a_warning(market, tmp_path, tariff, netted_wh):
+    (market[0].path / "tariff.yaml").write_text(tariff)
     imported = take_file(*market, write_registers(tmp_path / "a.csv", FIRST, AT1=(5, 1), AT2=(2, 3)))
-    assert imported.netted_wh == 3_000
+    assert imported.netted_wh == netted_wh
     assert not any("are netted" in warning for warning in imported.warnings)
 
 
 def test_an_import_warns_if_it_nets_against_the_tariff(market, tmp_path):
-    (market[0].path / "tariff.yaml").write_text(BOTH)
-    imported = take_file(*market, write_registers(tmp_path / "a.csv", FIRST, "load_kwh,pv_kwh", AT1=(5, 1)))
+    imported = take_file(*market, write_registers(tmp_path / "a.csv", FIRST, UNCLEAR, AT1=(5, 1)))
     assert "AT1: use and generation are netted" in imported.warnings[-1]
     assert noon_wh(market) == (4_000, 0)
 
@@ -80,6 +105,7 @@ def test_a_feed_in_meter_is_the_second_register(market, tmp_path):
 
 
 def test_the_registers_may_come_in_separate_messages(market, tmp_path):
+    (market[0].path / "tariff.yaml").write_text(NETTED)
     for direction, kwh in (("Consumption", 0.25), ("Production", 0.1)):
         series = metering_data("AT1", MIDNIGHT, [kwh] * 96, direction=direction)
         (tmp_path / "a.xml").write_text(sdat(series, created="2024-06-03T04:30:00Z"))
