@@ -65,7 +65,7 @@ def measure(clone: Path, variables: list[str], address: str, cache: Path) -> Wai
 
 
 def _check_result(page: dict[str, Any]) -> None:
-    """Require bills with energy between neighbours. The page of release 0.7.0 has no such figures."""
+    """Require bills with energy between neighbours."""
     result = page["neighbourhood"].get("result")
     if result is not None and not (result["day"] and result["energy_wh"]):
         raise RuntimeError("the tour has opened without a billed day on which neighbours exchanged energy")

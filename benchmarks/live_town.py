@@ -42,7 +42,6 @@ from market.replay.run import simulating
 from market.service.duties.opening import prepare
 from market.service.duties.spot_prices import set_prices
 from market.service.hosting import SilentHouses
-from market.town import settings as town_settings
 from market.town.folder import SETTINGS, Town
 from market.town.settings import TEMPLATE
 from market.units import to_wh
@@ -102,7 +101,7 @@ def run(
         with calling(source, "benchmarks.live_probe.serve", str(path), log=folder / "service.log") as service:
             figures = _measure(service, bridge, folder, minutes)
             if kind == "peer-to-peer":
-                from benchmarks.live_books import books_since  # `set_up` also runs in earlier releases
+                from benchmarks.live_books import books_since
 
                 figures["books"] = asyncio.run(books_since(town, began_s))
         if source == HERE.parent:
@@ -132,8 +131,6 @@ def set_up(path: str, homes: int, address: str, kind: Literal["sharing", "peer-t
     )
     households = _households(homes)
     if kind == "peer-to-peer":
-        if hasattr(town_settings, "with_kind"):  # `--source` is release 0.7.0, whose template has no `kind`
-            settings = town_settings.with_kind(settings, kind)
         households = [replace(home, agent_orders=True) for home in households]
     town = Town.create(Path(path), settings, now_s=opened_s)
     mixed_town.write_tariff(town.path, days=8, first=now.date() - timedelta(days=4), zone=zone)

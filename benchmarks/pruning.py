@@ -73,7 +73,7 @@ def _sizes(node: NodeFolder, copy: Path) -> dict[str, int]:
         shutil.copytree(node.engine_data_path / name, copy / "data" / name)
     stores_kb = _kb(copy)
     compact: list[str | Path] = [find_engine(), "experimental-compact-goleveldb", "--home", copy]
-    for _ in range(2):  # as `compact_stores` does, which an earlier release lacks
+    for _ in range(2):  # as `compact_stores` does
         subprocess.run(compact, check=True, capture_output=True)
     return {
         "engine_stores_kb": stores_kb,

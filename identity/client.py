@@ -3,7 +3,6 @@
 IdentityError
 └── IdentityClientError
     ├── NotAnswered     it could not be reached, or is overloaded: try again
-    │   └── UnknownMethod   it is of a release that lacks the method
     └── Refused         it refuses the call; `code` is the stable reason
 """
 
@@ -39,10 +38,6 @@ class NotAnswered(IdentityClientError):
     """The service could not be reached, or is overloaded."""
 
 
-class UnknownMethod(NotAnswered):
-    """The service is of an earlier release, which does not have the method."""
-
-
 class Refused(IdentityClientError):
     """The identity service refused the request; `code` identifies the reason."""
 
@@ -60,8 +55,6 @@ def error_of(error: grpc.RpcError) -> IdentityClientError:
     if error.code() in _AGAIN:
         return NotAnswered(f"identity service: {error.details()}")
     reason = reason_of(error)
-    if not reason and error.code() is grpc.StatusCode.UNIMPLEMENTED:
-        return UnknownMethod(f"identity service: {error.details()}")
     return (
         Refused(reason, str(error.details()))
         if reason

@@ -158,7 +158,7 @@ class OwnTrading:
 
     async def _sale_outlook(self) -> SaleOutlook | None:
         link, market_id = self._link, self._facts.market_id
-        if self._agent is None or not market_id:  # a portal of release 0.4.0 does not name its auction
+        if self._agent is None or not market_id:
             return None
         agent = self._agent()
         if agent.devices is None:

@@ -16,7 +16,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, Telemetry
-from market.devices.check_report import REASONS as REASONS
 from market.devices.check_report import CheckAction, CheckReport, CheckStep
 from market.devices.compressor import shortest_s
 from market.devices.guard import Guard

@@ -90,7 +90,7 @@ class CarWish(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """An electric car that comes home each day, and takes `need_kwh` before it leaves again.
 
-    If `min_power_kw` is unset, it is left out of JSON, so that earlier releases can read the rest.
+    If `min_power_kw` is unset, it is left out of JSON.
 
     Fields
     ------
@@ -216,7 +216,7 @@ def _wished(wish: CarWish, starts: range, leaves_s: Ints) -> Ints:
 class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A heat pump that keeps rooms between `low_c` and `high_c`, and heats ahead within that comfort band.
 
-    Unset fields are left out of JSON, so that earlier releases can read the rest.
+    Unset fields are left out of JSON.
 
     Fields
     ------

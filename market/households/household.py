@@ -19,7 +19,7 @@ from market.households.kinds import KINDS
 class HomeBattery(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A battery that the agent may charge and discharge, but not below `reserve_share`.
 
-    If `modes_only` is unset, it is left out of the JSON, so that earlier releases can read the record.
+    If `modes_only` is unset, it is left out of the JSON.
 
     Fields
     ------

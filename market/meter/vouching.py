@@ -26,7 +26,7 @@ from chaincode.existence.records import (
     VouchedTree,
     Witness,
 )
-from identity.client import IdentityClient, UnknownMethod
+from identity.client import IdentityClient
 from identity.client import Refused as RefusedByService
 from identity.credentials import MeterIdentity
 from identity.errors import IdentityRejected
@@ -143,11 +143,11 @@ def ask_witnesses(
 
 
 def _ask_together(batch: Sequence[BlindQuestion], service: IdentityClient) -> Sequence[bytes] | None:
-    """Send all questions in one request; return the answers, or None if the service is too old or refuses."""
+    """Send all questions in one request; return the answers, or None if the service refuses."""
     request = wire.AskWitnessesRequest(questions=map(_to_wire, batch))
     try:
         answers = service.call(service.stub.AskWitnesses, request).blind_signatures
-    except (UnknownMethod, RefusedByService):
+    except RefusedByService:
         return None
     return answers if len(answers) == len(batch) else None
 

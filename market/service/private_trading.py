@@ -99,7 +99,6 @@ class HostedHome:
         try:
             await asyncio.to_thread(copy_wallet, self.market.town, self.market.agent_key(self.home))
         except WattloomError as error:
-            # A hold node of release 0.2.0 cannot store the copy, but it also does not charge homes again.
             log.warning("wallet not copied", home=self.home, reason=reason_of(error))
         try:
             await self.market.member(self.home).submit("escrow:order_purses", asked.order)

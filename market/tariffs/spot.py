@@ -37,7 +37,7 @@ class IfMissing(StrEnum):
 class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The source of the spot prices for tariff lines that have a `spot_factor`.
 
-    If `second_prices` is unset, it is left out of JSON, so that earlier releases can read the rest.
+    If `second_prices` is unset, it is left out of JSON, so that the digests of stored tariffs stay the same.
 
     Fields
     ------

@@ -154,7 +154,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     coordination : How the homes find their joint plans for the next day. `"second-order"` computes them in
         the service, and `"admm"` iterates on the ledger. With `"none"`, neighbours only share energy.
     stand_ins : Whether the homes of a peer-to-peer market cover each other's missed trades, and are
-        compensated if their partners fail. It needs rules 7, and applies from the next day that is opened.
+        compensated if their partners fail. It applies from the next day that is opened.
     battery_resale : Whether batteries may buy energy and sell it to neighbours. Otherwise they sell only
         energy from the home's own panels.
     may_raise_peak : Whether joint plans may have a higher peak than the same homes would have if each planned

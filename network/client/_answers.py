@@ -81,7 +81,7 @@ class Event:
     payload : canonical JSON
     sequence : place among the block's events, from 0
     is_last : whether no other event that was asked for follows in its block
-    block_hash : hexadecimal; empty from a gateway of release 0.8.0 or earlier
+    block_hash : hexadecimal
     """
 
     height: int
@@ -153,7 +153,7 @@ class Description:
         digest, the same on two nodes that have the same contract
     market_clock : only test ledgers have one; `block_time_s` is what it shows, and transactions are signed by
         the machines' time all the same
-    packages : for each of `plugins`, the digest of all files of its package; none from release 0.5.0
+    packages : for each of `plugins`, the digest of all files of its package
     uses : for each of `plugins`, the other contracts that it declares
     python, hash_secret : the node's version of Python, and the fingerprint of its hash secret, or empty
     risks : for those of `plugins` that have not begun, the risks that an operator must accept

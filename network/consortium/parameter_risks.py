@@ -86,11 +86,6 @@ RISKS: Final = (
         "markets open fewer than seven days ahead, so a shorter outage leaves a day that was not opened",
     ),
     Risk(
-        ("market.hold_s",),
-        lambda hold_s: hold_s < USUAL_MARKET.hold_s,
-        "markets of release 0.8.0 or earlier stop opening days, so upgrade them first",
-    ),
-    Risk(
         ("market.exchange_nano_per_wh",),
         lambda price: price > 10 * USUAL_MARKET.exchange_nano_per_wh,
         "trades between utilities soon use up their issuing limits, and stop then. 10000 is one cent per kWh",

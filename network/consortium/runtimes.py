@@ -66,7 +66,7 @@ def runtime_warnings(network: NetworkFolder, local: Sequence[NodeFolder]) -> Ite
         yield f"the nodes run without a hash secret; {SHARE_SECRET}"
     names = [*(node.name for node in local), *(node.node for node in other_nodes(network))]
     if unknown := [name for name in names if name not in nodes]:
-        yield f"the Python version of {', '.join(unknown)} is unknown: no answer, or an earlier release"
+        yield f"the Python version of {', '.join(unknown)} is unknown, because there is no answer"
 
 
 def _differences(values: Mapping[str, str]) -> str:

@@ -24,7 +24,7 @@ class TradingFacts(msgspec.Struct, frozen=True, kw_only=True):
     ------
     servers, servers_ca : the backbone: host:port by name, and the PEM of its TLS root
     amounts_nano : of the purses that the utility signs
-    market_id : the auction in which its homes trade; empty from release 0.4.0
+    market_id : the auction in which its homes trade
     """
 
     servers: dict[str, str] = {}

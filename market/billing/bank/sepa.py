@@ -6,9 +6,7 @@ Each payment bears its invoice's reference as its end-to-end ID.
 from enum import StrEnum
 
 from market.billing.bank import rules, swiss
-from market.billing.bank.pain import DEBIT_SCHEMA as DEBIT_SCHEMA
-from market.billing.bank.pain import TRANSFER_SCHEMA as TRANSFER_SCHEMA
-from market.billing.bank.rules import CURRENCY as CURRENCY
+from market.billing.bank.rules import CURRENCY
 from market.billing.customers import Utility
 from market.billing.invoicing.issued import IssuedInvoice
 

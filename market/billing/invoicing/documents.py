@@ -19,10 +19,7 @@ from market.billing.index import ask_index
 from market.billing.invoicing.home_documents import numbers_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.new_invoice import NewInvoice
-from market.billing.invoicing.numbering import BANK as BANK
-from market.billing.invoicing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
-from market.billing.invoicing.numbering import ISSUED as ISSUED
-from market.billing.invoicing.numbering import last_number, state_format
+from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, last_number, state_format
 from market.billing.invoicing.slot_table import EMPTY_TABLE, slots_table
 from market.billing.pdf.logo import logo_of
 from market.tariffs.tariff import Tariff

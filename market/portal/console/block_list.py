@@ -66,7 +66,7 @@ class BlockList(msgspec.Struct, frozen=True, kw_only=True):
     ------
     height : of the newest block
     is_simulated : whether the blocks' times are those of a simulated clock; `activity` is in real time
-    node, activity : the gateway that has answered, and its measurements; None from an earlier release
+    node, activity : the gateway that has answered, and its measurements; None if it gives none
     older : the value of `before` for the next page; None on the last
     oldest_kept : set on the last page if all gateways have pruned the blocks before this one
     contract, contracts : the contract whose blocks are listed, if one is chosen; and all that may be chosen

@@ -39,10 +39,7 @@ def exposures_of(
 
 
 def with_exposures(site: DeskSite, portal: Portal, client: Client, start_s: int) -> DeskSite:
-    """Return a site that knows the home's exposure in a slot of the auction. May raise `ClientError`.
-
-    Under rules before 6, this takes one query, where the site itself would take one for each coming slot.
-    """
+    """Return a site that knows the home's exposure in a slot of the auction. May raise `ClientError`."""
     party_id = portal.town.party(site.household.home)
     asked = ExposureRef(market_id=portal.town.settings.market_id, slot_start_s=start_s, party_id=party_id)
     exposures = exposures_of(portal, client, party_id, [asked])

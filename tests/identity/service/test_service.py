@@ -2,7 +2,7 @@ import secrets
 
 import pytest
 
-from identity.client import NotAnswered, Refused, UnknownMethod
+from identity.client import NotAnswered, Refused
 from identity.credentials import SigningKey
 from identity.existence import blinding, receipts
 from identity.existence.receipts import modulus
@@ -111,8 +111,8 @@ def test_nothing_is_taken_of_a_batch_that_is_refused(client, enrolled, new_meter
     assert list(fetch(client, witness)) == []
 
 
-def test_a_method_of_a_later_release_is_told_from_other_failures(client):
-    with pytest.raises(UnknownMethod):
+def test_a_method_of_a_later_release_is_not_answered(client):
+    with pytest.raises(NotAnswered):
         client.call(client._channel.unary_unary("/wattloom.identity.v1.Identity/Later"), b"")
 
 

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.existence.records import Drawn, MeterRef, TreeRequestRef, TreeRequestView
-from identity.client import Refused, UnknownMethod
+from identity.client import Refused
 from identity.errors import Code, IdentityRejected, KeyFileError
 from identity.existence.receipts import modulus
 from identity.wire import identity_pb2 as wire
@@ -134,7 +134,7 @@ def test_what_a_witness_signs_becomes_a_signature_over_the_tree(
     assert len(meter.signed_trees(ledger.epoch())) == 2
 
 
-def service_of(answer, *, has_batches=True):
+def service_of(answer, *, accepts_batch=True):
     """Return a stand-in for the identity service, and the names of the methods that were called."""
     called = []
 
@@ -142,8 +142,8 @@ def service_of(answer, *, has_batches=True):
         called.append(method)
         if method == "RequestExistence":
             return wire.RequestExistenceResponse(blind_signature=answer(vouching._from_wire(request)))
-        if not has_batches:
-            raise UnknownMethod("Method not found!")
+        if not accepts_batch:
+            raise Refused("BAD_REQUEST", "one of the questions is refused")
         answers = [answer(vouching._from_wire(each)) for each in request.questions]
         return wire.AskWitnessesResponse(blind_signatures=answers)
 
@@ -151,17 +151,17 @@ def service_of(answer, *, has_batches=True):
     return SimpleNamespace(stub=stub, call=call), called
 
 
-@pytest.mark.parametrize("has_batches", [True, False])
+@pytest.mark.parametrize("accepts_batch", [True, False])
 @pytest.mark.parametrize("wrong", [b"", bytes(256), b"\xff" * 256], ids=["empty", "zero", "large"])
 def test_a_wrong_answer_is_no_answer_and_the_others_are_kept(
-    witness, meter, epoch, asked, wrong, has_batches
+    witness, meter, epoch, asked, wrong, accepts_batch
 ):
     service, called = service_of(
-        lambda each: witness.answer(each, asked, epoch) if each.tree else wrong, has_batches=has_batches
+        lambda each: witness.answer(each, asked, epoch) if each.tree else wrong, accepts_batch=accepts_batch
     )
     assert vouching.ask_witnesses(meter, meter.questions(epoch, 2), service) == (1, [])
     assert [each.tree for each in meter.questions(epoch, 2)] == [0]
-    assert called == ["AskWitnesses"] + ([] if has_batches else ["RequestExistence"] * 2)
+    assert called == ["AskWitnesses"] + ([] if accepts_batch else ["RequestExistence"] * 2)
 
 
 def test_many_questions_are_asked_in_several_calls(meter, epoch):
