@@ -141,7 +141,8 @@ class Site:
 
     def sweep(self, caller, role):
         """Ask all routes; return their answers if they admit the caller as the table admits the role."""
-        found = {route: self.ask(route, caller) for route, _ in ROWS}
+        routes = sorted(dict(ROWS), key=lambda route: route == "POST /sign-out")  # it ends the session
+        found = {route: self.ask(route, caller) for route in routes}
         wrong = {
             route: found[route][1].status_code for route, who in ROWS if found[route][0] != (role in who)
         }
