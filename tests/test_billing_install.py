@@ -6,7 +6,7 @@ import pytest
 import requests
 
 from tests.billing_install import billing_packages, install_billing, started
-from tests.market.portal.set_up_forms import FORMS
+from tests.market.portal.set_up_forms import FORMS, code_on
 from wattloom.ports import free_ports
 
 LOADED_LATE = (
@@ -58,7 +58,8 @@ def test_one_command_sets_a_community_up_and_continues_later(wattloom, tmp_path)
     folder, browser, [port] = tmp_path / "vzev", requests.Session(), free_ports(1)
     browser.trust_env = False  # no proxy
     with started(wattloom, folder, port=port) as first:
-        assert browser.post(f"{first.link}?kind=vzev", FORMS["vzev"]).status_code == 200
+        printed = code_on(browser.post(f"{first.link}?kind=vzev", FORMS["vzev"]).text)
+        assert browser.post(f"{first.link}?step=confirm", {"code": printed}).status_code == 200
         assert first.wait_for_portal() == first.url
         assert browser.get(first.link).status_code == 404
         account = {"name": "kasse", "password": FORMS["vzev"]["password"]}

@@ -1,6 +1,7 @@
-"""A backup's file: a gzipped tar whose first member lists all others with their sizes and SHA-256.
+"""A backup's file: an encrypted, gzipped tar whose first member lists all others with their SHA-256.
 
-The monthly parts of a backup have the same form, and its manifest lists them with their hashes.
+The monthly parts of a backup have the same form, and its manifest lists them with their hashes. Releases up
+to 0.10.0 also wrote both without encryption.
 
 The hashes detect damage but not forgery, because whoever can write a backup can also write its manifest.
 Encryption does not prevent forgery either, because the key that encrypts is public.
@@ -15,7 +16,7 @@ import shutil
 import tarfile
 import time
 import zlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -25,14 +26,22 @@ from urllib.parse import quote, unquote_to_bytes
 import msgspec
 
 from identity import files
-from market.backup.encryption import NotDecrypted, decrypt, encrypt, is_encrypted
+from identity.backups.encryption import (
+    BackupKeyError,
+    NoKeyFits,
+    NotDecrypted,
+    decrypt,
+    encrypt,
+    is_encrypted,
+)
+from market.backup.encryption import keys_near
 from wattloom.errors import WattloomError
 from wattloom.formats import read_stated
 
 MANIFEST: Final = "manifest.json"
 FORMAT: Final = 2
 FORMAT_WITHOUT_PARTS: Final = 1
-"""A backup in one file keeps this format, so that earlier releases can still read it."""
+"""The format of a backup in one file."""
 
 SUFFIX, ENCRYPTED_SUFFIX = ".tar.gz", ".tar.gz.age"
 
@@ -41,8 +50,6 @@ TOWN: Final = "town/"
 
 MAX_MANIFEST_BYTES: Final = 256 * 2**20
 """Enough for more than a million files."""
-
-USE_PARTS: Final = "add --monthly-parts to the command"
 
 CHUNK_BYTES: Final = 2**20
 
@@ -147,58 +154,54 @@ def parts_folder(beside: Path, market: str) -> Path:
     return beside / f"parts-{market[:8]}"
 
 
-def pack(
-    folder: Path,
-    manifest: Contents,
-    out: Path,
-    *,
-    encrypt_to: Sequence[str] = (),
-    warn: Callable[[str], None] = lambda _: None,
-) -> None:
-    """Pack a folder and its manifest into a new gzipped tar that only its owner can read, durably.
+def pack(folder: Path, manifest: Contents, out: Path, *, encrypt_to: Sequence[str]) -> None:
+    """Pack a folder and its manifest into a new encrypted file, durably.
 
-    An archive that is to be encrypted is first packed beside `folder`.
+    The archive is first packed into a file without a name, beside `folder`.
     """
     listed = msgspec.json.encode(manifest)
     if len(listed) > MAX_MANIFEST_BYTES:  # no release can read a manifest of this size
-        raise BackupError(f"the market has too many files for a backup in one file; {USE_PARTS}")
-    if len(listed) > MAX_MANIFEST_BYTES // 2:
-        warn(f"the market has more than half of the files that a backup in one file can hold; {USE_PARTS}")
-    plain = folder.with_name("unencrypted") if encrypt_to else out
-    with _new_file(plain) as file, tarfile.open(fileobj=file, mode="w:gz", compresslevel=1) as archive:
-        _add(archive, MANIFEST, io.BytesIO(listed), size=len(listed), at_s=int(time.time()))
-        for name, member in manifest.files.items():
-            path = folder / _unspelled(name)
-            with path.open("rb") as content:
-                _add(archive, TOWN + name, content, size=member.size, at_s=path.stat().st_mtime)
-    if encrypt_to:
-        require_room(out.parent, plain.stat().st_size)
-        with plain.open("rb") as source, _new_file(out) as file:
-            encrypt(source, file, encrypt_to)
-        plain.unlink()
+        raise BackupError("the market has too many files for a backup; move your own files out of its folder")
+    with TemporaryFile(dir=folder.parent) as plain:
+        with tarfile.open(fileobj=plain, mode="w:gz", compresslevel=1) as archive:
+            _add(archive, MANIFEST, io.BytesIO(listed), size=len(listed), at_s=int(time.time()))
+            for name, member in manifest.files.items():
+                path = folder / _unspelled(name)
+                with path.open("rb") as content:
+                    _add(archive, TOWN + name, content, size=member.size, at_s=path.stat().st_mtime)
+        require_room(out.parent, plain.tell())
+        plain.seek(0)
+        with _new_file(out) as file:
+            encrypt(plain, file, encrypt_to)
 
 
-def read_manifest(file: Path, *, key: Path | None = None) -> Manifest:
+def listed_bytes(name: str) -> int:
+    """Return at most how much room a file takes in a manifest."""
+    return len(_spelled(name)) + len('"":{"size":9999999999,"sha256":""},') + 64
+
+
+def read_manifest(file: Path, *, keys: Sequence[str] = ()) -> Manifest:
     """Return a backup's manifest. May raise `BackupDamaged`, `BackupKeyError` or `FormatRefused`."""
-    with _opened(file, key, None) as (_, archive):
+    with _opened(file, keys or keys_near(file), None) as (_, archive):
         return _manifest(archive, file, Manifest)
 
 
-def unpack(file: Path, folder: Path, *, key: Path | None = None) -> Manifest:
+def unpack(file: Path, folder: Path, *, keys: Sequence[str] = ()) -> Manifest:
     """Unpack a backup and its parts into an empty folder, readable only by its owner; verify all checksums.
 
-    `key` is the file with the private key of an encrypted one.
+    Without private `keys`, those of `keys_near` are tried.
 
     Raises
     ------
     BackupDamaged, FormatRefused, BackupError, BackupKeyError : the folder may hold some of the files
     """
-    with _opened(file, key, folder) as (stream, archive):
+    keys = keys or keys_near(file)
+    with _opened(file, keys, folder) as (stream, archive):
         manifest = _manifest(archive, file, Manifest)
         parts = _require_parts(file, manifest)
         _extract(stream, archive, manifest, file, folder)
     for part in parts:
-        with _opened(part, key, folder) as (stream, archive):
+        with _opened(part, keys, folder) as (stream, archive):
             _extract(stream, archive, _manifest(archive, part, Contents), part, folder)
     return manifest
 
@@ -258,7 +261,7 @@ def require_room(folder: Path, needed_bytes: int) -> None:
 
 @contextmanager
 def _opened(
-    file: Path, key: Path | None, room: Path | None
+    file: Path, keys: Sequence[str], room: Path | None
 ) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]:
     """Open a backup; if it is encrypted, decrypt it to a temporary file in `room`, or else in TMPDIR."""
     if file.is_dir():
@@ -269,10 +272,12 @@ def _opened(
             packed: Path | IO[bytes] = file
             if is_encrypted(file):
                 packed = plain = stack.enter_context(TemporaryFile(dir=room))
-                decrypt(file, plain, key)
+                decrypt(stack.enter_context(file.open("rb")), plain, keys)
                 plain.seek(0)
             with gzip.open(packed) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
                 yield stream, archive
+    except NoKeyFits as error:
+        raise BackupKeyError(f"{file}: is encrypted to another key; give its recovery code") from error
     except NotDecrypted as error:
         raise BackupDamaged(file, f"it cannot be decrypted: {error}") from error
     except EOFError as error:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from identity import files
+from identity.backups.recovery_code import KEY_FILE
 from market.backup import databases
 from market.billing.index import INDEX
 from market.data.tables.table import MAX_BYTES
@@ -21,13 +22,14 @@ from market.town.readings.inbox import UNFINISHED
 
 LEFT_OUT: Final = re.compile(
     rf"(run|health-[^/]*|ledger/data|meters/[^/]*\.counter|{re.escape(LAST_BACKUP)}|lost\+found)"
-    rf"|{re.escape(INDEX)}"
+    rf"|{re.escape(INDEX)}|keys/{re.escape(KEY_FILE)}"
     r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-purge|db-journal|(db|toml)\.format-.*)"
 )
 """Files that belong to a running process, or are copied in another way. The index of invoices is built anew.
 
 A copy from before a migration is left out too: it may hold homes that were erased since. So are meters'
-rollback counters, by whose absence a restored meter knows that its one-time keys may have been used.
+rollback counters, by whose absence a restored meter knows that its one-time keys may have been used. So is
+the recovery code, because whoever opens one backup with another key must not get the key to all of them.
 """
 
 COUPLED: Final = re.compile(

@@ -11,7 +11,7 @@ import msgspec
 
 from identity import files
 from market.backup import archive
-from market.backup.archive import Part
+from market.backup.archive import ArchivedFile, Part
 
 PART_NAME: Final = re.compile(r"([a-z]+-\d{4}-\d\d-[0-9a-f]{16})-([0-9a-f]{16})\.tar\.gz(?:\.age)?")
 """Kind, month and fingerprint of the files, and then the start of the SHA-256 of the part itself."""
@@ -33,6 +33,7 @@ class PartStore:
     def __init__(self, backups: Path, market: str) -> None:
         self._backups = backups
         self.path = archive.parts_folder(backups, market)
+        self._described: dict[Path, ArchivedFile] = {}
 
     @contextmanager
     def locked(self, *, create: bool = False) -> Iterator[None]:
@@ -46,14 +47,27 @@ class PartStore:
         """Return an undamaged part with this kind, month and fingerprint, if there is one."""
         damaged = []
         for file in sorted(self.path.glob(f"{stem}-*")):
-            if name := PART_NAME.fullmatch(file.name):
-                found = archive.describe_file(file)
-                if found.sha256.startswith(name[2]):
-                    return Part(file.name, found.size, found.sha256)
+            if part := self.whole_part(file):
+                return part
+            if PART_NAME.fullmatch(file.name):
                 damaged.append(file)
         for file in damaged:
             warn(f"{file}: is damaged, and so are earlier backups that use it; its files are stored again")
         return None
+
+    def whole_part(self, file: Path) -> Part | None:
+        """Return the part in a file, if it has the hash that its name states. Each file is read only once."""
+        if not (name := PART_NAME.fullmatch(file.name)) or not file.is_file():
+            return None
+        if file not in self._described:
+            self._described[file] = archive.describe_file(file)
+        found = self._described[file]
+        return Part(file.name, found.size, found.sha256) if found.sha256.startswith(name[2]) else None
+
+    def parts_of(self, backup: Path) -> list[Path] | None:
+        """Return the parts that a backup uses; None if it has no list of them."""
+        uses = _read_uses(self._list_of(backup))
+        return None if uses is None else [self.path / name for name in uses.parts]
 
     def checked_parts(self) -> set[str]:
         """Return the parts in whose invoices an earlier backup has found no fault."""
@@ -71,27 +85,26 @@ class PartStore:
         """Delete the parts that no backup beside the folder uses, whatever that backup's name is.
 
         Nothing is deleted if one of the backups in `kept` has no list. It may be from before the first part,
-        but its list may also be lost.
+        but its list may also be lost. The caller must hold the lock.
         """
         if not self.path.is_dir():
             return
-        with self.locked():
-            lists = {}
-            for backup in filter(Path.is_file, self._backups.iterdir()):
-                with suppress(PermissionError):  # it is another user's file
-                    lists[backup] = self._list_of(backup)
-            used = set[str]()
-            for backup, file in lists.items():
-                if uses := _read_uses(file):
-                    used.update(uses.parts)
-                elif backup in kept or file.exists():
-                    warn(f"no parts are deleted while {backup} is kept, because it has no list of its parts")
-                    return
-            for file in self.path.iterdir():
-                if PART_NAME.fullmatch(file.name) and file.name not in used:
-                    file.unlink()
-            for file in set(self.path.glob("used-by-*.json")).difference(lists.values()):
+        lists = {}
+        for backup in filter(Path.is_file, self._backups.iterdir()):
+            with suppress(PermissionError):  # it is another user's file
+                lists[backup] = self._list_of(backup)
+        used = set[str]()
+        for backup, file in lists.items():
+            if uses := _read_uses(file):
+                used.update(uses.parts)
+            elif backup in kept or file.exists():
+                warn(f"no parts are deleted while {backup} is kept, because it has no list of its parts")
+                return
+        for file in self.path.iterdir():
+            if PART_NAME.fullmatch(file.name) and file.name not in used:
                 file.unlink()
+        for file in set(self.path.glob("used-by-*.json")).difference(lists.values()):
+            file.unlink()
 
     def _list_of(self, backup: Path) -> Path:
         """Return the file that lists a backup's parts. It is named by content, so a backup may be renamed."""

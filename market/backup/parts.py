@@ -6,6 +6,7 @@ and the scratch space of a backup hardly grow with the market's age.
 """
 
 import hashlib
+import os
 import re
 import shutil
 from collections import defaultdict
@@ -18,7 +19,7 @@ from typing import Final, NamedTuple
 
 from identity import files
 from market.backup import archive, listing
-from market.backup.archive import ENCRYPTED_SUFFIX, SUFFIX, Contents, Part
+from market.backup.archive import ENCRYPTED_SUFFIX, Contents, Part
 from market.backup.listing import FileStatus, Listing
 from market.backup.part_store import PartStore, Tell
 
@@ -227,9 +228,24 @@ class MonthlyParts:
         archive.pack(copy, Contents.of_folder(copy), packed, encrypt_to=self.encrypt_to)
         shutil.rmtree(copy)
         found = archive.describe_file(packed)
-        name = f"{self._stem_for(month)}-{found.sha256[:16]}{ENCRYPTED_SUFFIX if self.encrypt_to else SUFFIX}"
+        name = f"{self._stem_for(month)}-{found.sha256[:16]}{ENCRYPTED_SUFFIX}"
         packed.rename(self.scratch / name)
         return _Stored(Part(name, found.size, found.sha256), month.numbers, self._state_of(month))
+
+
+def outgrows_one_file(root: Path) -> bool:
+    """Tell whether a market's invoices and meter files would fill half of the largest manifest.
+
+    The other half is left for its other files. Counting stops there, so its cost is bounded.
+    """
+    free_bytes = archive.MAX_MANIFEST_BYTES // 2
+    for top in (*root.glob("invoices/*"), root / "readings/done"):
+        for place, _, names in os.walk(top):
+            folder = os.path.relpath(place, root)
+            free_bytes -= sum(archive.listed_bytes(f"{folder}/{name}") for name in names)
+            if free_bytes < 0:
+                return True
+    return False
 
 
 def _stem_of(part: Part) -> str:

@@ -14,10 +14,12 @@ from typing import Final, NamedTuple
 from msgspec.structs import asdict
 
 from identity import files
+from identity.backups.recovery_code import RecoveryCode
 from identity.certificates import Authority
 from market.backup import archive, databases, lost_invoices, settings_edits
 from market.backup.archive import BackupError, MarketDescription
 from market.backup.catching_up import Missed, catch_up
+from market.backup.encryption import keys_near
 from market.backup.lost_invoices import Resumed
 from market.backup.printed_numbers import count_lost
 from market.backup.verifying import problems_of
@@ -54,7 +56,7 @@ class RestoreOptions:
     last_invoice, last_printed : the highest running number that was written, and the last printed number of
         each range; without either, invoices are held
     erased : homes that have asked for erasure since
-    key : the file with the private key of an encrypted backup
+    keys : the recovery code or other private keys, as the operator has given them
     root : the organisation's new CA, if a vote has replaced the one in the backup
     """
 
@@ -64,7 +66,7 @@ class RestoreOptions:
     last_invoice: int | None = None
     last_printed: Sequence[str] = ()
     erased: Sequence[str] = ()
-    key: Path | None = None
+    keys: Sequence[str] = ()
     root: Authority | None = None
 
 
@@ -93,7 +95,8 @@ def restore(
     """
     with _filling(folder) as scratch:
         tell("the backup is unpacked and checked")
-        facts = archive.unpack(file, scratch, key=wishes.key).facts
+        keys = wishes.keys or keys_near(file)
+        facts = archive.unpack(file, scratch, keys=keys).facts
         warnings: list[str] = []
         problems = problems_of(scratch, warn=warnings.append)
         notes = [f"damaged before the backup: {each}" for each in (*problems, *warnings)]
@@ -136,6 +139,7 @@ def restore(
             invoices = lost_invoices.resume(town, wishes.last_invoice, last_printed=wishes.last_printed)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
         notes += _end_access(town)
+        RecoveryCode(town.keys).accept(keys, is_from_owner=bool(wishes.keys))
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
         settings_edits.set_databases(scratch / SETTINGS, urls)
         tell("the databases are filled")

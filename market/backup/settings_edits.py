@@ -1,47 +1,34 @@
 """Edit the database URLs and gateways in `market.toml`, leaving all other lines unchanged."""
 
-import json
-import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from msgspec.structs import replace
+import tomlkit
 
 from identity import files
-from market.backup.archive import BackupError
-from market.town.settings import DatabaseSettings, MarketSettings, SettingsError, parse_settings
-
-_DATABASES = re.compile(r"^[ \t]*\[[ \t]*databases[ \t]*\].*\n?(?:(?![ \t]*(?:# )?\[).*\n?)*", re.MULTILINE)
-_GATEWAYS = re.compile(r"""^[ \t]*gateways[ \t]*=[ \t]*\[(?:"[^"]*"|'[^']*'|[^\]])*\]""", re.MULTILINE)
+from market.town.settings import DatabaseSettings, parse_settings
+from wattloom.form import as_text
 
 
 def set_databases(file: Path, urls: Mapping[str, str]) -> None:
-    """Write database URLs into `market.toml`; others become local SQLite files. Raise `BackupError`."""
-    text = file.read_text(encoding="utf-8-sig")
-    wanted = replace(parse_settings(text.encode(), file), databases=DatabaseSettings(**urls))
-    lines = [f"{name} = {json.dumps(url, ensure_ascii=False)}\n" for name, url in urls.items()]
-    section = "".join(["\n[databases]\n", *lines]) if urls else ""
-    _write(file, _DATABASES.sub("", text) + section, wanted, "[databases]")
+    """Write database URLs into `market.toml`; others become local SQLite files. May raise `SettingsError`."""
+    document = tomlkit.parse(as_text(file.read_bytes()))
+    # Only the lines are removed, because the comments up to the next section belong to the table.
+    for name in DatabaseSettings.__struct_fields__:
+        document.get("databases", {}).pop(name, None)
+    if urls:
+        document.setdefault("databases", {}).update(urls)
+    _write(file, document)
 
 
 def set_gateways(file: Path, gateways: Sequence[str]) -> None:
-    """Write a network's gateway addresses into `market.toml`. May raise `BackupError`."""
-    text = file.read_text(encoding="utf-8-sig")
-    settings = parse_settings(text.encode(), file)
-    wanted = replace(settings, ledger=replace(settings.ledger, gateways=tuple(gateways)))
-    _write(
-        file, _GATEWAYS.sub(lambda _: f"gateways = {json.dumps(list(gateways))}", text), wanted, "gateways"
-    )
+    """Write a network's gateway addresses into `market.toml`. May raise `SettingsError`."""
+    document = tomlkit.parse(as_text(file.read_bytes()))
+    document.setdefault("ledger", {})["gateways"] = list(gateways)
+    _write(file, document)
 
 
-def _write(file: Path, text: str, wanted: MarketSettings, what: str) -> None:
-    try:
-        fits = parse_settings(text.encode(), file) == wanted
-    except SettingsError:
-        fits = False
-    if not fits:
-        raise BackupError(
-            f"the backup's {file.name} writes {what} in a form that cannot be changed for you; "
-            "write it as in the file of a new market, and back up again"
-        )
-    files.replace(file, text.encode(), mode=files.PRIVATE)
+def _write(file: Path, document: tomlkit.TOMLDocument) -> None:
+    content = tomlkit.dumps(document).encode()
+    parse_settings(content, file)
+    files.replace(file, content, mode=files.PRIVATE)

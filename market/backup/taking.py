@@ -12,18 +12,21 @@ import shutil
 import socket
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from identity import files
-from market.backup import archive, databases, encryption, listing
+from identity.backups.encryption import public_key_of
+from identity.backups.recovery_code import RecoveryCode, stored_keys
+from market.backup import archive, databases, earlier, encryption, listing
 from market.backup.archive import ENCRYPTED_SUFFIX, SUFFIX, BackupError, Manifest, MarketDescription, Part
 from market.backup.listing import OF_RESIDENTS, Listing
+from market.backup.migration_copies import delete_old_copies
 from market.backup.part_store import PartStore, Tell
-from market.backup.parts import MonthlyParts
+from market.backup.parts import MonthlyParts, outgrows_one_file
 from market.backup.verifying import height_of, problems_of
 from market.billing.invoicing.numbering import last_number
 from market.service import contents
@@ -33,10 +36,10 @@ from network.private.files import PayloadFiles
 from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.moved import has_moved
 from network.state.errors import StorageDamaged, StorageFull
-from wattloom.errors import WattloomError
+from wattloom.scratch import scratch_in
 
 PLAIN_COPY: Final = "backup.new"
-"""The subfolder of the market in which a backup is assembled if it is encrypted or has monthly parts.
+"""The subfolder of the market in which a backup is assembled.
 
 This keeps unencrypted data away from the backup's destination, which may also be unable to hold links.
 """
@@ -52,8 +55,9 @@ class BackupResult(NamedTuple):
     """A new backup; `problems` lists damage that the market already had.
 
     `left_out` names each entry of the inbox that is not copied, with the reason. `warnings` names each
-    lost file that can be generated again, with the command. `parts` are the monthly parts that the backup
-    uses, and `new_parts` those that it has written.
+    lost file that can be generated again, with the command, and each earlier backup that is broken. `parts`
+    are the monthly parts that the backup uses, and `new_parts` those that it has written. `temporary_key`
+    lies beside the backup and opens it. `deleted` are the older backups that have made room.
     """
 
     file: Path
@@ -63,6 +67,8 @@ class BackupResult(NamedTuple):
     warnings: Sequence[str] = ()
     parts: Sequence[Part] = ()
     new_parts: Sequence[Part] = ()
+    temporary_key: Path | None = None
+    deleted: Sequence[Path] = ()
 
 
 def back_up(
@@ -71,30 +77,64 @@ def back_up(
     *,
     encrypt_to: Sequence[str] = (),
     monthly_parts: bool = False,
+    keep: int | None = None,
     tell: Tell = lambda _: None,
 ) -> BackupResult:
     """Write a backup atomically, to the new file `to` or under a generated name in the folder `to`.
 
-    With `encrypt_to`, only the private keys of these public keys open it. With `monthly_parts`, invoices and
-    meter files are stored in a folder beside it, where later backups reuse them.
+    The market's recovery code opens it, and so do the private keys of the public keys in `encrypt_to`. With
+    `monthly_parts`, or if the market is large, invoices and meter files are stored in a folder beside it,
+    where later backups reuse them. With `keep`, older backups are deleted, unless the market is damaged.
 
     Raises
     ------
     BackupError, BackupKeyError, DatabaseUnusable : there is no new file
     """
     encryption.require_public_keys(encrypt_to)
-    folder = _folder_of(town, to, ENCRYPTED_SUFFIX if encrypt_to else SUFFIX)
+    folder = _folder_of(town, to)
     store = PartStore(folder, _market_id(town))
-    is_assembled_here = bool(encrypt_to) or monthly_parts
+    monthly_parts = monthly_parts or outgrows_one_file(town.path)
+    with _alone(town, tell), store.locked(create=monthly_parts):
+        recovery = RecoveryCode(town.keys)
+        recipients = [recovery.ensure().public_key, *encrypt_to]
+        if temporary_key := recovery.update_temporary_key(folder, is_wanted=not encrypt_to):
+            recipients += map(public_key_of, stored_keys(temporary_key))
+        codes = stored_keys(recovery.key_file)
+        taken = _write(town, to, store, recipients, codes, monthly_parts=monthly_parts, tell=tell)
+        warnings = [*taken.warnings, *_lost_parts(taken, store, codes)]
+        deleted = []
+        if not taken.problems:
+            facts = taken.facts
+            note_backup(
+                town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice, has_own_key=bool(encrypt_to)
+            )
+            if codes:  # only then has the backup been read back
+                delete_old_copies(town, backup_at_s=facts.made_at_s, warn=warnings.append)
+            if keep is not None:
+                tell("earlier backups are checked")
+                deleted = prune(taken, keep, store, codes, warn=warnings.append)
+    return taken._replace(warnings=warnings, temporary_key=temporary_key, deleted=deleted)
+
+
+def _write(
+    town: Town,
+    to: Path,
+    store: PartStore,
+    recipients: Sequence[str],
+    codes: Sequence[str],
+    *,
+    monthly_parts: bool,
+    tell: Tell,
+) -> BackupResult:
+    """Copy, check and pack the market, and read the new file back with `codes` before it gets its name."""
+    folder = store.path.parent
     with (
-        _alone(town, tell),
-        store.locked(create=monthly_parts),
+        scratch_in(town.path.resolve() / PLAIN_COPY) as plain,
         _scratch(folder.resolve() / _unfinished(town)) as scratch,
-        _scratch(town.path.resolve() / PLAIN_COPY) if is_assembled_here else nullcontext(scratch) as plain,
     ):
-        copy, packed = plain / "town", scratch / "packed"
+        copy, packed = plain / "town", scratch / f"packed{ENCRYPTED_SUFFIX}"
         copy.mkdir(mode=0o700)
-        months = MonthlyParts(town.path, store, plain, scratch, encrypt_to, tell) if monthly_parts else None
+        months = MonthlyParts(town.path, store, plain, scratch, recipients, tell) if monthly_parts else None
         made_at_s = _copy_at_one_moment(town, copy, left_out := set[str](), months, tell)
         tell("the ledger is copied")
         problems: list[str] = []
@@ -108,38 +148,58 @@ def back_up(
         problems += _problems_of(town, copy, months, warnings.append)
         tell("the copy is packed")
         parts = months.parts if months else []
-        manifest = Manifest.of(copy, facts, parts)
-        archive.pack(copy, manifest, packed, encrypt_to=encrypt_to, warn=warnings.append)
-        file = (
-            _free_name(folder, facts, _encrypted_end(facts) if encrypt_to else SUFFIX) if to.is_dir() else to
-        )
+        archive.pack(copy, Manifest.of(copy, facts, parts), packed, encrypt_to=recipients)
+        if not earlier.is_intact(packed, codes):
+            raise BackupError(f"{folder}: does not return what was written to it; check its disk")
+        file = _free_name(folder, facts) if to.is_dir() else to
         _require_new(file)
         new_parts = months.move_to_store() if months else []
         store.note_use(packed, parts, checked=months.checked if months else ())
         packed.rename(file)
         files.sync_folder(folder)
-        if not problems:
-            note_backup(town, made_at_s=made_at_s, last_invoice=facts.last_invoice)
     return BackupResult(file, facts, problems, sorted(left_out), warnings, parts, new_parts)
 
 
-def prune(newest: BackupResult, keep: int, *, warn: Tell = lambda _: None) -> list[Path]:
-    """Keep a market's `keep` newest backups in the folder of `newest`; delete and return the others.
+def prune(
+    newest: BackupResult, keep: int, store: PartStore, codes: Sequence[str], *, warn: Tell
+) -> list[Path]:
+    """Keep a market's `keep` newest whole backups; delete and return those that are older than all of them.
 
     Only files with automatic names count. Monthly parts are deleted once no backup in the folder uses them.
+    The caller must hold the locks of the market's backups and of its parts.
     """
-    folder, timed = newest.file.parent, f"{newest.facts.organisation}-????????T??????Z"
-    own = [file for file in folder.glob(timed + _encrypted_end(newest.facts)) if file != newest.file]
-    for file in folder.glob(timed + SUFFIX):
-        with suppress(WattloomError, OSError):  # an unreadable file may not be our backup
-            if file != newest.file and archive.read_manifest(file).facts.market == newest.facts.market:
-                own.append(file)
-    own.sort(reverse=True)
-    old = own[keep - 1 :]
+    if not newest.file.exists():  # another program has moved or deleted it
+        return []
+    others = [file for file in earlier.own_backups(newest.file.parent, newest.facts) if file != newest.file]
+    whole, broken, old = [newest.file], [], []
+    for file in others:
+        if len(whole) == keep:
+            old.append(file)
+        elif earlier.is_whole(file, store, codes):
+            whole.append(file)
+        else:
+            broken.append(file)
+    if broken:
+        warn(f"--keep does not count these backups, because they are not whole: {_some_names(broken)}")
     for file in old:
         file.unlink()
-    PartStore(folder, newest.facts.market).delete_unused([newest.file, *own[: keep - 1]], warn)
+    store.delete_unused([*whole, *broken], warn)
     return old
+
+
+def _lost_parts(newest: BackupResult, store: PartStore, codes: Sequence[str]) -> Iterator[str]:
+    """Yield a warning for each part that an earlier backup has lost."""
+    backups = earlier.own_backups(newest.file.parent, newest.facts)
+    for part, users in earlier.lost_parts(backups, store, codes).items():
+        if part == store.path:
+            yield f"{part}: has lost files, so check these with verify-backup: {_some_names(users)}"
+        else:
+            yield f"{part}: is missing; put it back, or these cannot be restored: {_some_names(users)}"
+
+
+def _some_names(backups: Sequence[Path]) -> str:
+    more = f" and {len(backups) - 1} older ones" if backups[1:] else ""
+    return backups[0].name + more
 
 
 def named_elsewhere(town: Town) -> list[str]:
@@ -162,7 +222,7 @@ def named_elsewhere(town: Town) -> list[str]:
     ]
 
 
-def _folder_of(town: Town, to: Path, suffix: str) -> Path:
+def _folder_of(town: Town, to: Path) -> Path:
     if os.geteuid() == 0 and town.path.stat().st_uid != 0:
         raise BackupError(
             f"{town.path}: root would leave files that the market cannot use; run it as the owner"
@@ -170,8 +230,10 @@ def _folder_of(town: Town, to: Path, suffix: str) -> Path:
     folder = to if to.is_dir() else to.parent
     if not to.is_dir():
         _require_new(to)
-        if not to.name.endswith(suffix):
-            raise BackupError(f"--to {to}: is no folder; make it first, or name a file that ends in {suffix}")
+        if not to.name.endswith((SUFFIX, ENCRYPTED_SUFFIX)):
+            raise BackupError(
+                f"--to {to}: is no folder; make it first, or name a file that ends in {ENCRYPTED_SUFFIX}"
+            )
     if not folder.is_dir() or not os.access(folder, os.W_OK):
         raise BackupError(f"--to {to}: {folder} is no folder that can be written; make it first")
     if folder.resolve().is_relative_to(town.path.resolve()):
@@ -184,16 +246,9 @@ def _require_new(file: Path) -> None:
         raise BackupError(f"--to {file}: exists, and nothing is overwritten; name a new file, or a folder")
 
 
-def _encrypted_end(facts: MarketDescription) -> str:
-    """Return the end of an encrypted backup's name.
-
-    It identifies the market, because `prune` cannot look inside the file.
-    """
-    return f"-{facts.market[:8]}{ENCRYPTED_SUFFIX}"
-
-
-def _free_name(folder: Path, facts: MarketDescription, end: str) -> Path:
+def _free_name(folder: Path, facts: MarketDescription) -> Path:
     at_s = facts.made_at_s
+    end = earlier.name_end(facts)
     while (
         file := folder / f"{facts.organisation}-{datetime.fromtimestamp(at_s, UTC):%Y%m%dT%H%M%SZ}{end}"
     ).exists():
@@ -220,7 +275,7 @@ def _unfinished(town: Town) -> str:
 
 @contextmanager
 def _scratch(path: Path) -> Iterator[Path]:
-    """Yield a private scratch folder. Its name is fixed, so the next backup cleans up after a crash."""
+    """Yield a folder for encrypted files. Its name is fixed, so the next backup cleans up after a crash."""
     shutil.rmtree(path, ignore_errors=True)
     path.mkdir(mode=0o700)
     try:
@@ -303,7 +358,7 @@ def _copy_ledger(town: Town, copy: Path) -> None:
         try:
             store.copy_to(target)
         except StorageFull:
-            raise BackupError(f"{copy.parents[1]}: has no room for the ledger; make room") from None
+            raise BackupError(f"{town.path}: has no room for the ledger; make room") from None
     payloads = PayloadFiles(town.ledger().payloads_path)
     for payload_id in payloads.ids():  # some may have arrived since the market's files were copied
         payloads.copy_to(PayloadFiles(LedgerFolder(copy / "ledger").payloads_path), payload_id)

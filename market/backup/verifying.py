@@ -1,10 +1,10 @@
 """Verify a backup without restoring it: its checksums, and whether a market could run from it."""
 
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import gettempdir
 from typing import Final
 
 from market import inventory
@@ -20,6 +20,7 @@ from network.solo.moved import PUT_BACK, has_moved
 from network.solo.verify import verify_ledger
 from network.state.history import read_version
 from wattloom.errors import WattloomError
+from wattloom.scratch import scratch_folder
 
 NAMED: Final = 20
 """Maximum number of problems that are listed. The same limit applies to warnings."""
@@ -29,23 +30,22 @@ def verify(
     file: Path,
     *,
     replay: bool = False,
-    key: Path | None = None,
+    keys: Sequence[str] = (),
     tell: Callable[[str], None] = lambda _: None,
     warn: Callable[[str], None] = lambda _: None,
 ) -> MarketDescription:
     """Unpack a backup into a temporary folder, check it, and return its description.
 
-    With `replay`, the blocks of a solo ledger are executed again. `key` is the file with the private key for
-    an encrypted backup. `warn` is described at `problems_of`.
+    With `replay`, the blocks of a solo ledger are executed again. `keys` is described at `archive.unpack`,
+    and `warn` at `problems_of`.
 
     Raises
     ------
     BackupDamaged, FormatRefused, LedgerRejected : it cannot be restored as it was
     """
-    with TemporaryDirectory(prefix="wattloom-backup-") as scratch:
-        folder = Path(scratch)
+    with scratch_folder(Path(gettempdir()), "wattloom-backup-") as folder:
         tell("each file is compared with its SHA-256")
-        facts = archive.unpack(file, folder, key=key).facts
+        facts = archive.unpack(file, folder, keys=keys).facts
         tell("keys, databases, invoices and ledger are opened")
         if problems := problems_of(folder, warn=warn):
             raise archive.BackupDamaged(file, "; ".join(problems))

@@ -6,12 +6,14 @@ from typing import Final, Literal
 import msgspec
 
 from identity import files
+from identity.backups.recovery_code import RecoveryCode
 from market.billing.index import folder_stamps
 from market.billing.invoicing.numbering import last_number, read_gap
 from market.town.folder import SALT_KEY, Town
 from market.town.size_cache import SizeCache
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
+from wattloom.messages import Message
 
 LAST_BACKUP: Final = "last-backup.json"
 
@@ -36,22 +38,26 @@ RESTORE: Final = CheckDefinition(
 
 
 class LastBackup(msgspec.Struct, frozen=True, kw_only=True):
-    """When the newest backup was taken, Unix seconds, and the highest invoice number in it."""
+    """When the newest backup was taken, Unix seconds, and the highest invoice number in it.
+
+    `has_own_key` says that the operator has named a key that opens it, and so does not need the code.
+    """
 
     format: Literal[1] = 1
     made_at_s: int
     last_invoice: int
+    has_own_key: bool = False
 
 
-def note_backup(town: Town, *, made_at_s: int, last_invoice: int) -> None:
+def note_backup(town: Town, *, made_at_s: int, last_invoice: int, has_own_key: bool = False) -> None:
     """Record that a complete backup exists."""
-    note = LastBackup(made_at_s=made_at_s, last_invoice=last_invoice)
+    note = LastBackup(made_at_s=made_at_s, last_invoice=last_invoice, has_own_key=has_own_key)
     files.replace(town.path / LAST_BACKUP, msgspec.json.encode(note), mode=files.PRIVATE)
 
 
 def check_backup(town: Town, *, now_s: int, cache: SizeCache | None = None) -> Iterator[Check]:
-    """Yield the check of the last backup's age, and a warning if a restore still holds invoices back."""
-    yield BACKUP.run(lambda: _age(town, now_s, cache or SizeCache()))
+    """Yield the check of the recovery code and the last backup's age, and any warning of held invoices."""
+    yield BACKUP.run(lambda: _unconfirmed_code(town) or _age(town, now_s, cache or SizeCache()))
     if (since_s := read_gap(town.invoices).held_since_s) is not None:
         yield RESTORE.warning("invoices are held since the restore", since_s=min(since_s, now_s))
 
@@ -67,6 +73,17 @@ def last_backup(town: Town) -> LastBackup | None:
         return msgspec.json.decode((town.path / LAST_BACKUP).read_bytes(), type=LastBackup)
     except (FileNotFoundError, msgspec.DecodeError):
         return None
+
+
+def _unconfirmed_code(town: Town) -> Check | None:
+    last = last_backup(town)
+    if not RecoveryCode(town.keys).awaits_confirmation() or (last is not None and last.has_own_key):
+        return None
+    sentence = Message("nobody has confirmed the recovery code, without which no backup can be restored")
+    remedy = Message(
+        "Print the code with `wattloom market recovery-code`, and type it back with `--confirm`."
+    )
+    return BACKUP.failing(sentence, remedy=str(remedy))
 
 
 def _age(town: Town, now_s: int, cache: SizeCache) -> Check:

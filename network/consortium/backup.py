@@ -6,19 +6,25 @@ that was copied from a running validator is out of date at once: the manifest sa
 """
 
 import io
+import os
 import tarfile
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
+from typing import IO
 
 import msgspec
 
 from identity import files
+from identity.backups import encryption
+from identity.backups.recovery_code import RecoveryCode
 from network.chain.validator_key import ValidatorKey
 from network.consortium.errors import FolderError
 from network.consortium.layout import (
     NODE_FOLDER,
+    NetworkFolder,
     NodeFolder,
     NodeKind,
     SigningState,
@@ -32,6 +38,10 @@ from network.state.errors import StorageFull
 from network.state.history import read_version
 from network.state.store import Store
 from wattloom.formats import read_stated
+from wattloom.scratch import scratch_folder, scratch_in
+
+PLAIN_COPY = "backup.new"
+"""The subfolder of the node in which its state is copied, because the destination gets nothing readable."""
 
 MANIFEST = "manifest.json"
 STATE_FILE = "state/data.mdb"
@@ -67,7 +77,7 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
 
 def back_up(node: NodeFolder, out: Path, *, with_keys: bool = False) -> Manifest:
-    """Write a node's backup into a new file that its owner alone can read.
+    """Write a node's backup into a new file, encrypted to the recovery code of its network's folder.
 
     Raises
     ------
@@ -78,8 +88,12 @@ def back_up(node: NodeFolder, out: Path, *, with_keys: bool = False) -> Manifest
     running = process_of(node) is not None
     genesis = node.genesis()
     settings = node.settings()
-    with tempfile.TemporaryDirectory(prefix=f".{out.name}.", dir=_folder(out)) as scratch:
-        height = _copy_state(node, Path(scratch))
+    folder = _folder(out)
+    with (
+        files.lock(node.path.parents[1] / "backup.lock", wait=True),
+        scratch_in(node.path / PLAIN_COPY) as scratch,
+    ):
+        height = _copy_state(node, scratch)
         signed = read_signing_bytes(node)
         manifest = Manifest(
             node=node.name,
@@ -94,19 +108,48 @@ def back_up(node: NodeFolder, out: Path, *, with_keys: bool = False) -> Manifest
             has_engine_data=not running,
             made_at_s=int(time.time()),
         )
-        packed = Path(scratch) / "backup"
-        files.write_new(packed, b"", mode=files.PRIVATE)
-        with tarfile.open(packed, "w:gz", compresslevel=1, dereference=True) as archive:  # keys may be links
-            _add_bytes(archive, MANIFEST, msgspec.json.format(msgspec.json.encode(manifest)))
-            _add_bytes(archive, SIGNING_FILE, signed)
-            for name, path in _parts(node, Path(scratch), manifest):
-                archive.add(path, arcname=name)
-            for payload_id, content in PayloadFiles(node.payloads_path).contents():
-                _add_bytes(archive, f"{PAYLOADS_FOLDER}/{payload_id}", content)
-        if process_of(node) is not None and not running:
-            raise FolderError(f"{node.name} was started while it was copied: try again")
-        packed.rename(out)
+        with tempfile.TemporaryFile(dir=scratch) as plain, scratch_folder(folder, f".{out.name}.") as beside:
+            _pack(node, scratch, manifest, signed, plain)
+            plain.seek(0)
+            packed = beside / "backup"
+            files.write_new(packed, b"", mode=files.PRIVATE)
+            with packed.open("wb") as target:
+                encryption.encrypt(plain, target, [RecoveryCode(node.path.parents[1]).ensure().public_key])
+                target.flush()
+                os.fsync(target.fileno())
+            if process_of(node) is not None and not running:
+                raise FolderError(f"{node.name} was started while it was copied: try again")
+            packed.rename(out)
     return manifest
+
+
+def _pack(node: NodeFolder, scratch: Path, manifest: Manifest, signed: bytes, target: IO[bytes]) -> None:
+    # Keys may be links.
+    with tarfile.open(fileobj=target, mode="w:gz", compresslevel=1, dereference=True) as archive:
+        _add_bytes(archive, MANIFEST, msgspec.json.format(msgspec.json.encode(manifest)))
+        _add_bytes(archive, SIGNING_FILE, signed)
+        for name, path in _parts(node, scratch, manifest):
+            archive.add(path, arcname=name)
+        for payload_id, content in PayloadFiles(node.payloads_path).contents():
+            _add_bytes(archive, f"{PAYLOADS_FOLDER}/{payload_id}", content)
+
+
+@contextmanager
+def opened(network: NetworkFolder, backup: Path, keys: Sequence[str] = ()) -> Iterator[tarfile.TarFile]:
+    """Open a backup with `keys`, or else with the network's recovery code. Those of 0.10.0 need neither."""
+    with backup.open("rb") as stored, tempfile.TemporaryFile(dir=network.path) as plain:
+        content: IO[bytes] = stored
+        if encryption.is_encrypted(backup):
+            try:
+                encryption.decrypt(stored, plain, keys or RecoveryCode(network.path).codes())
+            except encryption.NoKeyFits:
+                raise FolderError(f"{backup} is encrypted to another recovery code: give that one") from None
+            except encryption.NotDecrypted as error:
+                raise FolderError(f"{backup} cannot be read as a backup: {error}") from error
+            plain.seek(0)
+            content = plain
+        with tarfile.open(fileobj=content, mode="r:gz") as archive:
+            yield archive
 
 
 def read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
@@ -132,7 +175,7 @@ def _copy_state(node: NodeFolder, scratch: Path) -> int:
         try:
             store.copy_to(copied)
         except StorageFull:
-            raise FolderError(f"{scratch.parent}: there is no room for the copy") from None
+            raise FolderError(f"{node.path}: there is no room for the copy") from None
     with Store(copied, read_only=True) as store, store.snapshot() as view:
         version = read_version(view)
     return 0 if version is None else version.height

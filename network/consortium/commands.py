@@ -12,6 +12,15 @@ from typing import Annotated
 import msgspec
 import typer
 
+from identity.backups.recovery_code import RecoveryCode
+from identity.backups.terminal import (
+    Confirm,
+    Key,
+    New,
+    entered_keys,
+    show_or_confirm,
+    warn_of_unconfirmed_code,
+)
 from network.consortium import (
     authority_commands,
     founding_commands,
@@ -109,17 +118,31 @@ def backup_command(
     out: Annotated[Path, typer.Option(help="New file for the backup, such as north-1.backup.")],
     with_keys: Annotated[bool, typer.Option("--with-keys", help="Include the node's private keys.")] = False,
 ) -> None:
-    """Write a backup of a node.
+    """Write an encrypted backup of a node.
 
-    It holds genesis, settings, state and signing state; for a stopped node also CometBFT's stores.
+    It holds genesis, settings, state and signing state; for a stopped node also CometBFT's stores. The
+    folder's first backup prints the recovery code that opens all of them.
     """
     from network.consortium import backup
 
     tell(f"copying {node}")
-    made = backup.back_up(NetworkFolder.open(network).node(node), out, with_keys=with_keys)
+    folder = NetworkFolder.open(network)
+    recovery = RecoveryCode(folder.path)
+    is_first = recovery.state() is None
+    made = backup.back_up(folder.node(node), out, with_keys=with_keys)
     typer.echo(f"{out}: {node}, state of height {made.height}, signed up to {made.signing}")
     if made.was_running:
         tell("it was made while the node ran, so its signing state is out of date already")
+    if is_first:
+        typer.echo(f"recovery code: {recovery.show()}")
+    if recovery.awaits_confirmation():
+        warn_of_unconfirmed_code(f"wattloom network recovery-code {quote(str(network))}")
+
+
+def recovery_code_command(network: Network, confirm: Confirm = False, new: New = False) -> None:
+    """Show the recovery code that opens the nodes' backups, or confirm that you have printed it."""
+    command = f"wattloom network recovery-code {quote(str(network))}"
+    show_or_confirm(RecoveryCode(NetworkFolder.open(network).path), command, confirm=confirm, new=new)
 
 
 def restore_command(
@@ -149,6 +172,7 @@ def restore_command(
             "may then sign twice.",
         ),
     ] = False,
+    key: Key = None,
 ) -> None:
     """Restore a node from a backup.
 
@@ -157,12 +181,14 @@ def restore_command(
     from chaincode.api.records import encode
     from network.consortium import restore
 
+    folder = NetworkFolder.open(network)
     found = restore.restore(
-        NetworkFolder.open(network),
+        folder,
         archive,
         keep_signing_state=keep_signing_state,
         new_validator_key=new_validator_key,
         others_are_down=others_are_down,
+        keys=entered_keys(archive, key, RecoveryCode(folder.path).codes()),
     )
     signed = read_signing_state(found)
     typer.echo(f"{found.name} is restored; what stood there before is kept in {network / restore.REPLACED}")
@@ -223,7 +249,7 @@ app = Commands(
         "Found with each organisation's own keys": ("prepare", "assemble", "review", "confirm"),
         "Join a running network": ("invite", "apply", "admit", "join"),
         "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs", "renew", "set-host"),
-        "Backup and disk": ("backup", "restore", "use-snapshot", "rollback", "compact"),
+        "Backup and disk": ("backup", "recovery-code", "restore", "use-snapshot", "rollback", "compact"),
         "Votes and upgrades": ("proposals", "propose", "vote", "withdraw", "take-seat", "readiness"),
         "Private data": ("declare-readers", "private-data"),
         "Replace a stolen CA": ("replace-ca", "approve-ca", "adopt-ca"),
@@ -471,6 +497,7 @@ app.command("set-host")(member_commands.set_host_command)
 app.command("use-snapshot")(member_commands.use_snapshot_command)
 app.command("add-observer")(add_observer_command)
 app.command("backup")(backup_command)
+app.command("recovery-code")(recovery_code_command)
 app.command("restore")(restore_command)
 app.command("export")(export_command)
 app.command("from-solo")(from_solo_command)

@@ -12,7 +12,7 @@ import tarfile
 import tempfile
 import time
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from gzip import BadGzipFile
 from pathlib import Path, PurePosixPath
 
@@ -29,6 +29,7 @@ from network.consortium.backup import (
     SIGNING_FILE,
     STATE_FILE,
     Manifest,
+    opened,
     read_manifest,
 )
 from network.consortium.create import sync_tree
@@ -200,6 +201,7 @@ def restore(
     keep_signing_state: bool = False,
     new_validator_key: bool = False,
     others_are_down: bool = False,
+    keys: Sequence[str] = (),
 ) -> NodeFolder:
     """Replace a node's folder with its backup; the old folder is kept under `replaced`.
 
@@ -208,6 +210,7 @@ def restore(
     keep_signing_state : restore all but the signing state, where the folder has a newer one
     new_validator_key : give the node a key that has signed nothing, and let it observe until it is voted in
     others_are_down : do not ask the other founders' gateways what the key has signed
+    keys : the backup's recovery code, if the network's folder does not have it
 
     Raises
     ------
@@ -215,7 +218,7 @@ def restore(
     FolderError : the file is no backup, keys are missing, or the node runs
     """
     try:
-        with tarfile.open(backup, "r:gz") as archive:
+        with opened(network, backup, keys) as archive:
             manifest = read_manifest(archive, backup)
             node = NodeFolder(network.nodes_path / manifest.node)
             _check_place(network, node, manifest)

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 
 from chaincode.api.context import MarketClock
+from identity.backups.recovery_code import RecoveryCode
 from network.application.build_log import plugin_warnings
 from network.cometbft.survey import BACKLOG, BUSY_FOR_S, STALLED_AFTER_S
 from network.consortium.expiry import certificate_ends, end_of
@@ -126,6 +127,7 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
             *(alarm for folder in folders for alarm in private_data_alarms(folder)),
             *_chain_alarms(validators),
             *_runtime_alarms(network, answering_folders),
+            *_backup_alarms(network),
             *filter(None, expiring),
         ],
         seats=seats,
@@ -245,6 +247,15 @@ def _plugin_alarms(folders: Sequence[NodeFolder], probes: Sequence[Probe]) -> li
     for folder, probe in zip(folders, probes, strict=True):
         alarms += plugin_alarms(folder, is_running=probe.running)
     return list(dict.fromkeys(alarms))  # all nodes have the same suspended timers
+
+
+def _backup_alarms(network: NetworkFolder) -> list[str]:
+    if not RecoveryCode(network.path).awaits_confirmation():
+        return []
+    return [
+        "nobody has confirmed the recovery code, without which no backup can be restored: print it with "
+        "`wattloom network recovery-code`, and type it back with --confirm"
+    ]
 
 
 def _backlog_warnings(nodes: Sequence[NodeStatus]) -> list[str]:

@@ -87,6 +87,8 @@ def bring_up(*services):
 def invitation(compose):
     """Start a market with one home, and its portal; return the link that invites the home."""
     compose["backup"].run("wattloom market init town --time-zone Europe/Vienna")
+    show = "wattloom market recovery-code town"
+    compose["backup"].run(f"sh -c '{show} | {show} --confirm'")
     compose["backup"].run("wattloom market add-home town home0001 --meter AT0010001 --battery-kwh 10")
     bring_up(compose["market"], compose["portal"])
     return compose["backup"].run("wattloom market invite town home0001").strip()

@@ -110,7 +110,7 @@ def test_the_guides_validators_market_portal_and_backups_survive_a_reboot_and_a_
     """)
 
     reboot(machine, services)
-    missed = machine.wait_for("ls backups/*.tar.gz")
+    missed = machine.wait_for("ls backups/*.tar.gz.age")
     machine.run(f"wattloom market verify-backup {missed}")
     for unit in services:
         name = unit.removeprefix("wattloom-")
@@ -158,6 +158,7 @@ def test_a_market_with_its_own_ledger_and_an_agent_at_home_survive_a_reboot_and_
     as_ann = f"cd {anns_folder}; sudo -u ann wattloom"
     machine.run("""
         wattloom market init town --time-zone Europe/Vienna
+        wattloom market recovery-code town | wattloom market recovery-code town --confirm
         wattloom market add-home town home0001 --meter AT0010001 --battery-kwh 10
         install -d -m 700 -o wattloom backups
         sudo wattloom unit market serve town
@@ -177,7 +178,7 @@ def test_a_market_with_its_own_ledger_and_an_agent_at_home_survive_a_reboot_and_
     """)
     status = f"{as_ann} home status my-home --json"
     assert json.loads(machine.wait_for(status))["home"] == "town.home0001"
-    machine.run(f"wattloom market verify-backup {machine.wait_for('ls backups/*.tar.gz')}")
+    machine.run(f"wattloom market verify-backup {machine.wait_for('ls backups/*.tar.gz.age')}")
 
     reboot(machine, services)
     for unit, folder in services.items():

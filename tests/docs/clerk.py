@@ -47,6 +47,7 @@ class Clerk:
         self.tab, self.folder, self.clock, self.said = tab, folder, clock, ""
         self.log, self.server, self.link = folder / "practice.log", None, ""
         [self.port], self.stack, self.wattloom = free_ports(1), ExitStack(), None
+        self.recovery_code = ""
         self.log.touch()
         tab.set_default_timeout(PATIENCE_MS)
 
@@ -133,7 +134,11 @@ class Clerk:
         else:
             assert verb == "enter", f"the page does not say what to do with {name!r}"
             field = self.tab.get_by_label(name, exact=True)
+            if field.get_attribute("id") == "of-code":
+                typed = self.recovery_code
             field.fill(typed.replace(" ", "T") if field.get_attribute("type") == "datetime-local" else typed)
 
     def see(self, text):
         expect(self.tab.locator("main")).to_contain_text(text, use_inner_text=True, timeout=PATIENCE_MS)
+        if (printout := self.tab.locator("#recovery-code")).count():
+            self.recovery_code = " ".join(printout.locator("span").all_inner_texts())

@@ -1,6 +1,8 @@
 """The treasurers' tutorials in a real browser; invoices must equal a calculation from the sample files."""
 
 import re
+import shlex
+import shutil
 import subprocess
 import zipfile
 from contextlib import closing
@@ -40,6 +42,20 @@ def require_healthy(folder):
     assert not [each for each in complaints if each.name != "disk"], complaints
 
 
+def restore_on_a_new_computer(text, clerk, market):
+    """Restore the tutorial's backup by its last command, with nothing but the file and the printed code."""
+    _, *words = shlex.split(re.search(r"```bash\n(.*)", text)[1])
+    (computer := clerk.folder / "new" / "computer").mkdir(parents=True)
+    [backup] = clerk.folder.glob("*.tar.gz.age")
+    shutil.copy(backup, computer / words[2])
+    command = [*clerk.wattloom, *words]
+    assert subprocess.run(command, cwd=computer, input=b"", capture_output=True).returncode == 2
+    done = subprocess.run(command, cwd=computer, input=clerk.recovery_code, capture_output=True, text=True)
+    assert done.stdout.endswith(f"then start: wattloom market start {market}\n"), done.stderr
+    assert "the next invoice has the number 5" in done.stdout
+    return Town(computer / market)
+
+
 def follow(text, folder, market, locale, today):
     """Follow a tutorial on a day; all invoices must then be paid, and no check may complain.
 
@@ -55,6 +71,8 @@ def follow(text, folder, market, locale, today):
     assert "error" not in clerk.log.read_text("utf-8")
     clock.call(require_healthy, town.path)
     assert [each.open_cents for home in HOMES for each in open_items(town.invoices, home)] == [0] * 4
+    restored = restore_on_a_new_computer(text, clerk, market)
+    assert open_items(restored.invoices) == open_items(town.invoices)
     header = re.search(r"```text\n(.*)", text)[1]
     assert (folder / f"{market}-samples" / "members.csv").read_text("utf-8-sig").splitlines()[0] == header
     return {home: cents for home, cents, _ in recount.read_invoices(town.invoices / "issued").values()}

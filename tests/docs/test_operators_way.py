@@ -290,9 +290,10 @@ def load_with_orders(admin, first_port):
 
 def restore_without_read_model():
     """Restore the backup on a later day, as if the market's machine had been lost."""
+    Path("town/keys/backup.key").rename("printed.key")
     shutil.rmtree("town")
     move_clock(Path("valley"), int(RESTORED_AT.timestamp()), member="north")
-    run("market restore backup.tar.gz restored --take-over --last-invoice 0")
+    run("market restore backup.tar.gz restored --take-over --last-invoice 0 --key printed.key")
     for file in Path("restored").glob("views.db*"):
         file.unlink()
 

@@ -1,7 +1,6 @@
 """What a release stores of a market's later life: a clerk's month, dropped records, and a home's agent."""
 
 import asyncio
-import gzip
 import json
 import re
 import shutil
@@ -18,6 +17,7 @@ from chaincode.api.records import encode
 from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from chaincode.metering.archive_records import ArchivePhase
+from identity.backups.recovery_code import RecoveryCode
 from market.at_home.checks.results import Outcome
 from market.at_home.settings import PageSettings
 from market.at_home.store import FAST_CLOCK
@@ -56,11 +56,9 @@ def office():
         run("market advance town 2026-05-08")
         run("market statement town --write", *sorted(Path("town-desk").glob("statement-*.xml")))
         run("market proof town --home home0001 --period 2026-04 --to proof.json")
+        RecoveryCode(Path("town/keys")).confirm(run("market recovery-code town"))
         with _on_another_machine():
             run("market backup town --to town.tar.gz")
-    # Without compression of its own, the backup takes hardly any room beside the town in the archive.
-    backup = Path("town.tar.gz")
-    backup.write_bytes(gzip.compress(gzip.decompress(backup.read_bytes()), compresslevel=0))
     shutil.rmtree("town/run")
     assert list(Path("town/invoices/bank").glob("booked-*.json"))
 
@@ -74,7 +72,7 @@ def _on_another_machine():
 
 
 def parts():
-    """Two backups of a town with monthly parts, of which one is encrypted, and the key to that one."""
+    """Two backups of a town with monthly parts, one with its temporary key and one for an operator's key."""
     making.town()
     public_key = re.search(r"age1\w+", run("market backup-key backup.key"))[0]
     for folder in ("plain", "encrypted"):

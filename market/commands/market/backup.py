@@ -1,6 +1,8 @@
 """`wattloom market backup`, and the commands that verify and restore a backup."""
 
+import os
 import re
+import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
@@ -9,6 +11,16 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from identity.backups.encryption import BackupKeyError
+from identity.backups.recovery_code import RecoveryCode
+from identity.backups.terminal import (
+    Confirm,
+    Key,
+    New,
+    entered_keys,
+    show_or_confirm,
+    warn_of_unconfirmed_code,
+)
 from identity.certificates import Authority
 from market.town.folder import Town
 from market.units import money
@@ -22,11 +34,8 @@ if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands s
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 File = Annotated[
-    Path, typer.Argument(help="Backup of a market, such as backups/town-20261224T030000Z.tar.gz.")
-]
-Key = Annotated[
-    Path | None,
-    typer.Option(help="File with the private key of an encrypted backup, such as backup.key. Default: none."),
+    Path,
+    typer.Argument(help="Backup of a market, such as town-20261224T030000Z-1f0c9a2e.tar.gz.age."),
 ]
 
 MAX_INVOICE = 10**9
@@ -42,14 +51,14 @@ def backup(
         Path,
         typer.Option(
             help="Folder in which the backup is named by its time, such as backups; or a new file, such as "
-            "town.tar.gz."
+            "town.tar.gz.age."
         ),
     ],
     keep: Annotated[
         int | None,
         typer.Option(
             min=1,
-            help="Number of this market's backups to keep in that folder, such as 30; older ones are "
+            help="Number of this market's whole backups to keep in that folder, such as 30; older ones are "
             "deleted. Default: all.",
         ),
     ] = None,
@@ -58,8 +67,8 @@ def backup(
         list[str] | None,
         typer.Option(
             metavar="KEY",
-            help="Public key of age whose private key shall open the backup, such as age1ql3z…; repeat it "
-            "for several. Default: the backup is not encrypted.",
+            help="Public key of age whose private key shall open the backup too, such as age1ql3z…; repeat "
+            "it for several. Default: only the recovery code opens it.",
         ),
     ] = None,
     monthly_parts: Annotated[
@@ -67,38 +76,44 @@ def backup(
         typer.Option(
             "--monthly-parts",
             help="Store each month's invoices and meter files once, in a folder beside the backup, where "
-            "later backups reuse them. Always copy that folder with the backup. Default: one file.",
+            "later backups reuse them. Always copy that folder with the backup. Default: one file, until "
+            "the market is too large for it.",
         ),
     ] = False,
 ) -> None:
-    """Write a backup of the whole market, also while it runs.
+    """Write an encrypted backup of the whole market, also while it runs.
 
-    The file holds private keys and all homes' data, so give --encrypt-to. The exit code is 1 if a part of
-    the market was damaged already; the file is kept all the same. An invoice's PDF can be generated again,
-    so its loss only gives a warning.
+    The market's recovery code opens it. The exit code is 1 if a part of the market was damaged already; the
+    file is kept all the same. An invoice's PDF can be generated again, so its loss only gives a warning.
     """
     from market.backup import archive, taking
+    from wattloom.processes import cleaning_up_when_stopped
 
     if keep is not None and not to.is_dir():
         fail(f"--keep: needs a folder, and --to {to} is none; make it first")
     town = Town(folder)
-    with show_progress() as shown:
+    with cleaning_up_when_stopped(), show_progress() as shown:
         taken = taking.back_up(
-            town, to, encrypt_to=encrypt_to or (), monthly_parts=monthly_parts, tell=shown.show
+            town, to, encrypt_to=encrypt_to or (), monthly_parts=monthly_parts, keep=keep, tell=shown.show
         )
-    deleted = [] if keep is None or taken.problems else taking.prune(taken, keep, warn=warn)
     facts = {"file": str(taken.file), "bytes": taken.file.stat().st_size, **_shown(taken.facts)}
-    if monthly_parts:
+    if monthly_parts or taken.parts:
         facts["parts"] = len(taken.parts)
         facts["new_parts"] = len(taken.new_parts)
         facts["new_part_bytes"] = sum(part.size for part in taken.new_parts)
-    show_facts(facts | {"deleted": len(deleted)}, as_json=as_json)
+    show_facts(facts | {"deleted": len(taken.deleted)}, as_json=as_json)
     if taken.parts:
-        tell(f"it needs {archive.parts_folder(taken.file.parent, taken.facts.market)}: always copy both")
-    if encrypt_to:
-        tell("it is encrypted: keep it on another machine, and its private key in a third place")
-    else:
-        tell("it holds private keys and all homes' data: encrypt it, and keep it on another machine")
+        parts = archive.parts_folder(taken.file.parent, taken.facts.market)
+        tell(f"it needs its monthly parts: always copy the folder {parts} with it")
+    tell("it is encrypted: keep it on another machine, and the recovery code in a third place")
+    if taken.temporary_key:
+        warn(
+            f"{taken.temporary_key} opens this backup, and lies beside it until the new recovery code is "
+            f"confirmed. Without that file, the backup cannot be restored without the code; print it with "
+            f"`{_code_command(folder)}`, and type it back with --confirm"
+        )
+    elif not encrypt_to and RecoveryCode(town.keys).awaits_confirmation():
+        warn_of_unconfirmed_code(_code_command(folder))
     for path in taking.named_elsewhere(town):
         warn(f"{path} is outside the market's folder, and not in the backup")
     for omission in taken.left_out:
@@ -109,17 +124,26 @@ def backup(
         fail(f"the market is damaged, and so is its backup: {'; '.join(taken.problems)}", exit_code=1)
 
 
+def recovery_code(folder: Folder, confirm: Confirm = False, new: New = False) -> None:
+    """Show the recovery code that opens the market's backups, or confirm that you have printed it."""
+    town = Town(folder)
+    if os.geteuid() == 0 and town.path.stat().st_uid != 0:
+        fail(f"{folder}: root would leave files that the market cannot use; run it as the owner")
+    show_or_confirm(RecoveryCode(town.keys), _code_command(folder), confirm=confirm, new=new)
+
+
+def _code_command(folder: Path) -> str:
+    return f"wattloom market recovery-code {shlex.quote(str(folder))}"
+
+
 def backup_key(
     file: Annotated[Path, typer.Argument(help="New file for the private key, such as backup.key.")],
 ) -> None:
-    """Make a key for encrypted backups, and print its public key for `backup --encrypt-to`.
-
-    Do this on another machine than the market's. Without the file, nobody can restore these backups.
-    """
+    """Make a further key for backups, such as a colleague's, and print its public key for --encrypt-to."""
     from market.backup.encryption import make_key
 
     typer.echo(make_key(file))
-    tell(f"{file}: alone opens the backups; keep two copies, away from the market and its backups")
+    tell(f"{file}: opens the backups that are encrypted to it; keep it away from the market and its backups")
 
 
 def verify_backup(
@@ -134,12 +158,14 @@ def verify_backup(
 
     It is unpacked into a temporary folder, which TMPDIR names. The exit code is 1 if it is damaged.
     """
+    from market.backup.encryption import keys_near
     from market.backup.verifying import verify
     from wattloom.processes import cleaning_up_when_stopped
 
+    keys = entered_keys(file, key, keys_near(file))
     warnings: list[str] = []
     with cleaning_up_when_stopped(), show_progress() as shown:
-        facts = verify(file, replay=replay, key=key, tell=shown.show, warn=warnings.append)
+        facts = verify(file, replay=replay, keys=keys, tell=shown.show, warn=warnings.append)
     show_facts({"whole": True, **_shown(facts)}, as_json=as_json)
     for warning in warnings:
         warn(warning)
@@ -196,20 +222,20 @@ def restore(
 
     On a network this locks the old machine out, so never do it for practice: use verify-backup.
     """
-    from market.backup import archive, restoring
+    from market.backup import restoring
+    from market.backup.encryption import keys_near
 
     for address in gateway or ():
         if not is_address(address):
             fail(f"--gateway {address}: is not an address; write host:port")
-    if not take_over:
-        facts = archive.read_manifest(file, key=key).facts
-        harm = "would sign two histories of its ledger" if facts.is_solo else "would bill against each other"
-        fail(
-            f"this is the market {facts.organisation} of {facts.host}, as of {_moment(facts)}. Two copies "
-            f"{harm}: make sure that the old one is off for good, then add --take-over"
-        )
-    named = {"records": records, "views": views, "accounts": accounts}
     running, printed = _last_numbers(last_invoice or ())
+    if not take_over:
+        fail(
+            f"{_harm_of_two_copies(file, key)}: make sure that the old one is off for good, "
+            "then add --take-over"
+        )
+    keys = entered_keys(file, key, keys_near(file))
+    named = {"records": records, "views": views, "accounts": accounts}
     wishes = restoring.RestoreOptions(
         databases={name: url for name, url in named.items() if url},
         sqlite=sqlite,
@@ -217,7 +243,7 @@ def restore(
         last_invoice=running,
         last_printed=printed,
         erased=erased or (),
-        key=key,
+        keys=keys,
         root=None if authority is None else Authority.load(authority),
     )
     with show_progress() as shown:
@@ -227,6 +253,21 @@ def restore(
         typer.echo(f"- {line}")
     command = "start" if Town(folder).mode.has_treasurer else "serve"
     typer.echo(f"then start: wattloom market {command} {folder}")
+
+
+def _harm_of_two_copies(file: Path, key: Path | None) -> str:
+    """Say which market a backup holds, if that is possible without making the user type the code twice."""
+    from market.backup.archive import read_manifest
+
+    keys = entered_keys(file, key, []) if key else []
+    try:
+        facts = read_manifest(file, keys=keys).facts
+    except BackupKeyError:
+        return "two copies of a market would bill its homes twice"
+    harm = "would sign two histories of its ledger" if facts.is_solo else "would bill against each other"
+    return (
+        f"this is the market {facts.organisation} of {facts.host}, as of {_moment(facts)}. Two copies {harm}"
+    )
 
 
 def resume_invoices(

@@ -17,7 +17,7 @@ _COMMANDS_IN: Final = {
     "approvals": "approvals",
     "assess": "assess",
     "authority": "remove-root-key recertify",
-    "backup": "backup backup-key verify-backup restore resume-invoices",
+    "backup": "backup recovery-code backup-key verify-backup restore resume-invoices",
     "bank": "statement assign set-aside arrears mark-paid write-off collect-again refund",
     "bank_files": "bank-files bookkeeping",
     "changes": "changes verify-log",
@@ -85,7 +85,7 @@ PANELS: Final[Panels] = {
     "Customers' accounts": ("account", "write-off", "join-accounts", "deposit", "approvals"),
     "Letters to customers": ("remind", "mail", "by-post"),
     "Backups and keys": (
-        *("backup", "backup-key", "verify-backup", "restore", "resume-invoices"),
+        *("backup", "recovery-code", "backup-key", "verify-backup", "restore", "resume-invoices"),
         *("renew-keys", "replace-key", "remove-root-key", "recertify"),
     ),
 }

@@ -8,6 +8,7 @@ from typing import Annotated, Final
 import typer
 
 from chaincode.api.versions import MARKET_CAS_LIMITED
+from identity.backups.recovery_code import RecoveryCode
 from identity.verify import is_market_authority
 from market.local_time import time_zone as zone_named
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
@@ -135,6 +136,9 @@ def init(
     )
     town = Town.create(folder, text, now_s=int(time.time()), membership=place)
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
+    typer.echo(f"recovery code: {RecoveryCode(town.keys).create()}")
+    typer.echo("print this code, because no backup can be restored without it")
+    typer.echo(f"then type it back: wattloom market recovery-code {folder} --confirm")
     if place is not None and not town.has_issuing_authority():
         warn(
             f"{town.keys / 'ca'} holds the organisation's CA key, with which a thief could vote; under rules "

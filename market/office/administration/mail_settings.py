@@ -1,16 +1,15 @@
 """The mail server as a form sets it: the section [mail] of `market.toml`, and the file with its password."""
 
 import hashlib
-import json
 import re
 import time
-from contextlib import suppress
-from datetime import date
 from pathlib import Path
 from typing import Final
 
 import msgspec
+import tomlkit
 from msgspec.structs import asdict, replace
+from tomlkit.items import Comment, Table
 
 from identity import files
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
@@ -19,7 +18,7 @@ from market.town.folder import SETTINGS, Town
 from market.town.mail import ascii_address
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
-from market.town.settings import MailSettings, SettingsError, parse_settings
+from market.town.settings import MailSettings, parse_settings
 from wattloom.form import WrongField, as_text
 
 FIELDS: Final = ("host", "port", "security", "user", "sender", "invoices_from")
@@ -96,7 +95,7 @@ def save_mail(town: Town, records: Records, cells: Cells, password: str, by: Cha
     Raises
     ------
     BadCells, CellProblem : name the cells that cannot be used
-    SettingsError : `market.toml` has a mistake, or a layout that this function cannot change
+    SettingsError : `market.toml` has a mistake
     """
     file = town.path / SETTINGS
     password = _ascii(password.strip(), PASSWORD)
@@ -144,21 +143,19 @@ def _delete_password(town: Town, file: Path) -> None:
 
 def _with_mail(text: str, settings: MailSettings | None, file: Path) -> str:
     """Return the text of `market.toml` with another section [mail]; lines of comments stay."""
-    wanted = replace(parse_settings(text.encode(), file), mail=settings)
-    kept = []
-    is_mail = False
-    for line in text.rstrip().split("\n"):
-        if line.lstrip().startswith("["):
-            is_mail = re.match(r"\s*\[\s*mail\s*\]", line) is not None
-        if not is_mail or line.lstrip().startswith("#"):
-            kept.append(line)
-    edited = "\n".join(kept).rstrip() + "\n"
-    if settings:
-        edited += "\n[mail]\n"
-        for name, value in asdict(settings).items():
-            written = value if isinstance(value, date) else json.dumps(value, ensure_ascii=False)
-            edited += f"{name} = {written}\n" if value else ""
-    with suppress(SettingsError):
-        if parse_settings(edited.encode(), file) == wanted:
-            return edited
-    raise SettingsError(f"{file}: the form cannot change these mail settings; write them as a section [mail]")
+    parse_settings(text.encode(), file)  # it names a mistake better than the editor would
+    document = tomlkit.parse(text)
+    if settings is None:
+        section = document.pop("mail", None)
+        # The comments up to the next section belong to the table, and often describe other settings.
+        for _, item in section.value.body if isinstance(section, Table) else ():
+            if isinstance(item, Comment):
+                document.add(item)
+        return tomlkit.dumps(document)
+    section = document.setdefault("mail", {})
+    for name, value in asdict(settings).items():
+        if value:
+            section[name] = value
+        else:
+            section.pop(name, None)
+    return tomlkit.dumps(document)

@@ -6,9 +6,11 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 import uvicorn
-from flask import Blueprint, Flask, render_template, request
+from flask import Blueprint, Flask, redirect, render_template, request
 from flask.typing import ResponseReturnValue
 
+from identity.backups.encryption import BackupKeyError
+from identity.backups.recovery_code import RecoveryCode
 from market.billing.customers import Language
 from market.billing.vat import TREATMENTS
 from market.billing.wording import Wording
@@ -20,6 +22,7 @@ from market.portal.language import PORTAL, gettext, language
 from market.portal.office.community import translated_faults
 from market.portal.refusals import translated
 from market.portal.set_up.community import KINDS, create_community
+from market.town.folder import Town
 from wattloom.errors import WattloomError
 from wattloom.processes import StoppableThreads
 
@@ -31,6 +34,7 @@ class SetUp:
         self.path = f"/set-up/{secrets.token_urlsafe(24)}"
         self.is_done = False
         self._folder = folder
+        self._community: str | None = None  # its name, once it exists
         self._ledger_address = ledger_address
         self.app = app = Flask(__name__, static_folder=PORTAL / "static")
         app.config.update(TRUSTED_HOSTS=["localhost", "127.0.0.1"], MAX_CONTENT_LENGTH=LONGEST_FORM)
@@ -43,7 +47,7 @@ class SetUp:
         app.add_url_rule("/<path:_rest>", "page", self._page, methods=["GET", "POST"])
 
     def serve(self, listener: socket.socket) -> None:
-        """Serve the page until the market exists. The socket stays open, so that the portal can take over."""
+        """Serve the page until the set-up has ended. The socket stays open, so the portal can take over."""
         with StoppableThreads(1) as thread:  # so a form that is sent twice is handled in turn
 
             async def answer(scope: Message, receive: Receive, send: Send) -> None:
@@ -61,6 +65,8 @@ class SetUp:
             return _closed()
         if not secrets.compare_digest(request.path.encode(), self.path.encode()):
             return render_template("set_up_notice.html", is_done=False), 404
+        if self._community is not None:
+            return self._code_page()
         if (kind := KINDS.get(request.args.get("kind", ""))) is None:
             return render_template("set_up_country.html", folder=self._folder.resolve())
         faults = dict[str, str]()
@@ -73,8 +79,8 @@ class SetUp:
             except (WattloomError, OSError) as error:
                 problem = translated(str(error))
             else:
-                self.is_done = True
-                return _closed()
+                self._community = request.form.get("name", "")
+                return redirect(self.path, 303)
         wording = Wording(Language(language()), "")
         page = render_template(
             "set_up_community.html",
@@ -85,6 +91,24 @@ class SetUp:
             problem=problem,
         )
         return page, 422 if faults or problem else 200
+
+    def _code_page(self) -> ResponseReturnValue:
+        """Show the new market's recovery code, and then ask for it on a page that does not show it."""
+        recovery = RecoveryCode(Town(self._folder).keys)
+        uncached = {"Cache-Control": "no-store"}
+        if request.args.get("step") != "confirm":
+            return render_template(
+                "set_up_code.html", code=recovery.show(), community=self._community
+            ), uncached
+        if request.method != "POST":
+            return render_template("set_up_code.html", mistake="")
+        if "later" not in request.form:
+            try:
+                recovery.confirm(request.form.get("code", ""))
+            except BackupKeyError as mistake:
+                return render_template("set_up_code.html", mistake=translated(mistake)), 422, uncached
+        self.is_done = True
+        return _closed()
 
 
 def _closed() -> ResponseReturnValue:

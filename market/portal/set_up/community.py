@@ -5,6 +5,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from identity.backups.recovery_code import RecoveryCode
 from market.billing.vat import TREATMENTS, is_foreign
 from market.office.administration.community import community_cells, save_community
 from market.office.cells import BadCells, CellProblem, Cells, noting, spelled_out
@@ -68,6 +69,7 @@ def create_community(folder: Path, kind: CommunityKind, cells: Cells, *, ledger_
     author = ChangeAuthor(ChangeWay.PORTAL, plain_name(cells.get("account", "")))
     with drafting(folder) as draft:
         town = Town.create(draft, settings, now_s=now_s)
+        RecoveryCode(town.keys).create()
         write_example_prices(town, country)
         with closing(town.records()) as records, closing(Accounts.of(town)) as accounts:
             code = accounts.invite(Role.STAFF, "", now_s=now_s)

@@ -9,7 +9,7 @@ from market.backup.taking import back_up
 from market.portal.people.accounts import Accounts, Role
 from market.service.views import keeping_views
 from tests.identity.postgres import running_postgres
-from tests.market.backup.towns import june_town, live
+from tests.market.backup.towns import june_town, live, write_code
 from tests.market.service.duties.invoiced_month import DAYS, invoices_of
 from tests.market.service.town import opened
 
@@ -44,5 +44,10 @@ def lost(tmp_path_factory):
     shutil.copytree(town.path / "invoices", folder / "sent")
     shutil.rmtree(town.path)
     return SimpleNamespace(
-        before=before.file, after=after.file, sent=folder / "sent", issued=issued, codes=codes
+        before=before.file,
+        after=after.file,
+        sent=folder / "sent",
+        issued=issued,
+        codes=codes,
+        key=write_code(folder / "printed.key"),
     )

@@ -104,4 +104,6 @@ async def test_accounts_get_the_money_of_invoiced_days_that_the_restored_ledger_
 
 
 def test_a_restore_of_an_own_ledger_says_that_deposits_which_were_paid_back_are_there_again(lost, tmp_path):
-    assert "without sending the money" in run("market restore --take-over", lost.after, tmp_path / "town")
+    assert "without sending the money" in run(
+        "market restore --take-over --key", lost.key, lost.after, tmp_path / "town"
+    )

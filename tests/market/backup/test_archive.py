@@ -26,15 +26,16 @@ from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.single_documents import DocumentService
 from market.service.duties.erasure import erase_due
 from market.service.private_trading import desk_of
-from tests.market.backup.towns import june_town, restored
+from tests.market.backup.support import decrypted
+from tests.market.backup.towns import CODE, june_town, restored
 from tests.market.service.town import FIRST, OPENS, start_s
 from tests.releases.shell import ask, attempt
 from wattloom.formats import FormatRefused
 
 
 def repacked(file, out, change):
-    """Write a well-formed archive whose members, by name, went through `change`."""
-    with tarfile.open(file) as old:
+    """Write an unencrypted archive, as 0.10.0 did, whose members, by name, went through `change`."""
+    with tarfile.open(fileobj=decrypted(file, CODE)) as old:
         members = {each.name: old.extractfile(each).read() for each in old}
     change(members)
     with tarfile.open(out, "w:gz", compresslevel=1) as new:
@@ -64,7 +65,7 @@ def test_a_backup_has_the_code_of_a_home_and_its_wallet_while_that_is_open(tmp_p
 
 
 def test_a_backup_is_verified_with_its_blocks_and_says_what_it_holds(lost):
-    told = ask("market verify-backup --replay", lost.after)
+    told = ask("market verify-backup --replay --key", lost.key, lost.after)
     assert (told["whole"], told["homes"], told["last_invoice"], told["ledger"]) == (True, 2, 2, "solo")
     assert stat.S_IMODE(lost.after.stat().st_mode) == 0o600
 
@@ -82,12 +83,14 @@ def test_a_backup_is_verified_with_its_blocks_and_says_what_it_holds(lost):
         lambda data: gzip.compress(b"not a tar"),
     ],
 )
-def test_a_damaged_or_half_written_file_is_refused_and_leaves_nothing(lost, tmp_path, damage):
-    (file := tmp_path / "damaged.tar.gz").write_bytes(damage(lost.after.read_bytes()))
+@pytest.mark.parametrize("is_encrypted", [True, False])
+def test_a_damaged_or_half_written_file_is_refused_and_leaves_nothing(lost, tmp_path, damage, is_encrypted):
+    whole = lost.after.read_bytes() if is_encrypted else decrypted(lost.after, CODE).read()
+    (file := tmp_path / "damaged.tar.gz").write_bytes(damage(whole))
     with pytest.raises(BackupDamaged):
         restored(file, tmp_path / "town")
     assert list(tmp_path.iterdir()) == [file]
-    assert attempt("market verify-backup", file).exit_code == 1
+    assert attempt("market verify-backup --key", lost.key, file).exit_code == 1
 
 
 @pytest.mark.parametrize(
@@ -315,7 +318,7 @@ def test_no_backup_is_written_whose_manifest_could_not_be_read(tmp_path, monkeyp
     monkeypatch.setattr(archive, "MAX_MANIFEST_BYTES", 100)
     with pytest.raises(BackupError, match="too many files"):
         back_up(june_town(tmp_path / "town"), tmp_path)
-    assert not list(tmp_path.glob("*.tar.gz"))
+    assert not list(tmp_path.glob("*.tar.gz*"))
 
 
 @pytest.mark.parametrize("is_in_backup", [True, False])

@@ -2,12 +2,15 @@
 
 import errno
 import io
+import shutil
 import signal
 import stat
 import tempfile
 
 import pytest
 
+from identity.backups.encryption import BackupKeyError, encrypt
+from identity.backups.terminal import entered_keys
 from market.backup import encryption, verifying
 from market.backup.taking import back_up
 from market.commands.market.backup import verify_backup
@@ -61,12 +64,14 @@ def test_either_private_key_opens_it_and_the_market_comes_back(sealed, tmp_path)
 )
 def test_without_its_key_nothing_is_restored_and_it_is_not_called_damaged(sealed, tmp_path, key, told):
     _, folder, file = sealed
+    (tmp_path / "stick").mkdir()
+    copy = shutil.copy(file, tmp_path / "stick")
     done = attempt(
-        "market restore --take-over", file, tmp_path / "town", *(("--key", folder / key) if key else ())
+        "market restore --take-over", copy, tmp_path / "town", *(("--key", folder / key) if key else ())
     )
     assert done.exit_code == 2
     assert told in done.output
-    assert list(tmp_path.iterdir()) == []
+    assert not (tmp_path / "town").exists()
 
 
 @pytest.mark.parametrize(
@@ -130,7 +135,7 @@ def test_a_disk_that_is_full_at_the_last_write_is_noticed(sealed):
             raise OSError(errno.ENOSPC, "No space left on device")
 
     with pytest.raises(OSError, match="No space"):
-        encryption.encrypt(io.BytesIO(b"short"), Full(), [(sealed[1] / "ann").read_text().split()[-2]])
+        encrypt(io.BytesIO(b"short"), Full(), [(sealed[1] / "ann").read_text().split()[-2]])
 
 
 POST_QUANTUM_KEY = f"AGE-SECRET-KEY-PQ-1{'Q' * 58}"
@@ -149,21 +154,21 @@ POST_QUANTUM_KEY = f"AGE-SECRET-KEY-PQ-1{'Q' * 58}"
     ids=range(6),
 )
 def test_a_kind_of_key_that_is_not_supported_is_refused_by_name(key, told):
-    with pytest.raises(encryption.BackupKeyError, match=told):
+    with pytest.raises(BackupKeyError, match=told):
         encryption.require_public_keys([key])
 
 
 def test_unknown_keys_in_a_key_file_are_skipped_and_named_if_no_other_fits(tmp_path):
-    file, keys, plain = tmp_path / "backup.age", tmp_path / "keys", io.BytesIO()
+    file, keys = tmp_path / "backup.age", tmp_path / "keys"
     with file.open("wb") as target:
-        encryption.encrypt(io.BytesIO(b"homes"), target, [encryption.make_key(keys)])
+        encrypt(io.BytesIO(b"homes"), target, [encryption.make_key(keys)])
     encryption.make_key(tmp_path / "other")
     unknown = f"{POST_QUANTUM_KEY}\r\nAGE-PLUGIN-YUBIKEY-1QQQ\r\nAGE-SECRET-KEY-1CUT\r\n"
+    known = keys.read_text().split()[-1]
     keys.write_text(unknown + keys.read_text())
-    encryption.decrypt(file, plain, keys)
-    assert plain.getvalue() == b"homes"
+    assert entered_keys(file, keys, []) == [known]
     for rest, told in (("", "has no private key"), ((tmp_path / "other").read_text(), "does not open")):
         keys.write_text(unknown + rest)
-        with pytest.raises(encryption.BackupKeyError, match=f"{told}.*post-quantum.*age -d") as refusal:
-            encryption.decrypt(file, plain, keys)
+        with pytest.raises(BackupKeyError, match=f"{told}.*post-quantum.*age -d") as refusal:
+            entered_keys(file, keys, [])
         assert "QQQ" not in str(refusal.value)

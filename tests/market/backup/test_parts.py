@@ -8,12 +8,15 @@ from pathlib import Path
 
 import pytest
 
+from identity.backups.encryption import is_encrypted
+from identity.backups.recovery_code import stored_keys
 from market.backup import archive, databases, encryption, listing, taking
 from market.backup.archive import BackupDamaged, BackupError
-from market.backup.taking import back_up, prune
+from market.backup.taking import back_up
 from market.backup.verifying import verify
 from market.service import contents
-from tests.market.backup.towns import restored
+from tests.market.backup.support import decrypted
+from tests.market.backup.towns import CODE, restored
 from tests.releases.shell import ask, attempt
 
 
@@ -59,10 +62,10 @@ def file_of(taken, label):
     return file
 
 
-def unpacked(file, folder, key=None):
+def unpacked(file, folder):
     """Return the invoices and meter files of a backup with their contents; None for a folder."""
     folder.mkdir()
-    archive.unpack(file, folder, key=key)
+    archive.unpack(file, folder)
     paths = (*folder.glob("invoices/**/*"), *folder.glob("readings/**/*"))
     return {str(path.relative_to(folder)): path.read_bytes() if path.is_file() else None for path in paths}
 
@@ -86,10 +89,10 @@ def test_the_main_file_lists_no_invoice_bank_file_or_meter_file(town, backups):
     assert [name for name in of_folders if name.count("/") > 1] == []
 
 
-def test_without_the_option_a_backup_is_one_file_that_earlier_releases_read(town, backups):
+def test_a_small_market_gets_one_file(town, backups):
     taken = back_up(town, backups)
     assert list(backups.iterdir()) == [taken.file]
-    with tarfile.open(taken.file) as packed:
+    with tarfile.open(fileobj=decrypted(taken.file, CODE)) as packed:
         manifest = packed.extractfile("manifest.json").read()
     assert manifest.startswith(b'{"format":1,')
     assert b'"parts"' not in manifest
@@ -127,27 +130,29 @@ def test_all_months_are_stored_again_for_another_key(town, backups, tmp_path):
     assert back_up(town, backups, monthly_parts=True, encrypt_to=[old]).new_parts == []
     taken = back_up(town, backups, monthly_parts=True, encrypt_to=[new])
     assert taken.new_parts == taken.parts
-    assert all(encryption.is_encrypted(next(backups.glob(f"*/{name}"))) for name in names(taken))
-    assert verify(taken.file, key=tmp_path / "new.key").last_invoice == 2
+    assert all(is_encrypted(next(backups.glob(f"*/{name}"))) for name in names(taken))
+    assert verify(taken.file, keys=stored_keys(tmp_path / "new.key")).last_invoice == 2
 
 
-def test_keep_deletes_only_the_parts_that_no_backup_uses_and_needs_no_private_key(town, backups, tmp_path):
+def test_keep_deletes_only_the_parts_that_no_backup_uses(town, backups, tmp_path):
     public = encryption.make_key(tmp_path / "backup.key")
     taken = []
     for day in range(4):
         add_meter_file(town, f"day-{day}.csv", 5)
-        taken.append(back_up(town, backups, monthly_parts=True, encrypt_to=[public]))
-    renamed = taken[0].file.rename(backups / "before the upgrade")
-    assert prune(taken[3], 2) == [taken[1].file]
+        if day == 3:
+            renamed = taken[0].file.rename(backups / "before the upgrade")
+        keep = 2 if day == 3 else None
+        taken.append(back_up(town, backups, monthly_parts=True, encrypt_to=[public], keep=keep))
+    assert taken[3].deleted == [taken[1].file]
     assert stored(backups) == names(taken[0], taken[2], taken[3])
-    assert verify(renamed, key=tmp_path / "backup.key").homes == 2
+    assert verify(renamed, keys=stored_keys(tmp_path / "backup.key")).homes == 2
 
 
 def test_keep_leaves_another_markets_parts_alone(town, backups):
     other = backups / "parts-00000000" / f"invoices-2024-06-{'0' * 16}-{'0' * 16}.tar.gz"
     other.parent.mkdir()
     other.touch()
-    prune(back_up(town, backups, monthly_parts=True), 1)
+    back_up(town, backups, monthly_parts=True, keep=1)
     assert other.exists()
 
 
@@ -155,11 +160,9 @@ def test_no_part_is_deleted_while_a_kept_backup_has_lost_its_list(town, backups)
     first = back_up(town, backups, monthly_parts=True)
     next(backups.glob("*/used-by-*")).unlink()
     add_meter_file(town, "later.csv", 5)
-    second = back_up(town, backups, monthly_parts=True)
-    warnings = []
-    prune(second, 2, warn=warnings.append)
+    second = back_up(town, backups, monthly_parts=True, keep=2)
     assert stored(backups) == names(first, second)
-    assert first.file.name in warnings[0]
+    assert f"no parts are deleted while {first.file}" in second.warnings[-1]
 
 
 def test_each_missing_or_damaged_part_is_named_before_anything_is_unpacked(town, backups, tmp_path):
@@ -180,7 +183,7 @@ def test_a_backup_without_its_folder_and_a_part_alone_are_refused(town, backups,
     alone = shutil.copy(taken.file, tmp_path)
     assert "monthly parts" in " ".join(attempt("market verify-backup", alone).output.split())
     with pytest.raises(BackupDamaged, match="it is one monthly part"):
-        verify(file_of(taken, "invoices-2024-06"))
+        verify(file_of(taken, "invoices-2024-06"), keys=[CODE])
 
 
 def test_a_damaged_part_is_not_reused(town, backups):
@@ -230,10 +233,43 @@ def test_a_backup_that_fails_leaves_no_part(town, backups, monkeypatch):
     assert stored(backups) == set()
 
 
-def test_a_backup_in_one_file_warns_long_before_its_limit(town, backups, monkeypatch):
-    with tarfile.open(back_up(town, backups).file) as packed:
-        monkeypatch.setattr(archive, "MAX_MANIFEST_BYTES", packed.getmember("manifest.json").size * 3 // 2)
-    assert "--monthly-parts" in back_up(town, backups).warnings[0]
+def test_a_market_that_outgrows_one_file_gets_parts_and_is_told_to_copy_them(town, backups, monkeypatch):
+    monkeypatch.setattr(archive, "MAX_MANIFEST_BYTES", 2**14)
+    assert back_up(town, backups).parts == []
+    for month in range(1, 13):
+        for number in range(15):
+            add_meter_file(town, f"{month}-{number}.csv", month)
+    done = attempt("market backup --keep 1 --to", backups, town.path)
+    [parts] = backups.glob("parts-*")
+    assert f"always copy the folder {parts}" in done.stderr
+    assert verify(*backups.glob("*.age")).last_invoice == 2
+
+
+@pytest.mark.parametrize("loss", ["part", "folder"])
+def test_each_backup_names_a_lost_part_and_keep_counts_no_backup_that_needs_it(town, backups, loss):
+    whole = back_up(town, backups)
+    broken = back_up(town, backups, monthly_parts=True)
+    lost = file_of(broken, "readings-2024-04")
+    if loss == "part":
+        lost.unlink()
+    else:
+        shutil.rmtree(lost := lost.parent)
+    for keep in (2, None):
+        [warning, *_] = back_up(town, backups, monthly_parts=True, keep=keep).warnings
+        assert warning.startswith(f"{lost}: ")
+        assert broken.file.name in warning
+        assert whole.file.exists()
+    assert back_up(town, backups, monthly_parts=True, keep=2).deleted[-2:] == [broken.file, whole.file]
+
+
+def test_keep_counts_no_backup_whose_older_part_is_damaged(town, backups):
+    whole = back_up(town, backups)
+    broken = back_up(town, backups, monthly_parts=True)
+    file_of(broken, "readings-2024-05").write_bytes(b"rotten")
+    add_meter_file(town, "later.csv", 5)
+    taken = back_up(town, backups, monthly_parts=True, keep=2)
+    assert whole.file.exists()
+    assert taken.warnings[0].endswith(f"not whole: {broken.file.name}")
 
 
 def test_a_part_that_was_packed_while_its_folder_was_away_is_not_used(town, backups, tmp_path, monkeypatch):

@@ -191,11 +191,13 @@ def test_a_restore_needs_its_confirmation_a_possible_number_and_an_empty_folder(
     (tmp_path / "full" / "notes").touch()
     for folder, words, told in (
         ("new", "", "then add --take-over"),
+        ("new", f"--key {lost.key}", "this is the market town"),
         ("new", "--take-over --last-invoice 1", "the backup has invoice 2"),
         ("new", "--take-over --erased ../ann", "no such home"),
         ("full", "--take-over", "is not empty"),
     ):
-        done = attempt(f"market restore {words}", lost.after, tmp_path / folder)
+        key = ("--key", lost.key) if "--take-over" in words else ()
+        done = attempt(f"market restore {words}", *key, lost.after, tmp_path / folder)
         assert done.exit_code == 2, done.output
         assert told in done.output, done.output
     assert sorted(each.name for each in tmp_path.rglob("*")) == ["full", "notes"]
@@ -296,7 +298,7 @@ def test_a_market_of_an_earlier_release_is_backed_up_unchanged_and_migrated_when
     settings.write_text(settings.read_text().replace("127.0.0.1:7460", "127.0.0.1:0"))
     taken = back_up(Town(old), tmp_path)
     assert taken.problems == []
-    assert list(old.glob("*.format-*")) == []
+    assert list(old.glob("*.db.format-*")) == []
     town, _ = restored(taken.file, tmp_path / "new", last_invoice=taken.facts.last_invoice)
     assert list(town.path.glob("*.format-*")) == []  # a copy would keep the homes that the restore erases
     assert read_issued(town.path / "invoices") == read_issued(old / "invoices") != []

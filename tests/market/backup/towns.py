@@ -6,8 +6,12 @@ from datetime import date
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api.versions import NEWEST_RULES
+from identity import files
+from identity.backups.encryption import key_file_text, new_key
+from identity.backups.recovery_code import RecoveryCode
 from identity.certificates import Authority
 from identity.tls import TlsFolder
+from market.backup.encryption import keys_near
 from market.backup.restoring import RestoreOptions, restore
 from market.endpoint import Endpoint
 from market.households.household import Household
@@ -33,10 +37,24 @@ HOMES = [
 ]
 WITH_BANKS = CUSTOMERS.replace("{name: Bob Maier}", "{name: Bob Maier, iban: DE89 3704 0044 0532 0130 00}")
 LOST_ON = date(2024, 7, 6)
+CODE = new_key()
+"""The recovery code of all these towns, which their operator has printed and confirmed."""
+
+
+def write_code(file):
+    files.write_new(file, key_file_text(CODE), mode=files.PRIVATE)
+    return file
+
+
+def with_confirmed_code(town):
+    recovery = RecoveryCode(town.keys)
+    write_code(recovery.key_file)
+    recovery.confirm(CODE)
+    return town
 
 
 def june_town(path):
-    town = make_town(path, HOMES)
+    town = with_confirmed_code(make_town(path, HOMES))
     (path / "customers.yaml").write_text(WITH_BANKS)
     return town
 
@@ -61,7 +79,8 @@ async def live(market, days):
 
 def restored(file, folder, *, on=LOST_ON, **wishes):
     """Restore a backup on a day; return the town and what came of it."""
-    outcome = restore(file, folder, RestoreOptions(**wishes), clock=lambda: start_s(on))
+    keys = [CODE, *keys_near(file)]
+    outcome = restore(file, folder, RestoreOptions(keys=keys, **wishes), clock=lambda: start_s(on))
     return Town(folder), outcome
 
 
@@ -101,7 +120,7 @@ def town_on_a_network(path, clock, homes, *, rules_version=NEWEST_RULES):
             address="",
             network=place.parameters(),
         )
-        town = Town.create(path / "town", text, now_s=now_s, membership=place)
+        town = with_confirmed_code(Town.create(path / "town", text, now_s=now_s, membership=place))
         (town.path / "tariff.yaml").write_text(TARIFF)
         (town.path / "customers.yaml").write_text(WITH_BANKS)
         town.add_homes(homes, now_s=now_s)

@@ -212,6 +212,8 @@ TABLE = {
         GET /office/bank-files/<name>.xml
         GET,POST /office/bank-files/<name>/renew
         GET,POST /office/backup
+        POST /office/backup/code
+        POST /office/backup/confirm
         GET /office/bookkeeping[.json]
         GET /office/bookkeeping/statements.zip
         GET /office/bookkeeping/<any(invoices, bank, sums):table>.csv

@@ -1,5 +1,7 @@
 """The set-up form as a treasurer fills it in, for each kind of community."""
 
+import re
+
 _ALL = {
     "name": "Sonnenweg",
     "contact": "kasse@sonnenweg.example",
@@ -23,3 +25,8 @@ FORMS = {
     "vzev": _SWISS | {"inside_cents": "10", "vat_percent": "0"},
     "leg": _SWISS | {"vat_treatment": "ch-exempt"},
 }
+
+
+def code_on(page):
+    """Return the recovery code that a page shows, as a reader would copy it."""
+    return " ".join(re.findall("<span>(.*?)</span>", re.search('id="recovery-code".*', page)[0]))

@@ -32,7 +32,9 @@ def set_up(clerk):
     clerk.tab.locator("[name=vat_treatment]").select_option(form.pop("vat_treatment"))
     for name, text in form.items():
         clerk.tab.locator(f"[name={name}]").fill(text)
-    clerk.do("Press **Create the community**. *Sign in*")
+    clerk.do("Press **Create the community**. *Your recovery code*")
+    clerk.do("Open **I have the code on paper**, and enter it as **Recovery code**.")
+    clerk.do("Press **Confirm the code**. *Sign in*")
     clerk.do(f"Enter `{form['account']}` as **Name** and `{form['password']}` as **Password**.")
     clerk.do("Press **Sign in**. *Before the first invoices*")
 
@@ -110,6 +112,6 @@ def test_a_quarter_with_a_joiner_a_leaver_a_second_tariff_and_a_corrected_price(
         assert invoiced_cents(corrected) == by_hand(points, "10.375")
         assert [len(each) - 1 for each in corrected.values()] == [1, 1, 1, 0], "one for each changed invoice"
         clerk.run(["wattloom", "market", "backup", "eeg", "--to", "."])
-    assert len(list(tmp_path.glob("*.tar.gz"))) == 1
+    assert len(list(tmp_path.glob("*.tar.gz.age"))) == 1
     assert "error" not in clerk.log.read_text("utf-8")
     assert re.search(r"Tariff +(.*)", first["Anna"][0])[1] == "Tarif der Gemeinschaft, Sozial"

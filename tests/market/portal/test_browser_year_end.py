@@ -40,7 +40,9 @@ def set_up(clerk):
     clerk.do("Follow the link, and open **Switzerland: vZEV or ZEV**.")
     for name, text in (FORM | {"first": "2025-01-01", "vat_id": "CHE-116.281.710 MWST"}).items():
         clerk.tab.locator(f"[name={name}]").fill(text)
-    clerk.do("Press **Create the community**. *Sign in*")
+    clerk.do("Press **Create the community**. *Your recovery code*")
+    clerk.do("Open **I have the code on paper**, and enter it as **Recovery code**.")
+    clerk.do("Press **Confirm the code**. *Sign in*")
     clerk.do(f"Enter `{FORM['account']}` as **Name** and `{FORM['password']}` as **Password**.")
     clerk.do("Press **Sign in**. *Before the first invoices* Open **Import your members**.")
     clerk.tab.locator("[type=file]").set_input_files(clerk.folder / "members.csv")

@@ -8,7 +8,6 @@ In each hour, Ann draws 0.5 kWh, the stairs and her garage draw 0.25 kWh each, a
 import asyncio
 import io
 import re
-import tarfile
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -18,7 +17,7 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from market.backup.archive import BackupError
+from market.backup.archive import BackupError, read_manifest
 from market.backup.printed_numbers import count_lost
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.key import BillingError
@@ -44,6 +43,7 @@ from tests.market.billing.papers import lacking, read_pdf
 from tests.market.office.official import UTILITY
 from tests.market.portal.conftest import PASSWORD, with_ledger
 from tests.market.portal.price_forms import enter, faults, portal_of, prefilled, rows_of
+from tests.market.portal.set_up_forms import code_on
 from tests.market.portal.support import signed_in
 from tests.market.service.on_demand_town import evening, town  # noqa: F401 - fixture
 from tests.market.service.town import start_s
@@ -280,22 +280,36 @@ def test_the_year_is_closed_with_invoices_of_31_december(town, portal, staff, si
     assert read_pdf(member.get("/money/account/2024.pdf").data) == text
 
 
-def test_a_backup_needs_the_password_and_a_single_treasurer_and_is_logged(town, portal, staff):
+def test_a_backup_needs_the_password_and_a_single_treasurer_and_is_logged(town, portal, staff, tmp_path):
     def downloads():
         with portal.records.change_log() as log:
             return [each for each in log.entries() if each.subject is ChangeSubject.BACKUP]
 
     write(town, DAYS)
     assert staff.post("/office/backup", data={"password": "a wrong one"}).status_code >= 400
+    assert staff.post("/office/backup/code", data={"password": "a wrong one"}).status_code >= 400
+    # This market is like an upgraded one: nobody has seen its code, so a download would lock its owner out.
+    assert "confirm the recovery code first" in staff.post("/office/backup", data={"password": PASSWORD}).text
     assert not downloads()
+    assert "Confirm your recovery code" in staff.get("/office/backup").text
+    shown = staff.post("/office/backup/code", data={"password": PASSWORD})
+    assert shown.headers["Cache-Control"] == "no-store"
+    code = code_on(shown.text)
+    assert "typing mistake" in staff.post("/office/backup/confirm", data={"code": code[:-1]}).text
+    assert (
+        "is confirmed"
+        in staff.post("/office/backup/confirm", data={"code": code}, follow_redirects=True).text
+    )
     with staff.post("/office/backup", data={"password": PASSWORD}) as answer:
-        assert "EEG-Sonnenhang-2025-01-05.tar.gz" in answer.headers["Content-Disposition"]
-        with tarfile.open(fileobj=io.BytesIO(answer.data)) as archive:
-            assert any(each.endswith("invoices/issued/1.json") for each in archive.getnames())
-    assert len(downloads()) == 1
+        assert "EEG-Sonnenhang-2025-01-05.tar.gz.age" in answer.headers["Content-Disposition"]
+        assert answer.data.startswith(b"age-encryption.org/")
+        (tmp_path / "download").write_bytes(answer.data)
+    assert "invoices/issued/1.json" in read_manifest(tmp_path / "download", keys=[code]).files
+    assert len(downloads()) == 2, "the code and the backup"
 
     portal.accounts.accept(portal.accounts.invite(Role.STAFF, "", now_s=0), "colleague", PASSWORD, now_s=0)
-    assert staff.post("/office/backup", data={"password": PASSWORD}).status_code == 404
+    for path in ("/office/backup", "/office/backup/code"):
+        assert staff.post(path, data={"password": PASSWORD}).status_code == 404
 
 
 def test_new_weights_for_invoiced_months_wait_for_a_second_person(town, app, portal, staff):

@@ -3,7 +3,6 @@
 # ruff: noqa: F811 - fixtures are imported
 
 import re
-import tarfile
 import time
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
@@ -12,6 +11,7 @@ from io import BytesIO
 import pytest
 from msgspec.structs import force_setattr
 
+from market.backup.archive import read_manifest
 from market.backup.taking import back_up
 from market.data.splits.points import PointDirection
 from market.households.household import Household
@@ -132,8 +132,7 @@ def test_a_logo_and_texts_are_entered_and_a_bad_logo_changes_nothing(portal, sta
     save(picture(kind="JPEG"))  # invoices that name the first logo can still be drawn again
     assert len(list(portal.town.path.glob("logo*"))) == 2
     backup = back_up(portal.town, portal.town.path.parent)
-    with tarfile.open(backup.file) as archive:
-        assert any(name.endswith(first.logo) for name in archive.getnames())
+    assert first.logo in read_manifest(backup.file).files
     (portal.town.path / customers_in_file(portal.town).utility.logo).unlink()
     assert "the logo cannot be read" in staff.get("/office/community").text
     staff.post("/office/community", data=COMMUNITY | {"logo": ""})

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from identity.backups.recovery_code import RecoveryCode
 from market.commands.market.main import app as commands
 from market.commands.market.start import _first_page
 from market.office.customers.lookup import customers_in_file
@@ -16,7 +17,7 @@ from market.portal.people.accounts import Accounts, Role
 from market.portal.set_up.app import SetUp
 from market.town.folder import Town
 from market.town.new_market import DRAFT, finish_set_up
-from tests.market.portal.set_up_forms import FORMS
+from tests.market.portal.set_up_forms import FORMS, code_on
 
 
 @pytest.fixture
@@ -32,7 +33,7 @@ def set_up(folder):
 
 def send(set_up, kind="at", headers=None, **cells):
     return set_up.app.test_client().post(
-        f"{set_up.path}?kind={kind}", data=FORMS[kind] | cells, headers=headers
+        f"{set_up.path}?kind={kind}", data=FORMS[kind] | cells, headers=headers, follow_redirects=True
     )
 
 
@@ -52,7 +53,7 @@ def test_the_form_creates_the_market_with_its_details_prices_and_account(set_up,
     page = set_up.app.test_client().get(f"{set_up.path}?kind={kind}").text
     fields = set(re.findall(r'id="of-(\w+)"', page))
     assert fields - {"qr_iban", "vat_id"} == FORMS[kind].keys()
-    assert "Your community is set up" in send(set_up, kind).text
+    assert "Your recovery code" in send(set_up, kind).text
     town = Town(folder)
     tariff, inside_cents = town.stated_tariff(), town.sharing_key().inside_cents_per_kwh
     assert (town.settings.is_official, town.settings.time_zone, tariff.currency, inside_cents) == wanted
@@ -76,6 +77,21 @@ def test_the_page_needs_its_link_and_closes_after_the_first_account(set_up, fold
     assert "<form" not in send(set_up, account="second").text
     with closing(Accounts.of(Town(folder))) as accounts:
         assert [each.name for each in accounts.everybody()] == ["kasse"]
+
+
+@pytest.mark.parametrize("is_put_off", [False, True])
+def test_the_page_shows_the_recovery_code_and_asks_for_it_back(set_up, folder, is_put_off):
+    code = code_on(send(set_up).text)
+    browser, asking = set_up.app.test_client(), f"{set_up.path}?step=confirm"
+    assert "AGE-SECRET" not in browser.get("/").text + browser.get(asking).text
+    refused = browser.post(asking, data={"code": code[:-2]}, headers={"Accept-Language": "de"})
+    assert refused.status_code == 422
+    assert "Tippfehler" in refused.text
+    assert not set_up.is_done
+    done = browser.post(asking, data={"later": "1"} if is_put_off else {"code": code})
+    assert "Your community is set up" in done.text
+    assert RecoveryCode(folder / "keys").awaits_confirmation() == is_put_off
+    assert "AGE-SECRET" not in browser.get(set_up.path).text
 
 
 def test_all_mistakes_are_marked_at_once_and_nothing_is_stored(set_up, folder):

@@ -34,7 +34,7 @@ SPOT_DAY = date(2024, 5, 1)
 HARMLESS = re.compile(
     r"(deleted|cut) (.*\.lock|run/.*|readings/done/.*|last-invoices\.json|tariffs/next\.json|.*/lock\.mdb)"
     r"|(deleted|cut) (inventory/.*|invoices/counted\.json)|deleted (.*FORMAT|ledger/tls/tls-ca\.key)"
-    r"|(deleted|cut) (invoices/known-to-records|ledger/SIGNED)"
+    r"|(deleted|cut) (invoices/known-to-records|ledger/SIGNED|keys/backup\.(key|json))"
 )
 """The market makes these anew, or does not need them."""
 
@@ -130,7 +130,9 @@ def test_a_backup_only_warns_of_an_invoices_pdf_and_names_the_command_that_gener
         assert not older.exists()
         [warning] = [line for line in done.stderr.splitlines() if line.startswith("warning")]
         assert str(file) in damaged_files(town)
-        verified = attempt("market verify-backup", *tmp_path.glob("*.tar.gz"))
+        verified = attempt(
+            "market verify-backup", *tmp_path.glob("*.tar.gz.age"), "--key", town.keys / "backup.key"
+        )
         assert verified.exit_code == 0
         assert warning in verified.stderr
         monkeypatch.chdir(town.path)

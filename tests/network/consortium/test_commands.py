@@ -132,6 +132,24 @@ def test_a_backup_is_made_and_restored(make, tmp_path):
     assert_mistake(run("restore", network.path, tmp_path / "it"), "height 5", "height 0")
 
 
+def test_the_first_backup_shows_the_recovery_code_and_the_status_asks_for_it_back(make, tmp_path):
+    network = make()
+    first, second = (run("backup", network.path, "a-1", "--out", tmp_path / name) for name in "12")
+    code = run("recovery-code", network.path).stdout
+    assert f"recovery code: {code}" in first.stdout
+    assert code not in second.output
+    assert "cannot be restored without the recovery code" in second.stderr
+    assert "recovery code" in run("status", network.path).stdout
+    CliRunner().invoke(app, ["recovery-code", str(network.path), "--confirm"], input=code)
+    assert "recovery code" not in run("status", network.path).stdout
+    (network.path / "backup.key").unlink()
+    assert_mistake(run("restore", network.path, tmp_path / "1"), "is encrypted", "--key")
+    assert (
+        CliRunner().invoke(app, ["restore", str(network.path), str(tmp_path / "1")], input=code).exit_code
+        == 0
+    )
+
+
 def test_a_full_disk_is_reported_and_leaves_nothing_in_the_way_of_the_next_attempt(small_disk, tmp_path):
     at, ballast = small_disk, small_disk / "ballast"
     Community().authority.save(tmp_path / "ca")

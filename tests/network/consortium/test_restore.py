@@ -5,10 +5,11 @@ import tarfile
 import pytest
 from msgspec.structs import replace
 
+from identity.backups.recovery_code import RecoveryCode
 from network.chain.validator_key import ValidatorKey
 from network.cometbft.rpc import RpcClient
 from network.consortium import processes
-from network.consortium.backup import back_up, read_manifest
+from network.consortium.backup import back_up, opened, read_manifest
 from network.consortium.errors import FolderError, RestoreRefused
 from network.consortium.layout import NodeKind, read_signing_state
 from network.consortium.restore import HEIGHTS_ABSTAINED, REPLACED, last_vote, newest_height, restore
@@ -95,9 +96,20 @@ def test_a_backup_is_its_owner_s_alone_and_never_overwrites(node, backup):
         back_up(node, backup)
 
 
-def test_a_backup_holds_no_key_unless_asked(node, tmp_path):
+def test_a_backup_is_encrypted_to_the_code_of_the_network_folder(network, node, backup):
+    assert backup.read_bytes().startswith(b"age-encryption.org/")
+    recovery = RecoveryCode(network.path)
+    code = recovery.show()
+    recovery.key_file.unlink()
+    lose(node)
+    with pytest.raises(FolderError, match="recovery code"):
+        restore(network, backup)
+    assert height_of(restore(network, backup, keys=[code])) == 10
+
+
+def test_a_backup_holds_no_key_unless_asked(network, node, tmp_path):
     back_up(node, tmp_path / "plain")
-    with tarfile.open(tmp_path / "plain") as archive:
+    with opened(network, tmp_path / "plain") as archive:
         names = archive.getnames()
         assert not read_manifest(archive, tmp_path / "plain").has_keys
     assert not [name for name in names if name.endswith(".key") or "_key" in name]
@@ -167,13 +179,13 @@ def test_a_folder_with_another_validator_key_is_not_written_over(network, node, 
         restore(network, backup)
 
 
-def test_a_backup_of_another_network_is_refused(make, backup):
+def test_a_backup_of_another_network_is_refused(make, network, backup):
     with pytest.raises(RestoreRefused, match="restore it where it belongs"):
-        restore(make(name="other"), backup)
+        restore(make(name="other"), backup, keys=RecoveryCode(network.path).codes())
 
 
 def test_a_backup_without_a_signing_state_is_refused(network, node, backup, tmp_path):
-    with tarfile.open(backup) as archive, tarfile.open(tmp_path / "less", "w:gz") as less:
+    with opened(network, backup) as archive, tarfile.open(tmp_path / "less", "w:gz") as less:
         for member in archive.getmembers():
             if "priv_validator_state" not in member.name:
                 less.addfile(member, archive.extractfile(member))
@@ -199,7 +211,7 @@ def test_an_archive_that_is_cut_short_changes_nothing(network, node, backup, tmp
 
 
 def test_nothing_of_an_archive_lands_outside_the_node_s_folder(network, node, backup, tmp_path):
-    with tarfile.open(backup) as archive, tarfile.open(tmp_path / "bad", "w:gz") as bad:
+    with opened(network, backup) as archive, tarfile.open(tmp_path / "bad", "w:gz") as bad:
         for member in archive.getmembers():
             bad.addfile(member, archive.extractfile(member))
         for name in ("data/../../../evil", "/evil", "stray"):
