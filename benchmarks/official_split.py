@@ -131,6 +131,7 @@ def quarter(points: int, folder: Path, files: Path) -> dict[str, Any]:
     town = folder / "eeg"
     ledger_port, port = free_ports(2)
     command("init", town, "--official-split", "--time-zone", "Europe/Vienna")
+    (town / "tariff.yaml").write_text((town / "tariff.yaml").read_text() + "confirmed_cents: [11]\n")
     (town / "customers.yaml").write_text(UTILITY)
     (town / "market.toml").write_text((town / "market.toml").read_text().replace(":7460", f":{ledger_port}"))
     command("import-homes", town, files / "members.csv", "--write")

@@ -49,3 +49,9 @@ def parse_cents(text: str, *, below: int) -> int | None:
     """Return the cents of an amount without a sign; None if it is invalid or not `below` whole units."""
     amount = parse_number(text, decimals=2, units=MONEY)
     return None if amount is None or amount.is_signed() or amount >= below else int(amount * 100)
+
+
+def has_cent_unit(text: str) -> bool:
+    """Tell whether a price was typed with the unit of cents, as in 0.5 ct."""
+    plain = text.strip().casefold()
+    return plain.startswith(CENTS) or plain.endswith(CENTS)

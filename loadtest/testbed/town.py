@@ -27,9 +27,11 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.portal.database import MIGRATIONS, accounts
 from market.replay.town import BATTERY, EXAMPLE_TARIFF, assume_tariff
+from market.tariffs.unit_slips import listed_cents
 from market.town.agenda import Duty, events_of
 from market.town.folder import Town
 from market.town.membership import Membership
+from market.town.own_prices import UTILITY_EXAMPLE_CENTS
 from market.town.settings import TEMPLATE
 from market.units import to_wh
 from wattloom import DAY_S
@@ -86,6 +88,8 @@ def make_town(servers: Servers, traffic: Traffic) -> NoonTown:
     town = Town.create(servers.path / "town", settings, now_s=now_s, membership=place)
     today = town.settings.calendar.day(now_s)
     assume_tariff(str(EXAMPLE_TARIFF), town.path / "tariff.yaml", today - timedelta(days=LOAD_DAYS), zone)
+    with (town.path / "tariff.yaml").open("a") as tariff:  # the service opens no day at an example's prices
+        tariff.write(f"confirmed_cents: [{listed_cents(sorted(UTILITY_EXAMPLE_CENTS))}]\n")
     houses = _houses(traffic.homes)
     at_home, hosted = houses[: traffic.agents], houses[traffic.agents :]
     town.add_homes([each.household for each in houses], now_s=now_s)

@@ -24,6 +24,7 @@ from market.tariffs.mistakes import doubts, ends_soon, spot_unit_doubts
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, quarters_of
 from market.tariffs.tariff import Tariff, TariffError
+from market.tariffs.unit_slips import require_cents
 from market.units import money
 from wattloom.terminal import AsJson, Commands, fail, show_table, warn
 
@@ -95,6 +96,7 @@ def check(
     """
     found = read_tariff(tariff)
     require_marketable(found)
+    require_cents(found, tariff)
     is_official = False
     if town is not None:
         from market.office.prices.tariff_preview import require_openable  # the service loads slowly

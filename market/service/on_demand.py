@@ -20,6 +20,7 @@ from market.service.duties.registration import gather
 from market.service.market import Market
 from market.town.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
 from market.town.on_demand import ASKED, BillingRound, is_asked, keep_rounds, read_rounds
+from market.town.own_prices import require_own_prices
 from network.client import ClientError, Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, reason_of
@@ -123,6 +124,7 @@ def _fix_prices(market: Market, days: list[date], today: date) -> None:
     before = read_rounds(town.path)
     if stated.spot is not None:
         raise BillingError(f"{stated.name}: a market that bills on demand has no spot prices; remove spot")
+    require_own_prices(town, stated, max(days[0], before.first_free))
     for day in days:  # first, so that a mistake fixes no price
         tariff = (town.tariffs.of_day(day) if day < before.first_free else None) or stated
         make_period(

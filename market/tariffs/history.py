@@ -2,7 +2,7 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
@@ -75,12 +75,18 @@ class TariffHistory:
         """Forget the tariff that was to begin on a day, if there is one."""
         inventory.remove(self._file(first))
 
-    def joined(self, *, before: date = date.max) -> Tariff | None:
-        """Return all tariffs that began before a day as one, with the name and the VAT of the last."""
+    def joined(
+        self, *, before: date = date.max, replaced: Mapping[date, Tariff] | None = None
+    ) -> Tariff | None:
+        """Return all tariffs that began before a day as one, with the name and the VAT of the last.
+
+        `replaced` has the tariffs that take the place of stored ones, by their first day.
+        """
         if not (days := self.first_days()):
             return None
-        later = [(self._read(first), first) for first in days[1:] if first < before]
-        return _joined(self._read(days[0]), later)
+        starts = [days[0], *(first for first in days[1:] if first < before)]
+        oldest, *later = [((replaced or {}).get(first) or self._read(first), first) for first in starts]
+        return _joined(oldest[0], later)
 
     def _read(self, first: date) -> Tariff:
         inventory.require(file := self._file(first), TariffError)

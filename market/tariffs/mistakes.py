@@ -175,7 +175,11 @@ def _added_windows(tariff: Tariff) -> Iterator[str]:
 def whole_currency_doubts(tariff: Tariff) -> Iterator[str]:
     """Yield a warning if the prices of energy look like whole units of the currency."""
     prices = [charge.cents_per_kwh for charge in tariff.charges if charge.part is ChargePart.ENERGY]
-    if tariff.spot is None and 0 < (highest := max(prices)) < 1:
+    if (
+        tariff.spot is None
+        and 0 < (highest := max(prices)) < 1
+        and highest not in (tariff.confirmed_cents or ())
+    ):
         yield (
             f"energy costs at most {highest} hundredths of {tariff.currency} per kWh; "
             f"for {highest} {tariff.currency} write cents_per_kwh: {(highest * 100).normalize():f}"

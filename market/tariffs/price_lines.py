@@ -156,6 +156,27 @@ def with_lists(tariff: Tariff, name: str, lists: dict[str, list[Validity]]) -> T
     return changed.with_spot(tariff.spot_prices)
 
 
+def extended(tariff: Tariff, first: date, *, is_endless: bool = True) -> Tariff:
+    """Return a tariff whose first prices hold from `first` on; with `is_endless`, its last ones never end."""
+
+    def wider(line: Validity) -> Validity:
+        if first < tariff.valid_from and line.covers(tariff.first):
+            line = replace(line, valid_from=None)
+        return replace(line, valid_until=None) if is_endless and line.covers(tariff.end - 1) else line
+
+    last = None if is_endless else tariff.valid_until
+    if tariff.valid_from <= first and tariff.valid_until == last:
+        return tariff
+    changed = tariff
+    for name, owner in (("", tariff), *((each.name, each) for each in tariff.tariffs or ())):
+        lists = {part: lines for part in PRICE_FIELDS if (lines := getattr(owner, part, None))}
+        changed = with_lists(changed, name, {part: list(map(wider, lines)) for part, lines in lists.items()})
+    try:
+        return replace(changed, valid_from=min(first, tariff.valid_from), valid_until=last)
+    except WrongField as error:
+        raise TariffError(f"{tariff.name}: {error}") from error
+
+
 def _merged(lines: Sequence[Validity]) -> tuple[Validity, ...]:
     """Join equal lines that follow each other, or invoices would show one price twice."""
     merged = dict[int, Validity]()

@@ -53,6 +53,7 @@ def seal(tariff: Tariff, first: date, days: int = 1) -> str:
         replace(it, interval_minutes=msgspec.UNSET) if it.interval_minutes == 15 else it for it in tariff.peak
     ]
     tariff = replace(tariff, peak=tuple(peaks))  # without the default, earlier agents can check the proof
+    tariff = replace(tariff, confirmed_cents=msgspec.UNSET)  # it changes no bill
     tree = _with_values(msgspec.to_builtins(_Sealed(tariff, spot)))
     return json.dumps(tree, sort_keys=True, separators=(",", ":"))
 

@@ -17,6 +17,8 @@ from msgspec import UNSET, Meta, UnsetType
 
 from market.local_time import Ints, UnknownTimeZone, day_start_s, time_zone
 from market.tariffs.charges import (
+    CENT_PER_KWH,
+    HIGHEST_CENTS,
     Charge,
     ChargePart,
     Discounts,
@@ -96,6 +98,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     tariffs : under the official split, further tariffs for some members or metering points
     earlier_vat : in a market with a treasurer, the rates that hold before `vat_percent` begins, oldest first
     includes_suppliers_vat : set once a community without VAT has entered the grid price that it really pays
+    confirmed_cents : the prices per kWh that are meant, although they are below one cent or the example's
     """
 
     name: Annotated[str, Meta(min_length=1, max_length=100)]
@@ -118,10 +121,13 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     tariffs: Annotated[tuple[NamedTariff, ...], Meta(max_length=100)] | UnsetType = UNSET
     earlier_vat: Annotated[tuple[EarlierVat, ...], Meta(max_length=50)] | UnsetType = UNSET
     includes_suppliers_vat: bool | UnsetType = UNSET
+    confirmed_cents: Annotated[tuple[Decimal, ...], Meta(max_length=500)] | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         Validity.__post_init__(self)
         whole_units("vat_percent", self.vat_percent, per_unit=1_000, highest=100)
+        for cents in self.confirmed_cents or ():
+            whole_units("confirmed_cents", cents, per_unit=CENT_PER_KWH, highest=HIGHEST_CENTS)
         require_rising("earlier_vat", [each.until for each in self.earlier_vat or ()])
         try:
             time_zone(self.time_zone)

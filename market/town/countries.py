@@ -7,8 +7,8 @@ from typing import Final, Literal, NamedTuple
 
 from market.town.settings_template import SettingsTemplate
 
-EXAMPLE_PRICES: Final = "an example; put your own prices here"
-"""The `source` of a tariff that nobody has edited yet."""
+EXAMPLE_SOURCE: Final = "an example; put your own prices here"
+"""The `source` of a community's first tariff, which the form replaces."""
 
 
 class CountryProfile(NamedTuple):
@@ -91,7 +91,7 @@ wait_for_final = true         # and for final values in place of temporary ones;
 ON_DEMAND_TARIFF: Final = Template(f"""\
 # Prices without VAT; see docs/reference/tariffs.md
 name: Community tariff
-source: {EXAMPLE_PRICES}
+source: {EXAMPLE_SOURCE}
 currency: EUR
 time_zone: $time_zone
 valid_from: $valid_from

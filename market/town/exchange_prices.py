@@ -13,6 +13,7 @@ from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, Spot, block_means
 from market.tariffs.stored_prices import DayPrices, Origin
 from market.town.folder import Town
+from market.town.own_prices import PricesUnconfirmed, in_place_of_example
 from wattloom.processes import check_stop
 
 SOURCE_FIELDS: Final = ("prices", "second_prices", "token_file", "sequence")
@@ -29,6 +30,8 @@ def spot_of(town: Town, day: date) -> Spot | None:
     A tariff that begins later may be of another bidding zone, so it has no say.
     """
     own = town.tariffs.of_day(day) or town.stated_tariff()
+    with suppress(PricesUnconfirmed):
+        own = in_place_of_example(town, own, day)
     later = [town.tariffs.of_day(first) for first in town.tariffs.first_days() if first > day]
     with suppress(TariffError):
         later.append(town.stated_tariff())

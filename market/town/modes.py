@@ -104,6 +104,9 @@ class BillingMode(ABC):
     example_tariff: ClassVar[Template]
     """The tariff file with which a treasurer's new market begins."""
 
+    example_cents: ClassVar[tuple[int, int]]
+    """That file's prices of energy and of feed-in."""
+
     @abstractmethod
     def months_to_invoice(
         self, town: MarketFolder, records: Records, through: date, usual: Sequence[date], last: LastRun | None
@@ -151,6 +154,7 @@ class _FullSupply(BillingMode):
     supplies_grid_energy = True
     priced_energy = EnergyFrom.UTILITY
     example_tariff = ON_DEMAND_TARIFF
+    example_cents = (28, 8)
 
     def require_fit(self, tariff: Tariff, history: TariffHistory) -> None:
         history.require_fit(tariff)
@@ -245,6 +249,7 @@ class OfficialSplit(BillingMode):
     has_member_terms = True
     priced_energy = EnergyFrom.ANY
     example_tariff = OFFICIAL_TARIFF
+    example_cents = (11, 9)
 
     def months_to_invoice(
         self, town: MarketFolder, records: Records, through: date, usual: Sequence[date], last: LastRun | None

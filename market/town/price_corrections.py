@@ -13,7 +13,13 @@ from market import inventory
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.corrected_prices import CorrectedPrices, PriceCorrection
 from market.billing.invoicing.months import Month, months_later
+from market.tariffs.sealed import FixedPrices
+from market.tariffs.spot import SpotPrices
+from market.tariffs.tariff import Tariff
+from market.town.exchange_prices import ExchangeQuery
+from market.town.folder import Town
 from market.town.modes import MONTHS
+from market.town.own_prices import require_own_prices, tariff_without_example
 
 CORRECTIONS: Final = "tariffs/corrections.json"
 
@@ -37,13 +43,40 @@ def add_correction(folder: Path, correction: PriceCorrection) -> None:
     inventory.write(folder / CORRECTIONS, content, mode=files.PUBLIC)
 
 
-def with_corrections(month: Month, corrections: Sequence[PriceCorrection]) -> Month:
-    """Return a month that is invoiced at the corrected prices."""
+def with_corrections(town: Town, month: Month, corrections: Sequence[PriceCorrection]) -> Month:
+    """Return a month that is invoiced at the corrected prices, and never at the example's.
+
+    Raises
+    ------
+    PricesUnconfirmed : the month has the example's prices, and the market still has none of its own
+    """
     own = [each for each in corrections if each.touches(month.first)]
     tariff = month.tariff
+    if month.billed or month.by_tariff:
+        if not town.tariffs.first_days():  # `bill_closed_days_from` has days invoiced by the tariff file
+            require_own_prices(town, tariff, month.first)
+        if real := tariff_without_example(town, month.first, before=months_later(month.first, 1)):
+            tariff = real.with_spot(_spot_prices(town, month, real))
     for correction in own:
         tariff = correction.applied_to(tariff)
-    return replace(month, tariff=tariff, corrected=CorrectedPrices(month.tariff, own)) if own else month
+    if not own and tariff is month.tariff:
+        return month
+    return replace(month, tariff=tariff, corrected=CorrectedPrices(month.tariff, own))
+
+
+def _spot_prices(town: Town, month: Month, real: Tariff) -> SpotPrices | None:
+    """Return a month's spot prices, and fetch those of the days that were opened without any.
+
+    Raises `NoPrice` if the source lacks such a day.
+    """
+    known = month.tariff.spot_prices or town.spot_prices
+    days = {month.day(each.period.slot_start_s) for each in month.billed}
+    days.update(day for own in month.by_tariff.values() for day in own)
+    prices = {day: known.of_day(day) for day in sorted(days) if real.follows_spot(day)}
+    exchange = ExchangeQuery(town, [day for day, found in prices.items() if found is None])
+    return FixedPrices(
+        {day: exchange.of_day(day).nano_per_wh if found is None else found for day, found in prices.items()}
+    )
 
 
 def months_to_correct(folder: Path, last_run_on: date, through: date) -> set[date]:

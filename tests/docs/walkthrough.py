@@ -24,6 +24,9 @@ NETWORK_PORTS = re.compile(r"\b75(\d\d)\b")
 NEW_MARKET = re.compile(r"^wattloom market init (\S+).*$", re.MULTILINE)
 """A new market has the usual port in its settings, where each run puts its free one."""
 
+MARKET_ON_NETWORK = re.compile(r"^wattloom market init (\S+) --network.*$", re.MULTILINE)
+"""The operators' guides tell their reader in prose to enter prices of their own, so each run changes one."""
+
 NODE_HOSTS = re.compile(r"\bnode\.[a-z]+\.example\b")
 """The hosts of a network's nodes, which are all this machine here."""
 
@@ -101,6 +104,9 @@ def _expected(blocks: list[Block], said: list[str]) -> Iterator[tuple[Block, str
 
 def _with_free_ports(script: str) -> str:
     script = NEW_MARKET.sub(r"""\g<0>; sed -i '/^address =/s/:[0-9]*"/:7460"/' \1/market.toml""", script)
+    script = MARKET_ON_NETWORK.sub(
+        r"\g<0>; sed -i 's/cents_per_kwh: 24/cents_per_kwh: 25/' \1/tariff.yaml", script
+    )
     for port, free in zip(PORTS, free_ports(len(PORTS)), strict=True):
         script = re.sub(rf"\b{port}\b", str(free), script)
     base, script = reserve_hundred().start, NODE_HOSTS.sub("127.0.0.1", script)

@@ -124,7 +124,7 @@ def upkeep(shell):
     shell.record("market renew-keys --json", "town")
     shell.record("market replace-key --json", "town bank")
     Path("new.yaml").write_text(
-        Path("town/tariff.yaml").read_text("utf-8").replace("name: ", "name: New ", 1)
+        Path("town/tariff.yaml").read_text("utf-8").replace("cents_per_kwh: 24", "cents_per_kwh: 25")
     )
     shell.record("market change-tariff --json", "town new.yaml")
     # Made-up reports, because what a real load test measures depends on the machine.

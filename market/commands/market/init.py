@@ -18,6 +18,7 @@ from market.tariffs.history import require_clock
 from market.tariffs.marketable import require_marketable, require_shared_only
 from market.tariffs.mistakes import ends_soon, no_prices
 from market.tariffs.tariff import Tariff
+from market.tariffs.unit_slips import require_cents
 from market.town.countries import COUNTRIES, CountryProfile
 from market.town.folder import Town
 from market.town.membership import Membership, membership, remote_membership
@@ -46,7 +47,7 @@ def init(
         str | None,
         typer.Option(
             help="Tariff file or published tariff, such as tariff.yaml; see `wattloom tariff "
-            "list`. Default: an example tariff for you to edit."
+            "list`. Default: an example, which you must replace before a day is opened."
         ),
     ] = None,
     network: Annotated[
@@ -197,6 +198,7 @@ def _check_tariff(name: str, time_zone: str, profile: CountryProfile | None, *, 
         require_shared_only(stated)
     if profile and (stated.currency != profile.currency or stated.spot):
         fail(f"--tariff {name}: name one in {profile.currency} without spot prices")
+    require_cents(stated, name)
     # From now on, the remedy is a line in the market's copy, even for a published tariff.
     doubts = [] if official_split else [*no_prices(stated), *current_cautions(stated)]
     for doubt in (*doubts, *ends_soon(stated, datetime.now(stated.zone).date())):
@@ -207,7 +209,9 @@ def _write_example_tariff(folder: Path, time_zone: str) -> None:
     # It begins last year, so that a market that is created in January has prices for its first readings.
     first = date(datetime.now(UTC).year - 1, 1, 1)
     assume_tariff(str(EXAMPLE_TARIFF), folder / "tariff.yaml", first, time_zone)
-    typer.echo(f"{folder / 'tariff.yaml'}: put your own prices in the place of the example's")
+    typer.echo(
+        f"{folder / 'tariff.yaml'}: put your own prices in place of the example's, or no day is opened"
+    )
 
 
 def _describe_tariff(folder: Path, stated: Tariff) -> None:

@@ -21,9 +21,11 @@ from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, 
 from market.office.changes.change_log import as_one_word
 from market.office.customers.customer_cells import customer_from
 from market.office.customers.home_table import Row
+from market.office.prices.price_doubts import unit_problem
+from market.tariffs.unit_slips import is_below_one_cent
 from market.town.records.change_log import FieldChange
 from market.town.records.points import MeteringPoint
-from market.typed_numbers import CENTS, parse_number
+from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
 POINT_COLUMNS: Final = ("meter", "direction", "since", "until", "cents_per_kwh", "tariff")
 NOT_OF_MEMBER: Final = (*POINT_COLUMNS, "member", "feed_in_meter")
@@ -177,6 +179,10 @@ def _with_point(
     new = _read_point(cells)
     if any(new.overlaps(each) for each in named):
         raise CellProblem("is in two rows on the same days; leave one", "meter")
+    cents = new.cents_per_kwh
+    is_known = any((old.key, old.cents_per_kwh) == (new.key, cents) for old in points)
+    if cents and is_below_one_cent(cents) and not is_known and not has_cent_unit(cells["cents_per_kwh"]):
+        raise unit_problem(cents, "cents_per_kwh")
     kept = []
     for old in points:
         if old in named or not (old.overlaps(new) or (old.key, old.since) == (new.key, new.since)):

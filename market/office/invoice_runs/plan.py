@@ -286,7 +286,9 @@ class _Planner:
         )
         routine = scope.homes if first in scope.own_months else scope.old.due.get(first, ())
         late = await asyncio.to_thread(read_late_months, office.town, office.records, first, routine=routine)
-        month = with_corrections(found.month, read_corrections(office.town.path))
+        month = await asyncio.to_thread(
+            with_corrections, office.town, found.month, read_corrections(office.town.path)
+        )
         return found._replace(month=dataclasses.replace(month, late=late))
 
     def _note_uneven_accounts(self, found: TownMonth, lost: set[str]) -> None:

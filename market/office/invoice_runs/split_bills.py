@@ -38,6 +38,7 @@ from market.office.invoice_runs.months import InvoiceRunContext
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from market.town.folder import Town
 from market.town.issuing_limit import fit_own_limit
+from market.town.own_prices import in_place_of_example, require_own_prices
 from market.town.readings.split_months import (
     OwnValues,
     SplitMonth,
@@ -243,7 +244,8 @@ def _make(
     values = read_split_month(town, records, first, stays)
     start_s = town.settings.slots_of(first).start
     stated = town.stated_tariff()
-    tariff = kept_tariff(records.split_tariff(start_s) if billed else None, stated)
+    kept = records.split_tariff(start_s) if billed else None
+    tariff = kept_tariff(town, kept, stated, first)
     found = SplitBills(values, tariff, town.settings.organisation)
     by_home = {home: list(own) for home, own in groupby(values.values, lambda each: each.home)}
     pricing = SplitPricing(town, customers, found.tariff, values)
@@ -270,6 +272,8 @@ def _make(
         if before is None or before.digest != bill.digest:
             found.new.append((replace(bill, corrects=before.tx_id if before else None), statement))
             found.moved_nano[party_id] = bill.amount_nano - (before.amount_nano if before else 0)
+    if found.new and kept is None:
+        require_own_prices(town, tariff, first)
     is_first = town.settings.day.first_invoiced_month is None and records.value_months()[:1] == [start_s]
     if found.new and is_first and any((each.since or first) < first for each in stays.values()):
         found.warnings.append(f"{first:%Y-%m}: earlier months have no values, and are not invoiced")
@@ -277,10 +281,11 @@ def _make(
     return found
 
 
-def kept_tariff(billed: Tariff | None, stated: Tariff) -> Tariff:
+def kept_tariff(town: Town, billed: Tariff | None, stated: Tariff, month: date) -> Tariff:
     """Return the tariff by which a month was billed, with the named tariffs that are new in the file."""
     if billed is None:
         return stated
+    billed = in_place_of_example(town, billed, month)
     added = [each for each in stated.tariffs or () if billed.find(each.name) is None]
     if not added:
         return billed

@@ -13,11 +13,13 @@ import msgspec
 from msgspec.structs import replace
 
 from identity import files
+from market.billing.bills.key import BillingError
 from market.billing.invoicing.months import DAY, months_later
 from market.office.invoice_runs.report import last_run
 from market.tariffs.marketable import require_marketable
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.folder import Town
+from market.town.own_prices import require_own_prices
 from wattloom.logs import log
 
 NEXT: Final = "next.json"
@@ -79,7 +81,7 @@ def follow_tariff_file(town: Town, today: date) -> list[str]:
         known = read_next(town)
         assert known is not None, "it is replaced, never deleted"  # noqa: S101 - for the type checker
         noted, before = _begin(town, known, today)
-        with suppress(TariffError):  # the service and the checks report it
+        with suppress(TariffError, BillingError):  # the service and the checks report it
             noted = _with_file(town, noted, today)
         noted, after = _begin(town, noted, today)
         if noted != known:
@@ -107,6 +109,7 @@ def _with_file(town: Town, noted: NextDays, today: date) -> NextDays:
     if noted.waiting is not None and noted.waiting.tariff == stated:
         return noted
     require_marketable(stated)
+    require_own_prices(town, stated, today)
     return replace(noted, waiting=WaitingChange(stated, first_day(town, stated, noted.last_opened, today)))
 
 

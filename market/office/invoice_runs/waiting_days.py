@@ -6,9 +6,9 @@ from typing import Final
 
 from identity import files
 from market.billing.bills.key import BillingError
-from market.town.countries import EXAMPLE_PRICES
 from market.town.folder import Town
-from market.town.on_demand import ASKED, is_asked
+from market.town.on_demand import ASKED, is_asked, read_rounds
+from market.town.own_prices import require_own_prices
 from market.town.records import Records
 
 LOOK_S: Final = 0.5
@@ -22,8 +22,7 @@ def waiting_days(town: Town, records: Records, today: date) -> list[date]:
 
 def ask_for_bills(town: Town) -> None:
     """Ask the service to bill the waiting days; raise `BillingError` if it is stopped or has no prices."""
-    if town.stated_tariff().source == EXAMPLE_PRICES:
-        raise BillingError("the prices are still an example; enter yours on the page Prices")
+    require_own_prices(town, town.stated_tariff(), read_rounds(town.path).first_free)
     _require_service(town)
     with files.lock(town.path / "tariff.lock", wait=True):  # prices are not saved meanwhile
         files.replace(town.path / ASKED, b"", mode=files.PRIVATE)

@@ -31,11 +31,14 @@ from chaincode.metering.joint_records import (
 from chaincode.metering.records import PageOfPeriods, Period, PeriodRef, Rule, is_peer_to_peer
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
 from market.local_time import day_start_s
+from market.tariffs.unit_slips import is_below_one_cent
 from market.town.agenda import moment_s
 from market.town.folder import Town
+from market.typed_numbers import CENTS, has_cent_unit, parse_number
 from market.units import WH_PER_KWH
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError
+from wattloom.messages import Message
 
 DEFAULT_MOST_KW: Final = 1_000
 FIRST_DAY_WITHIN: Final = 366
@@ -200,10 +203,20 @@ def parse_day(text: str) -> date:
 
 def parse_price(text: str) -> Decimal | None:
     """Return a price such as 6.5 or 6,5 in cents per kWh; None if it is empty. May raise `CharterError`."""
-    text = text.strip().replace(",", ".")
-    if text and not re.fullmatch(r"[0-9]{1,6}(\.[0-9]{1,4})?", text):
+    if not text.strip():
+        return None
+    cents = parse_number(text, decimals=4, units=CENTS)
+    if cents is None or cents.is_signed():
         raise CharterError("give the price of energy in cents per kWh with up to four decimals, such as 6.5")
-    return Decimal(text) if text else None
+    if is_below_one_cent(cents) and not has_cent_unit(text):
+        raise CharterError(
+            Message(
+                "the price %(cents)s is less than one cent per kWh; write it in cents, or confirm it by "
+                "writing %(cents)s ct",
+                cents=cents,
+            )
+        )
+    return cents
 
 
 def parse_limits(texts: Sequence[str]) -> dict[str, int]:

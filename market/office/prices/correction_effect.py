@@ -78,7 +78,7 @@ def correction_effect(
                 _read_billed(town, records, ledger(), first, sample | split[first], now_s=now_s)
             )
             earlier = read_corrections(town.path)
-            months = [with_corrections(billed, each) for each in (earlier, [*earlier, plan.correction])]
+            months = [with_corrections(town, billed, each) for each in (earlier, [*earlier, plan.correction])]
         else:
             stays = {each.home: customers.homes.get(each.home, each) for each in records.households()}
             values = read_split_month(town, records, first, stays)

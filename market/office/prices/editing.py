@@ -19,6 +19,7 @@ from market.billing.bills.key import BillingError, NoGain, SharingKey, make_peri
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
 from market.office.changes.change_log import changing_tariff
 from market.office.invoice_runs.progress import forget_preview
+from market.office.prices.price_doubts import with_confirmed
 from market.office.prices.price_form import PriceForm
 from market.office.prices.price_kinds import VAT_RATE, read_number, read_price
 from market.office.prices.tariff_text import parse_tariff
@@ -32,21 +33,19 @@ from market.tariffs.price_lines import (
     VAT,
     Price,
     PriceKey,
+    extended,
     prices_of,
     prices_on,
-    with_lists,
 )
 from market.tariffs.tariff import EarlierVat, Tariff, TariffError
 from market.tariffs.times import Validity
 from market.town.agenda import AHEAD
-from market.town.countries import EXAMPLE_PRICES
+from market.town.countries import EXAMPLE_SOURCE
 from market.town.folder import SETTINGS, Town
 from market.town.on_demand import is_asked
+from market.town.own_prices import FORM_SOURCE, is_example, require_own_prices
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
-from wattloom.form import WrongField
-
-SOURCE: Final = "entered in the console"
 
 MAX_TARIFFS: Final = 100
 
@@ -194,8 +193,9 @@ def clerks_text(town: Town, cells: Cells, today: date) -> str:
     if (first := read_first_day(cells)) < form.shown:
         raise BadCells([CellProblem("the earliest day for new prices is %(day)s", "first", day=form.shown)])
     if first.toordinal() >= form.stated.end:
-        form = PriceForm(town, _extended(form.stated, first), "", form.free, form.shown)
-    return as_yaml(form.changed(cells, first, replaces_later=False))
+        form = PriceForm(town, extended(form.stated, first), "", form.free, form.shown)
+    tariff = form.changed(cells, first, replaces_later=False)
+    return as_yaml(with_confirmed(town, tariff, town.sharing_key(), first, form.per_kwh_cells(cells)))
 
 
 def plan_prices(town: Town, records: Records, cells: Cells) -> PricePlan:
@@ -207,14 +207,18 @@ def plan_prices(town: Town, records: Records, cells: Cells) -> PricePlan:
     TariffError, BillingError : a file has a mistake, or the prices do not fit together
     """
     form = treasurers_form(town, records, cells.get("tariff", ""))
+    key = town.sharing_key()
     if "new_tariff" in cells:
-        return plan_text(town, records, as_yaml(_with_new_tariff(form, cells)))
-    if form.name:
+        tariff = _with_new_tariff(form, cells)
+    elif form.name:
         tariff = form.changed(cells, _free_day(cells, form.free), replaces_later=False)
-        return plan_text(town, records, as_yaml(tariff))
-    tariff, key = _with_main_prices(form, cells)
+    else:
+        tariff, key = _with_main_prices(form, cells)
+    text = as_yaml(with_confirmed(town, tariff, key, form.free, form.per_kwh_cells(cells)))
+    if form.name or "new_tariff" in cells:
+        return plan_text(town, records, text)
     with fitting_key("inside_cents"):
-        return plan_text(town, records, as_yaml(tariff), key=key)
+        return plan_text(town, records, text, key=key)
 
 
 def plan_text(town: Town, records: Records, text: str, *, key: SharingKey | None = None) -> PricePlan:
@@ -233,6 +237,7 @@ def plan_text(town: Town, records: Records, text: str, *, key: SharingKey | None
     if billed is not None and tariff.currency != billed.currency:  # these markets keep no history of tariffs
         raise TariffError(f"{tariff.name}, currency: the accounts are in {billed.currency}; write that")
     free = max(first_free_day(town, records), tariff.valid_from)
+    require_own_prices(town, tariff, free, key or key_before)
     ends = [each.until.toordinal() + 1 for each in (key or key_before).earlier_prices or ()]
     later = (day for day in (*tariff.changes(), *ends) if day > free.toordinal())
     # A whole week, because a price may hold on some days of the week only.
@@ -312,16 +317,16 @@ def _with_main_prices(form: PriceForm, cells: Cells) -> tuple[Tariff, SharingKey
     cells = {**{each.cell: "" for each in form.fields() if each.kind and each.kind.is_required}, **cells}
     with noting(problems):
         first = _free_day(cells, form.free)
-    is_example = stated.source == EXAMPLE_PRICES
-    is_from_start = is_example or first <= stated.valid_from
+    is_first_entry = stated.source == EXAMPLE_SOURCE and form.free == date.min
+    is_from_start = is_first_entry or is_example(town, stated) or first <= stated.valid_from
     days = Validity(valid_from=None if is_from_start else first)
     with noting(problems):
         if town.settings.sharing:
             price = read_price(cells.get("inside_cents", ""), "inside_cents", INSIDE, town.mode)
             key = with_inside_price(key, price, days)
     with noting(problems):
-        extended = PriceForm(town, _extended(stated, first), "", form.free, form.shown)
-        tariff = extended.changed(cells, days.valid_from, replaces_later=True)
+        wider = PriceForm(town, extended(stated, first), "", form.free, form.shown)
+        tariff = wider.changed(cells, days.valid_from, replaces_later=True)
     with noting(problems):
         tariff = _with_vat(tariff, read_number(cells.get("vat_percent", ""), "vat_percent", VAT_RATE), days)
     if problems:
@@ -332,7 +337,7 @@ def _with_main_prices(form: PriceForm, cells: Cells) -> tuple[Tariff, SharingKey
         raise BadCells([CellProblem("must lie between the two prices of the grid", "inside_cents")])
     if town.mode.supplies_grid_energy:
         tariff = replace(tariff, includes_suppliers_vat=not tariff.vat_percent or msgspec.UNSET)
-    source = SOURCE if is_example else stated.source
+    source = FORM_SOURCE if stated.source == EXAMPLE_SOURCE else stated.source
     return replace(tariff, source=source, valid_from=first if is_from_start else stated.valid_from), key
 
 
@@ -361,26 +366,6 @@ def _with_new_tariff(form: PriceForm, cells: Cells) -> Tariff:
             cells, None, replaces_later=False
         )
     raise BadCells(problems)
-
-
-def _extended(tariff: Tariff, first: date) -> Tariff:
-    """Return a tariff that covers all days from `first` on, by extending its first and its last prices."""
-
-    def extended(line: Validity) -> Validity:
-        if first < tariff.valid_from and line.covers(tariff.first):
-            line = replace(line, valid_from=None)
-        return replace(line, valid_until=None) if line.covers(tariff.end - 1) else line
-
-    if tariff.valid_from <= first and tariff.valid_until is None:
-        return tariff
-    wider = tariff
-    for name, owner in (("", tariff), *((each.name, each) for each in tariff.tariffs or ())):
-        lists = {part: lines for part in PRICE_FIELDS if (lines := getattr(owner, part, None))}
-        wider = with_lists(wider, name, {part: list(map(extended, lines)) for part, lines in lists.items()})
-    try:
-        return replace(wider, valid_from=min(first, tariff.valid_from), valid_until=None)
-    except WrongField as error:
-        raise TariffError(f"{tariff.name}: {error}") from error
 
 
 def _parts(tariff: Tariff) -> Iterable[Iterable[Any]]:

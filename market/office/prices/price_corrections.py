@@ -30,15 +30,19 @@ from market.office.prices.editing import (
     read_first_day,
     save_plan,
 )
+from market.office.prices.price_doubts import unit_problem, with_confirmed
 from market.office.prices.price_kinds import read_price
 from market.tariffs.marketable import require_marketable
 from market.tariffs.price_lines import INSIDE, PER_KWH, Price, PriceKey, prices_of, prices_on
 from market.tariffs.tariff import Tariff
+from market.tariffs.unit_slips import is_below_one_cent
 from market.town.agenda import AHEAD
 from market.town.folder import Town
+from market.town.own_prices import tariff_without_example
 from market.town.price_corrections import add_correction, read_corrections
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.typed_numbers import has_cent_unit
 from wattloom.form import read_text
 
 
@@ -132,7 +136,7 @@ def plan_correction(town: Town, records: Records, cells: Cells, today: date) -> 
     if not tariffs:
         raise BadCells([CellProblem("no billed day in this time has another price", "value")])
     with fitting_key("value"):
-        return CorrectionPlan(correction, tariffs, list(wrong), _plan_files(town, records, typed))
+        return CorrectionPlan(correction, tariffs, list(wrong), _plan_files(town, records, typed, cells))
 
 
 def save_correction(
@@ -179,6 +183,9 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
     with noting(problems):
         is_signed = chosen.key.field == PER_KWH
         price = read_price(cells.get("value", ""), "value", chosen.key, town.mode, is_signed=is_signed)
+        is_whole_price = is_signed and chosen.key.spot_factor is None and price.grid_percent is None
+        if is_whole_price and is_below_one_cent(price.amount) and not has_cent_unit(cells["value"]):
+            raise unit_problem(price.amount, "value")
     with noting(problems):
         if (first := read_first_day(cells)) > final:
             raise CellProblem("this day is not billed yet; enter its price as a new one", "first")
@@ -220,12 +227,13 @@ def _billed_tariffs(town: Town, records: Records, correction: PriceCorrection) -
     found = dict[date, Tariff]()
     while correction.touches(month):
         if town.mode.has_daily_bills:
-            found[month] = town.tariff(before=months_later(month, 1))
+            end = months_later(month, 1)
+            found[month] = tariff_without_example(town, month, before=end) or town.tariff(before=end)
             for earlier in read_corrections(town.path):
                 if earlier.touches(month):
                     found[month] = earlier.applied_to(found[month])
         elif billed := records.split_tariff(town.settings.slots_of(month).start):
-            tariff = kept_tariff(billed, town.stated_tariff())
+            tariff = kept_tariff(town, billed, town.stated_tariff(), month)
             if not correction.tariff or tariff.find(correction.tariff):
                 found[month] = tariff
         month = months_later(month, 1)
@@ -241,12 +249,17 @@ def _require_gain(town: Town, tariff: Tariff, inside: Price, days: list[date]) -
             make_period(tariff, key, first=day, days=1, slot_s=slot_s, organisation="any")
 
 
-def _plan_files(town: Town, records: Records, correction: PriceCorrection) -> PricePlan | None:
+def _plan_files(town: Town, records: Records, correction: PriceCorrection, cells: Cells) -> PricePlan | None:
     """Return the correction as a change of a treasurer's files; a utility enters its next tariff itself."""
     if not town.mode.has_treasurer:
         return None
+    stated = town.stated_tariff()
+    key = town.sharing_key()
+    if correction.key == INSIDE:
+        key = with_inside_price(key, correction.price, correction)
+    corrected = with_confirmed(town, correction.applied_to(stated), key, date.min, {"value": cells["value"]})
+    if corrected != stated:
+        return plan_text(town, records, as_yaml(corrected), key=key)
     if correction.key != INSIDE:
-        corrected = correction.applied_to(stated := town.stated_tariff())
-        return None if corrected == stated else plan_text(town, records, as_yaml(corrected))
-    key = with_inside_price(town.sharing_key(), correction.price, correction)
+        return None
     return plan_text(town, records, read_text(town.path / town.settings.tariff), key=key)

@@ -1,40 +1,68 @@
-"""Find saved prices that are probably not what the treasurer has meant. They are billed as they are."""
+"""Find typed prices that are probably not meant. A price that is typed with its unit is confirmed."""
 
-from collections.abc import Iterator
+from collections.abc import Mapping
 from datetime import date
+from decimal import Decimal
 
-from market.billing.bills.inside_prices import inside_history
+from msgspec.structs import replace
+
 from market.billing.bills.key import SharingKey
-from market.tariffs.charges import Charge, ChargePart
-from market.tariffs.price_lines import INSIDE, PER_KWH, Price, PriceKey, prices_of
+from market.office.cells import BadCells, CellProblem
 from market.tariffs.tariff import Tariff
-from market.town.countries import EXAMPLE_PRICES
-from market.town.modes import BillingMode
+from market.town.folder import Town
+from market.town.own_prices import is_example, unconfirmed_example, unconfirmed_slips
+from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
 
-def looks_like_whole_currency(key: PriceKey, price: Price) -> bool:
-    """Tell whether a price of energy is below one cent per kWh, as it is if francs or euros were typed."""
-    return (
-        key.field == PER_KWH
-        and key.spot_factor is None
-        and price.grid_percent is None
-        and 0 < price.amount < 1
+def with_confirmed(
+    town: Town, tariff: Tariff, key: SharingKey, since: date, cells: Mapping[str, str]
+) -> Tariff:
+    """Return a form's tariff with the doubtful prices as confirmed that `cells` have with their unit.
+
+    Raises
+    ------
+    BadCells : a cell has such a price without its unit
+    """
+    example = [] if town.is_simulated else unconfirmed_example(town, tariff, since)
+    doubtful = [*example, *unconfirmed_slips(town, tariff, key, since)]
+    confirmed = dict.fromkeys(tariff.confirmed_cents or ())
+    problems = []
+    for column, text in cells.items():
+        cents = parse_number(text.rpartition("%")[2].strip().removeprefix("+"), decimals=4, units=CENTS)
+        if cents is None or cents not in doubtful:
+            continue
+        if has_cent_unit(text):
+            confirmed[cents] = None
+        elif cents in example:
+            problems.append(_example_problem(cents, column))
+        else:
+            problems.append(unit_problem(cents, column))
+    if problems:
+        raise BadCells(problems)
+    return replace(tariff, confirmed_cents=tuple(confirmed)) if confirmed else tariff
+
+
+def unit_problem(cents: Decimal, column: str) -> CellProblem:
+    """Return the error for a price below one cent that was typed without its unit."""
+    return CellProblem(
+        "is less than one cent per kWh; write %(meant)s if you mean that, or confirm it by writing "
+        "%(cents)s ct",
+        column,
+        cents=f"{cents:f}",
+        meant=f"{(100 * cents).normalize():f}",
     )
 
 
-def tiny_prices(tariff: Tariff, key: SharingKey, since: date) -> Iterator[tuple[PriceKey, Price]]:
-    """Yield the prices of energy from a day on that look like francs or euros; levies may be that small."""
-    found = {(INSIDE, price): None for last, price in inside_history(key) if price and last >= since}
-    for name in ("", *(each.name for each in tariff.tariffs or ())):
-        for own, price, line in prices_of(tariff.named(name)):
-            if line.end > since.toordinal() and (
-                not isinstance(line, Charge) or line.part is ChargePart.ENERGY
-            ):
-                found[own, price] = None
-    return (each for each in found if looks_like_whole_currency(*each))
+def _example_problem(cents: Decimal, column: str) -> CellProblem:
+    return CellProblem(
+        "these are the example's prices; enter yours, or confirm this one by writing %(cents)s ct",
+        column,
+        cents=cents,
+    )
 
 
-def may_lack_suppliers_vat(tariff: Tariff, mode: BillingMode) -> bool:
+def may_lack_suppliers_vat(town: Town, tariff: Tariff) -> bool:
     """Tell whether a community without VAT may have saved its grid price without the VAT that it pays."""
-    is_unchecked = tariff.source != EXAMPLE_PRICES and not tariff.includes_suppliers_vat
+    mode = town.mode
+    is_unchecked = not is_example(town, tariff) and not tariff.includes_suppliers_vat
     return mode.has_treasurer and mode.supplies_grid_energy and not tariff.vat_percent and is_unchecked

@@ -128,6 +128,12 @@ class PriceForm:
             self.stated, self.name, {part: own for part, own in lists.items() if own != before[part]}
         )
 
+    def per_kwh_cells(self, cells: Cells) -> dict[str, str]:
+        """Return those of the cells that have a price per kWh."""
+        names = [each.cell for each in self.fields() if each.key.field == PER_KWH]
+        names += ["inside_cents", *(f"{row}_price" for row in NEW_ROWS)]
+        return {name: cells[name] for name in names if name in cells}
+
     def _usual_lines(self, kind: PriceKind) -> list[Validity]:
         """Return the lines that a usual cell stands for, in order; none if it cannot stand for them."""
         part = kind.part

@@ -30,6 +30,7 @@ from market.tariffs.stored_prices import Stage
 from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.town.agenda import AHEAD
 from market.town.folder import SETTINGS, Town
+from market.town.own_prices import require_own_prices
 from market.town.periods import METERS
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
@@ -176,6 +177,7 @@ def require_openable(town: Town, tariff: Tariff, *, today: date) -> None:
     kept = town.tariffs.newest()
     town.require_usable(tariff)
     town.tariffs.require_fit(tariff)
+    require_own_prices(town, tariff, today)
     first = today + timedelta(days=1 if kept is None else AHEAD + 1)
     for day in (first + timedelta(days=ahead) for ahead in range(366)):
         if day.toordinal() >= tariff.end and day > today + timedelta(days=AHEAD + 1):

@@ -73,7 +73,7 @@ def _as_utility(act: Callable[[Client], ResponseReturnValue]) -> ResponseReturnV
         with signing.client_of(the_portal().town.member("utility")) as utility:
             return act(utility)
     except CharterError as error:
-        return render_template("charters.html", figures=_read(), refusal=str(error)), 422
+        return render_template("charters.html", figures=_read(), refusal=error), 422
 
 
 def _find(utility: Client, charter_id: str) -> OwnCharter:

@@ -2,16 +2,20 @@
 
 from collections.abc import Sequence
 from datetime import date
+from decimal import Decimal
 from typing import Final
 
 from flask import request
 
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
+from market.office.prices.price_doubts import unit_problem
 from market.portal.context import the_portal
 from market.portal.form_fields import CENTS, FormError, read_number
 from market.portal.formats import cents_unit
 from market.portal.language import gettext
 from market.portal.money.stated_prices import MAX_ROWS, StatedPrices
+from market.tariffs.unit_slips import is_below_one_cent
+from market.typed_numbers import has_cent_unit
 
 MAX_CENTS: Final = 200
 FIRST_YEAR, LAST_YEAR = 2000, 2099
@@ -59,4 +63,7 @@ def _read_cents(name: str) -> int | None:
     if cents is None or not least <= cents <= MAX_CENTS:
         values = {"field": price_label(name), "least": least, "most": MAX_CENTS, "unit": cents_unit()}
         raise FormError(gettext("%(field)s: enter %(least)s to %(most)s %(unit)s, such as 9.5.", **values))
+    if is_below_one_cent(cents) and not has_cent_unit(request.form[name]):
+        problem = unit_problem(Decimal(f"{cents:g}"), name)
+        raise FormError(f"{price_label(name)}: {problem.said(gettext)}")
     return round(cents * NANO_PER_WH_OF_CENT)

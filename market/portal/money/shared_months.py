@@ -113,7 +113,7 @@ def shared_months(
         cost_cents = digest = None
         if customers and stated:
             with suppress(BillingError, TariffError):
-                tariff = kept_tariff(records.split_tariff(start_s), stated)
+                tariff = kept_tariff(town, records.split_tariff(start_s), stated, first)
                 statement, figures = SplitPricing(town, customers, tariff, month).price(home, month.values)
                 if tariff.shared_fees:
                     figures = _fee_shares(portal, customers, tariff, first).added_to(home, figures)

@@ -17,7 +17,7 @@ from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.refusals import translated
 from market.tariffs.errors import TariffError
-from market.town.countries import EXAMPLE_PRICES
+from market.town.own_prices import is_example
 
 bp = Blueprint("community", __name__)
 
@@ -74,7 +74,7 @@ def first_steps() -> list[tuple[str, str]]:
     if not (portal.town.path / CUSTOMERS).is_file():
         steps.append(("office.community.show", gettext("Enter the community's name and bank account")))
     with suppress(TariffError):  # a check names it
-        if portal.town.stated_tariff().source == EXAMPLE_PRICES:
+        if is_example(portal.town, portal.town.stated_tariff()):
             steps.append(("office.prices.show", gettext("Enter your prices in place of the example")))
     if not portal.records.households():
         steps.append(("office.importing.show", gettext("Import your members")))

@@ -70,7 +70,7 @@ def correct() -> ResponseReturnValue:
     except BadCells as bad:
         return render_template("price_correction.html", **words | {"faults": faults_of(bad)}), 422
     except (TariffError, BillingError) as error:
-        return render_template("price_correction.html", **words, problem=str(error)), 422
+        return render_template("price_correction.html", **words, problem=error), 422
     return render_template(
         "price_correction.html", **words, plan=plan, effect=effect
     ), 200 if digest is None else 409

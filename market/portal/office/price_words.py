@@ -9,7 +9,6 @@ from flask import url_for
 
 from market.office.cells import BadCells
 from market.office.invoice_runs.split_bills import KEPT_TARIFF, TOO_DEAR
-from market.office.prices.price_doubts import looks_like_whole_currency
 from market.office.prices.price_form import NEW_ROWS, PriceForm
 from market.office.prices.price_kinds import may_follow_grid
 from market.portal.console.words import all_decimals
@@ -17,7 +16,7 @@ from market.portal.context import the_portal
 from market.portal.formats import cents_unit
 from market.portal.language import gettext, language, locale
 from market.portal.people.access import may_open
-from market.tariffs.price_lines import INSIDE, PER_KWH, VAT, Price, PriceKey
+from market.tariffs.price_lines import INSIDE, PER_KWH, VAT, PriceKey
 
 PRICE_REMEDIES: Final = (
     "correct the tariff first",
@@ -106,18 +105,6 @@ def price_may_follow_grid(key: PriceKey) -> bool:
     return may_follow_grid(key, the_portal().town.mode)
 
 
-def unit_warning(key: PriceKey, price: Price) -> str:
-    """Return a warning if a price looks like francs or euros that were typed as cents."""
-    if not looks_like_whole_currency(key, price):
-        return ""
-    return gettext(
-        "%(name)s is only %(price)s per kWh. If you mean %(meant)s, write that number.",
-        name=price_name(key),
-        price=price_text(key, price),
-        meant=price_text(key, Price(price.amount * 100)),
-    )
-
-
 def price_period(key: PriceKey) -> str:
     """Return the time for which an amount of money is due; empty if it is due once."""
     periods = {
@@ -173,5 +160,4 @@ TEMPLATE_GLOBALS: Final = (
     time_words,
     new_price_rows,
     price_may_follow_grid,
-    unit_warning,
 )

@@ -27,7 +27,7 @@ from market.office.prices.editing import (
     single_prices,
     treasurers_form,
 )
-from market.office.prices.price_doubts import may_lack_suppliers_vat, tiny_prices
+from market.office.prices.price_doubts import may_lack_suppliers_vat
 from market.office.prices.price_kinds import is_for_all
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
@@ -36,10 +36,10 @@ from market.portal.language import gettext
 from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.office.price_words import TEMPLATE_GLOBALS, as_typed, faults_of, form_cells
 from market.tariffs.errors import TariffError
-from market.tariffs.mistakes import doubts, ends_soon, whole_currency_doubts
+from market.tariffs.mistakes import doubts, ends_soon
 from market.tariffs.price_lines import VAT, PriceKey, prices_of
 from market.tariffs.tariff import Tariff
-from market.town.countries import EXAMPLE_PRICES
+from market.town.own_prices import is_example
 from wattloom.form import FieldError, read_text
 
 bp = Blueprint("prices", __name__)
@@ -119,7 +119,7 @@ def change_prices() -> ResponseReturnValue:
     except BadCells as bad:
         return _again(faults=faults_of(bad)), 422
     except (TariffError, BillingError) as error:
-        return _again(faults={}, problem=str(error)), 422
+        return _again(faults={}, problem=error), 422
     own = plan.tariff.find(" ".join(form.get("new_tariff", form.get("tariff", "")).split()))
     return redirect(url_for(".show", saved=1, tariff=own.name if own else None), 303)
 
@@ -148,11 +148,9 @@ def assign() -> ResponseReturnValue:
 def _preview(plan: PricePlan) -> str:
     page = _page()
     loses_comments = "text" not in request.form and not page.is_example and has_comments(page.text)
-    tiny = list(tiny_prices(plan.tariff, plan.key, page.first_free or date.min))
-    repeated = set(whole_currency_doubts(plan.tariff) if tiny else ())
-    warnings = [each for each in doubts(plan.tariff) if each not in repeated]
+    warnings = doubts(plan.tariff)
     warnings += ends_soon(plan.tariff, the_portal().today())
-    return _again(faults={}, plan=plan, warnings=warnings, planned_tiny=tiny, loses_comments=loses_comments)
+    return _again(faults={}, plan=plan, warnings=warnings, loses_comments=loses_comments)
 
 
 def _again(**words: object) -> str:
@@ -185,8 +183,7 @@ def _form(page: PricesPage) -> dict[str, object]:
         "listed": listed,
         "is_new": is_new,
         "members": members,
-        "tiny": list(tiny_prices(form.stated, portal.town.sharing_key(), form.free)),
-        "may_lack_vat": may_lack_suppliers_vat(form.stated, portal.town.mode),
+        "may_lack_vat": may_lack_suppliers_vat(portal.town, form.stated),
     }
 
 
@@ -220,7 +217,7 @@ def _page() -> PricesPage:
             )
             for name in ("", *(each.name for each in tariff.tariffs or ()))
         ],
-        is_example=tariff.source == EXAMPLE_PRICES,
+        is_example=is_example(town, tariff),
         currency=tariff.currency,
         vat_percent=tariff.vat_percent,
         is_vat_chosen=is_vat_chosen,

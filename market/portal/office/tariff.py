@@ -69,7 +69,7 @@ def enter() -> ResponseReturnValue:
     except BadCells as bad:
         return render_template("tariff.html", figures=_page(), **_form() | {"faults": faults_of(bad)}), 422
     except (TariffError, BillingError) as error:
-        return render_template("tariff.html", figures=_page(), **_form(), text=text, problem=str(error)), 422
+        return render_template("tariff.html", figures=_page(), **_form(), text=text, problem=error), 422
     is_stale = digest is not None and not preview.is_applied
     page = render_template(
         "tariff.html", figures=_page(), **_form(), text=text, preview=preview, is_stale=is_stale

@@ -22,6 +22,7 @@ from market.tariffs.tariff import TariffError
 from market.town.exchange_prices import ExchangeQuery
 from market.town.ledger_rules import missing_vote
 from market.town.on_demand import CORRECTABLE_DAYS, LEEWAY_DAYS
+from market.town.own_prices import require_own_prices
 from market.town.proofs import sealed_tariff
 from network.client import Refused
 from wattloom import DAY_S
@@ -55,6 +56,8 @@ async def _request_to_open(market: Market, day: date) -> OpenLatePeriod:
     """Return a past day's terms, and store its spot prices. May raise `TariffError` or `BillingError`."""
     town, settings = market.town, market.settings
     tariff = town.tariff(before=day + timedelta(days=1))
+    if not town.tariffs.first_days():  # otherwise the day's tariff is fixed already
+        require_own_prices(town, tariff, day)
     if tariff.follows_spot(day) and town.spot_prices.read(day) is None:
         # The exchange has long published this day's prices, so they get no substitute.
         exchange = ExchangeQuery(town, [day], market.price_servers)

@@ -41,6 +41,7 @@ from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.agenda import AHEAD as AHEAD
 from market.town.ledger_rules import missing_vote
+from market.town.own_prices import in_place_of_example, require_own_prices
 from market.town.proofs import sealed_tariff
 from network.client import Refused
 from network.consortium.parameter_risks import LONGEST_GATE_S
@@ -188,6 +189,7 @@ async def _stated_tariff(market: Market) -> Tariff:
     kept = market.town.tariffs.newest()
     if kept not in (None, stated):
         await asyncio.to_thread(require_marketable, stated)  # checking a large tariff takes seconds
+        require_own_prices(market.town, stated, _today(market))
     return stated
 
 
@@ -196,6 +198,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     town, settings = market.town, market.settings
     kept = town.tariffs.newest()
     tariff = stated if stated and stated.valid_from <= day else kept or town.stated_tariff()
+    require_own_prices(town, in_place_of_example(town, tariff, day) if tariff is kept else tariff, day)
     tariff = tariff.with_registers_stated()
     period = make_period(
         tariff.with_spot(None),

@@ -17,7 +17,6 @@ from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.service.contents import polled_faults
 from market.service.health.moment import CheckMoment, some_of
-from market.tariffs.mistakes import no_prices
 from market.tariffs.spot import Spot
 from market.tariffs.tariff import TariffError
 from market.town.agenda import moment_s
@@ -27,6 +26,7 @@ from market.town.heartbeat import read_heartbeat
 from market.town.key_faults import key_fault, noted_homes, refused_homes, unfinished_replacements
 from market.town.last_backup import check_backup
 from market.town.meter_enrolment import MarketIdentityFolder, has_identity_service
+from market.town.own_prices import require_own_prices
 from market.town.readings.inbox import file_notes
 from market.town.records import Records
 from wattloom.health import (
@@ -41,6 +41,7 @@ from wattloom.health import (
     state_by_days_left,
 )
 from wattloom.loaded_certificates import expiry_of
+from wattloom.messages import message_of
 
 REFUSED_FILES: Final = 20
 
@@ -292,8 +293,11 @@ def _tariff(moment: CheckMoment) -> Check:
         return TARIFF.failing(f"cannot be used: {error}")
     if not moment.town.mode.opens_days_ahead:  # in these modes, a month without prices is simply billed later
         return TARIFF.ok(moment.town.stated_tariff().name)
-    if doubts := no_prices(moment.town.stated_tariff()):
-        return TARIFF.warning(doubts[0])
+    try:
+        require_own_prices(moment.town, moment.town.stated_tariff(), moment.today)
+    except BillingError as error:
+        has_run = bool(moment.town.tariffs.first_days())
+        return (TARIFF.failing if has_run else TARIFF.warning)(message_of(error))
     left = timedelta.max if last is None else last - moment.today
     return TARIFF.found(state_by_days_left(left.days), summary)
 

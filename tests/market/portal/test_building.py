@@ -12,6 +12,7 @@ import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import date
+from decimal import Decimal
 
 import pytest
 from msgspec.structs import replace
@@ -229,9 +230,12 @@ def test_doubtful_prices_get_a_warning_and_keep_their_amounts(town, staff):
     assert reclaim in page.text
     assert prefilled(page)["energy_cents"] == "30"
     assert "including its supplier" in page.text
-    preview = enter(staff, feed_in_cents="0.08", inside_cents="0.145", shared_fee="1'234.50")
-    for each in (preview, staff.get("/office/prices")):
-        assert re.findall(r"If you mean ([\d.]+) ct", each.text)[:2] == ["14.5", "8"]
+    slips = {"feed_in_cents": "0.08", "inside_cents": "0.145", "shared_fee": "1'234.50"}
+    refused = staff.post("/office/prices", data=prefilled(page) | slips)
+    assert re.findall(r"write ([\d.]+) if you mean that", refused.text) == ["8", "14.5"]
+    enter(staff, **slips | {"feed_in_cents": "0.08 ct", "inside_cents": "0,145 Rp."})
+    assert town.stated_tariff().confirmed_cents == (Decimal("0.08"), Decimal("0.145"))
+    enter(staff, energy_cents="31")  # the confirmed prices are not asked about again
 
 
 def test_the_year_is_closed_with_invoices_of_31_december(town, portal, staff, sign_in):

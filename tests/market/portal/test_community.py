@@ -346,7 +346,7 @@ def test_a_community_that_has_billed_keeps_its_currency(portal, staff):
     values.created_s[:] = start_s
     portal.records.change_values([(start_s, ("AT1", PointDirection.CONSUMPTION), lambda _: values)])
     portal.records.put_split_statements(start_s, portal.town.stated_tariff(), {})
-    text = (portal.town.path / "tariff.yaml").read_text("utf-8")
+    text = (portal.town.path / "tariff.yaml").read_text("utf-8").replace("kwh: 11", "kwh: 12")
     answer = staff.post("/office/prices", data={"text": text.replace("EUR", "CHF")})
     assert answer.status_code == 422
     assert portal.town.stated_tariff().currency == "EUR"
@@ -355,7 +355,7 @@ def test_a_community_that_has_billed_keeps_its_currency(portal, staff):
 
 
 def test_the_preview_of_prices_warns_of_a_tariff_that_has_ended(staff):
-    text = staff.get("/office/prices.json").json["text"]
+    text = staff.get("/office/prices.json").json["text"].replace("kwh: 28", "kwh: 27")
     ended = re.sub("(?m)^valid_from: .*", "valid_from: 2024-01-01\nvalid_until: 2024-12-31", text)
     pages = [staff.post("/office/prices", data={"text": each, "preview": "1"}).text for each in (text, ended)]
     assert ["the tariff ended on 2024-12-31" in each for each in pages] == [False, True]

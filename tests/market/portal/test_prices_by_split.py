@@ -18,6 +18,10 @@ from market.portal.money.shared_months import shared_months
 from market.portal.office.price_words import price_remedy
 from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
+from market.town.countries import EXAMPLE_SOURCE
+from market.town.folder import Town
+from market.town.own_prices import FORM_SOURCE, PricesUnconfirmed
+from market.town.settings import OFFICIAL_TARIFF
 from tests.market.billing.papers import read_pdf
 from tests.market.data.splits.samples import VIENNA, community, point_id
 from tests.market.office.austrian_quarter import TARIFF, change
@@ -307,3 +311,52 @@ def test_an_import_of_prices_needs_the_permission_for_prices(town, staff, app, p
     assert is_refused(clerk, f"home;member_tariff\n{home};Sozial\n")
     assert not is_refused(clerk, price.replace(";99", ";"))
     assert not is_refused(staff, price)
+
+
+def example_of(town):
+    (town.path / "tariff.yaml").write_text(
+        OFFICIAL_TARIFF.substitute(time_zone="Europe/Vienna", valid_from="2025-01-01")
+    )
+
+
+def test_a_community_is_not_invoiced_at_the_examples_prices_until_it_confirms_them(town, staff):
+    import_values(town, VALUES)
+    example_of(town)
+    with pytest.raises(PricesUnconfirmed, match="still an example"):
+        invoice(town)
+    unchanged = prefilled(staff.get("/office/prices"))
+    assert faults(staff.post("/office/prices", data=unchanged)) == ["energy_cents"]
+    enter(staff, energy_cents="11 ct")
+    assert len(invoice(town).invoices) == 4
+
+
+@pytest.mark.parametrize(("source", "is_corrected"), [("our meeting", True), (FORM_SOURCE, False)])
+def test_invoices_at_the_examples_prices_are_corrected_by_the_first_own_ones(
+    town, staff, monkeypatch, source, is_corrected
+):
+    import_values(town, VALUES)
+    example_of(town)
+    file = town.path / "tariff.yaml"
+    file.write_text(file.read_text().replace(EXAMPLE_SOURCE, source))
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(Town, "is_simulated", True)
+        invoice(town)
+    enter(staff, first="2025-02-01", energy_cents="22", feed_in_cents="9")
+    invoice(town)
+    received_milli_wh = sum(list(VALUES[0].series.values())[3])
+    expected_cents = received_milli_wh / 10**6 * (22 if is_corrected else 11)
+    assert invoiced_cents(town)[1] == round(expected_cents)
+    file.write_text(file.read_text().replace("22", "33"))
+    assert invoice(town).invoices == []
+
+
+def test_a_members_own_price_below_one_cent_needs_its_unit(town, portal):
+    def problems(price):
+        heading = "home;metering point;direction;since;cents_per_kwh"
+        row = f"{homes_of(portal)[4]};{point_id(4)};generation;2025-01-30;{price}"
+        return [each.sentence for each in import_members(town, f"{heading}\n{row}\n").faults]
+
+    [problem] = problems("0,09")
+    assert "write 9 if you mean that" in problem
+    assert problems("0,09 ct") == []
+    assert problems("0.09") == [], "an export can be imported again"

@@ -42,6 +42,8 @@ async def import_and_bill(tmp_path, first):
     assert market("init", folder, "--official-split").exit_code == 0
     settings = folder / "market.toml"
     settings.write_text(settings.read_text().replace(":7460", ":0").replace('= "quarter"', '= "month"'))
+    tariff = folder / "tariff.yaml"
+    tariff.write_text(tariff.read_text().replace("cents_per_kwh: 11", "cents_per_kwh: 12"))
     (folder / "customers.yaml").write_text(UTILITY)
     rows = "".join(f"{each.id},{each.direction},{first},{each.name}\n" for each in points)
     (members := tmp_path / "members.csv").write_text(f"Zählpunkt,Energierichtung,Beginn,Name\n{rows}")
@@ -65,7 +67,7 @@ async def import_and_bill(tmp_path, first):
         with suppress(asyncio.CancelledError):
             await service
     cents = [
-        (sum(each.shared) * price + 500_000) // 10**6 for each, price in zip(points, (11, -9), strict=True)
+        (sum(each.shared) * price + 500_000) // 10**6 for each, price in zip(points, (12, -9), strict=True)
     ]
     assert [each.asked_cents for each in run.invoices] == cents
     assert json.loads(market("readings", folder, "--json").stdout)["months"][0]["is_ready"]
@@ -82,4 +84,4 @@ def test_a_tariff_of_zeros_is_not_taken_without_a_word(tmp_path):
     assert "--official-split" in market("init", tmp_path / "town", "--tariff", tariff).output
     [check] = [each for each in town_checks(Town(tmp_path / "town")) if each.key == "market.tariff"]
     assert check.state.value == "warning"
-    assert "nothing is shared" in check.sentence
+    assert "no day is opened" in str(check.sentence)

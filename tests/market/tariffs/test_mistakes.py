@@ -192,7 +192,6 @@ def test_names_that_look_alike_may_follow_each_other_or_be_on_other_energy(write
             HEAD + line(f"cents_per_kwh: 9, {NIGHT}", "Night"),
             "'Night' is added to 'Energy': together 37 cents",
         ),
-        (HEAD.replace("kwh: 28", "kwh: 0.28"), "for 0.28 EUR write cents_per_kwh: 28"),
         (HEAD + "fixed: [{name: Meter}]", "'Meter' costs nothing"),
         (
             HEAD + "feed_in: [{cents_per_kwh: 5, valid_from: 2027-01-01}]\nvalid_until: 2026-12-31",

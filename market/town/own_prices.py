@@ -1,0 +1,144 @@
+"""Keep a real market from billing prices that nobody has meant: an example's, none, or euros typed as cents.
+
+A tariff's `confirmed_cents` lists the prices that look like that, but are meant. Earlier releases have opened
+days at the example's prices, so invoices price such days by the market's first own tariff.
+"""
+
+from contextlib import suppress
+from datetime import date
+from decimal import Decimal
+from typing import Final
+
+from market.billing.bills.inside_prices import inside_history
+from market.billing.bills.key import BillingError, SharingKey
+from market.tariffs.cautions import nearest_day
+from market.tariffs.charges import ChargePart
+from market.tariffs.marketable import require_marketable
+from market.tariffs.mistakes import no_prices
+from market.tariffs.price_lines import extended
+from market.tariffs.tariff import Tariff, TariffError
+from market.tariffs.unit_slips import doubtful_cents, is_below_one_cent, listed_cents, unit_message
+from market.town.folder import Town
+from wattloom.messages import Message, Remedy
+
+UTILITY_EXAMPLE_CENTS: Final = frozenset(map(Decimal, (16, 24, 36)))
+"""The energy prices of a utility's example. Nobody has them by chance, so its other lines do not matter."""
+
+FORM_SOURCE: Final = "entered in the console"
+"""The `source` of a tariff that a treasurer has entered in the form."""
+
+
+class PricesUnconfirmed(TariffError, BillingError):
+    """A tariff has prices that are probably not meant, so no day is opened or billed by it."""
+
+
+def example_cents(town: Town, tariff: Tariff, day: date) -> set[Decimal]:
+    """Return a day's energy prices if its prices are those of a new market's example, and else none."""
+    on = nearest_day(tariff, day).toordinal()
+    lines = [each for each in tariff.charges if each.part is ChargePart.ENERGY and each.covers(on)]
+    energy = {each.cents_per_kwh for each in lines}
+    feed_in = {each.cents_per_kwh for each in tariff.feed_in if each.covers(on)}
+    example_energy, example_feed_in = town.mode.example_cents
+    is_communitys = town.mode.has_treasurer and (energy, feed_in) == ({example_energy}, {example_feed_in})
+    return energy if is_communitys or energy == UTILITY_EXAMPLE_CENTS else set()
+
+
+def is_example(town: Town, tariff: Tariff) -> bool:
+    """Tell whether a real market's tariff has the example's prices on all days, and nobody confirmed them."""
+    if town.is_simulated:
+        return False
+    found = [example_cents(town, tariff, date.fromordinal(day)) for day in tariff.changes()]
+    return all(found) and not all(cents <= _confirmed(town, tariff) for cents in found)
+
+
+def unconfirmed_example(town: Town, tariff: Tariff, since: date) -> list[Decimal]:
+    """Return the example's energy prices that a tariff has from a day on, unless they are confirmed."""
+    later = [date.fromordinal(day) for day in tariff.changes() if day > since.toordinal()]
+    found = {cents for day in (since, *later) for cents in example_cents(town, tariff, day)}
+    return sorted(found - _confirmed(town, tariff)) if found else []
+
+
+def unconfirmed_slips(town: Town, tariff: Tariff, key: SharingKey, since: date) -> list[Decimal]:
+    """Return the unconfirmed prices of a tariff and a key from a day on that look like euros."""
+    inside = [price.amount for last, price in inside_history(key) if price and last >= since]
+    found = dict.fromkeys([*doubtful_cents(tariff, since), *filter(is_below_one_cent, inside)])
+    return [cents for cents in found if cents not in _confirmed(town, tariff)]
+
+
+def require_own_prices(town: Town, tariff: Tariff, since: date, key: SharingKey | None = None) -> None:
+    """Raise `PricesUnconfirmed` unless a tariff and the sharing key may be billed from a day on."""
+    if town.is_simulated:
+        return
+    if example := unconfirmed_example(town, tariff, since):
+        raise _still_example(town, example)
+    if town.mode.supplies_grid_energy and no_prices(tariff) and 0 not in _confirmed(town, tariff):
+        message = Message(
+            "%(file)s: energy and feed-in cost nothing, so no day is opened or billed. If that is meant, add "
+            "the line `confirmed_cents: [0]`",
+            file=town.settings.tariff,
+            remedy=_enter_prices(town),
+        )
+        raise PricesUnconfirmed(message)
+    if slips := unconfirmed_slips(town, tariff, key or town.sharing_key(), since):
+        raise PricesUnconfirmed(unit_message(town.settings.tariff, slips))
+
+
+def in_place_of_example(town: Town, tariff: Tariff, day: date) -> Tariff:
+    """Return the tariff by which a day is invoiced that has `tariff`: itself, unless it is the example.
+
+    Raises
+    ------
+    PricesUnconfirmed : it is the example, and the market still has no prices of its own
+    """
+    # Before prices could be confirmed, a treasurer did that by saving the form. Those invoices must stay.
+    if not is_example(town, tariff) or (town.mode.has_treasurer and tariff.source == FORM_SOURCE):
+        return tariff
+    history = town.tariffs
+    for later in (history.of_day(first) for first in history.first_days() if first > day):
+        if later is not None and not is_example(town, later):
+            return extended(later, min(tariff.valid_from, day), is_endless=False)
+    stated = town.stated_tariff()
+    require_own_prices(town, stated, day)
+    require_marketable(stated)
+    return extended(stated, min(tariff.valid_from, day), is_endless=False)
+
+
+def tariff_without_example(town: Town, first: date, *, before: date) -> Tariff | None:
+    """Return the tariff of some days with the market's own prices in place of the example's.
+
+    Returns None if none of the days from `first` until `before` has the example. Raises as
+    `in_place_of_example`.
+    """
+    history = town.tariffs
+    starts = [start for start in history.first_days() if start < before] or history.first_days()[:1]
+    begun = max((start for start in starts if start <= first), default=date.min)
+    replaced = {}
+    for start in (each for each in starts if each >= begun):
+        opened = history.of_day(start)
+        if opened is not None and (own := in_place_of_example(town, opened, start)) is not opened:
+            replaced[start] = own
+    return history.joined(before=before, replaced=replaced) if replaced else None
+
+
+def _confirmed(town: Town, tariff: Tariff) -> set[Decimal]:
+    """Return the prices that a tariff confirms, and those that the tariff file confirms for earlier ones."""
+    confirmed = set(tariff.confirmed_cents or ())
+    with suppress(TariffError):
+        confirmed.update(town.stated_tariff().confirmed_cents or ())
+    return confirmed
+
+
+def _still_example(town: Town, cents: list[Decimal]) -> PricesUnconfirmed:
+    message = Message(
+        "%(file)s: the prices are still an example, so no day is opened or billed. If they are really yours, "
+        "add the line `confirmed_cents: [%(all)s]`",
+        file=town.settings.tariff,
+        all=listed_cents(cents),
+        remedy=_enter_prices(town),
+    )
+    return PricesUnconfirmed(message)
+
+
+def _enter_prices(town: Town) -> Remedy:
+    page = "office.prices.show" if town.mode.has_treasurer else "office.tariff.show"
+    return Remedy("enter your own prices", page=page)

@@ -1,0 +1,142 @@
+"""No day is opened or invoiced at prices that nobody has meant."""
+
+from datetime import date
+from decimal import Decimal
+
+import pytest
+
+from market.billing.bills.key import SharingKey
+from market.office.invoice_runs.months import InvoiceRunContext
+from market.office.invoice_runs.run import write_run
+from market.replay.town import EXAMPLE_TARIFF
+from market.tariffs.files import published_names, read_tariff
+from market.tariffs.sealed import seal
+from market.tariffs.unit_slips import doubtful_cents
+from market.town.folder import Town
+from market.town.own_prices import PricesUnconfirmed, require_own_prices
+from tests.market.replay.days import TARIFF
+from tests.market.service.duties.support import bill, june, open_on, state, town_of
+from tests.market.service.town import FIRST, opened, start_s
+from tests.releases.shell import attempt
+
+EXAMPLE = EXAMPLE_TARIFF.read_text().replace("+02:00", "+01:00").replace("2026-01-01", "2024-01-01")
+IN_EUROS = TARIFF.replace("cents_per_kwh: 20", "cents_per_kwh: 0.20")
+SPOT = TARIFF.replace("cents_per_kwh: 20", "spot_factor: 1, cents_per_kwh: 0.5")
+SPOT += "spot: {prices: prices.csv, fallback_cents_per_kwh: 10}\n"
+FREE = TARIFF.replace(": 20}", ": 0}").replace(": 35", ": 0").replace(": 6}", ": 0}")
+
+
+def with_charge(part, cents):
+    return TARIFF.replace(
+        "feed_in:", f"  - {{name: More, part: {part}, energy_from: any, cents_per_kwh: {cents}}}\nfeed_in:"
+    )
+
+
+@pytest.mark.parametrize(
+    ("tariff", "confirmed"),
+    [
+        (EXAMPLE, "16, 24, 36"),
+        (EXAMPLE.replace("Made up", "Our price sheet").replace("7.0", "8"), "16, 24, 36"),
+        (FREE, "0"),
+        (IN_EUROS, "0.2"),
+        (TARIFF.replace(": 35", ": 0.35").replace(": 6}", ": 0.06}"), "0.35, 0.06"),
+        (with_charge("grid", 0.045), "0.045"),
+        (SPOT.replace("0.5", "0.015"), "0.015"),
+        (SPOT.replace(": 10}", ": 0.1}"), "0.1"),
+    ],
+)
+def test_a_doubtful_price_must_be_confirmed_as_the_error_says(tmp_path, tariff, confirmed):
+    town = town_of(tmp_path, tariff=tariff)
+    line = f"confirmed_cents: [{confirmed}]"
+    with pytest.raises(PricesUnconfirmed) as refusal:
+        require_own_prices(town, town.stated_tariff(), FIRST)
+    assert line in str(refusal.value)
+    unconfirmed = seal(town.stated_tariff().with_spot(None), FIRST)
+    state(town, f"{tariff}{line}\n")
+    require_own_prices(town, town.stated_tariff(), FIRST)
+    assert seal(town.stated_tariff().with_spot(None), FIRST) == unconfirmed
+
+
+@pytest.mark.parametrize("tariff", [EXAMPLE.replace("24.0", "25"), with_charge("levy", 0.277), SPOT])
+def test_usual_prices_need_no_confirmation_whatever_their_source_says(tmp_path, tariff):
+    town = town_of(tmp_path, tariff=tariff)
+    require_own_prices(town, town.stated_tariff(), FIRST)
+    with pytest.raises(PricesUnconfirmed, match="If you mean 12 cents"):
+        require_own_prices(
+            town, town.stated_tariff(), FIRST, SharingKey(inside_cents_per_kwh=Decimal("0.12"))
+        )
+
+
+def test_no_published_tariff_looks_like_euros():
+    assert [doubtful_cents(read_tariff(name), date.min) for name in published_names()] == [[]] * 4
+
+
+def test_the_commands_refuse_a_tariff_in_euros(tmp_path):
+    (file := tmp_path / "euros.yaml").write_text(IN_EUROS)
+    town = town_of(tmp_path)
+    for refused in (
+        attempt("tariff check", file),
+        attempt("market init --time-zone +01:00", tmp_path / "new", "--tariff", file),
+        attempt("market change-tariff --write", town.path, file),
+    ):
+        assert refused.exit_code == 2
+        assert "If you mean 20 cents" in " ".join(refused.output.split())
+    assert not (tmp_path / "new").exists()
+    assert (town.path / "tariff.yaml").read_text() == TARIFF
+
+
+async def test_a_market_opens_no_day_until_it_has_prices_of_its_own(tmp_path):
+    async with opened(town_of(tmp_path, tariff=EXAMPLE)) as market:
+        [note] = await open_on(market, 1)
+        assert "still an example" in str(note)
+        assert await market.period(FIRST) is None
+        state(market.town, TARIFF)
+        assert await open_on(market, 1) == []
+        state(market.town, IN_EUROS)
+        [note] = await open_on(market, 2)
+        assert "the old tariff stays" in str(note)
+        for day in (FIRST, june(9)):
+            assert min((await market.period(day)).shortfall_nano_per_wh.values) == 200_000
+
+
+async def invoiced_cents(market):
+    await market.clock.wait_until(start_s(date(2024, 7, 5)))
+    now_s = int(market.clock.seconds())
+    office = InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
+    return {each.home: each.asked_cents for each in (await write_run(office)).invoices}
+
+
+# Each home draws 0.5 kWh in each hour of two days, and pays 20 % VAT.
+AT_EXAMPLE = round(1.2 * (8 * 16 + 12 * 24 + 4 * 36))
+LATER = TARIFF.replace("2024-01-01", "2024-08-01")
+
+
+@pytest.mark.parametrize("is_invoiced", [False, True])
+@pytest.mark.parametrize(
+    ("real", "cents"),
+    [
+        (TARIFF, 1.2 * (19 * 20 + 5 * 35)),
+        (LATER.replace("vat_percent: 20", "vat_percent: 10"), 1.1 * (19 * 20 + 5 * 35)),
+        (SPOT, 1.2 * (19 * 8.5 + 5 * 35)),
+        (f"{LATER}confirmed_cents: [16, 24, 36]\n", AT_EXAMPLE),
+    ],
+    ids=["usual", "later", "spot", "confirmed"],
+)
+async def test_days_that_were_opened_at_the_examples_prices_are_invoiced_by_the_first_real_tariff(
+    tmp_path, monkeypatch, real, cents, is_invoiced
+):
+    town = town_of(tmp_path, last=june(3), tariff=EXAMPLE)
+    hours = (f"2024-06-0{day}T{hour:02}:00+01:00,80" for day in (2, 3) for hour in range(24))
+    (town.path / "prices.csv").write_text("\n".join(["start,eur_per_mwh", *hours]))
+    monkeypatch.setattr(Town, "is_simulated", True)  # an earlier release took any prices
+    async with opened(town) as market:
+        await bill(market, 2, 3)
+        earlier = await invoiced_cents(market) if is_invoiced else {"ann": 0}
+        assert earlier["ann"] == AT_EXAMPLE * is_invoiced
+        monkeypatch.undo()
+        with pytest.raises(PricesUnconfirmed):
+            await invoiced_cents(market)
+        state(town, real)
+        later = await invoiced_cents(market)
+        assert earlier["ann"] + later.get("ann", 0) == int(cents + 0.5)
+        assert await invoiced_cents(market) == {}
