@@ -262,6 +262,9 @@ PLANS_ALONE_ANNOUNCED: Final = 8
 
 # Rules 9
 
+HASHES_SALTED: Final = 9
+"""Results and the leaves of the state are hashed with salts, so that a home cannot test guesses at them."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

@@ -20,6 +20,7 @@ from chaincode.governance.consensus import ConsensusLimits, Misbehaviour, rules_
 from chaincode.lost_timers import restore_lost_timers
 from chaincode.registry.membership import MembershipRefusal
 from network.application.admission import Admission, SeenTransaction, forget_expired_ids, remember_id
+from network.application.salts import is_home, lacks_secret, write_secret
 from network.transactions import SignedTransaction
 from wattloom.logs import log
 
@@ -104,6 +105,7 @@ class BlockExecution:
         self._block = block
         self._machine_s = block.machine_s(block.time_s)
         self._overruns = set[str]() if block.rules_version < PLUGINS_SHARE_BLOCKS else None
+        self._lacks_secret = lacks_secret(overlay, block.rules_version)
         self.plugin_share = PluginShare()
         self.plugin_cpu_s: defaultdict[str, list[float]] = defaultdict(list)
         """The CPU time of each call of a plug-in, by function. It must never decide a result."""
@@ -162,6 +164,9 @@ class BlockExecution:
         except ChaincodeError as error:
             return refused(error)
         trial.merge_into(self._overlay)  # a certificate's first use stays, whatever the contract says
+        if self._lacks_secret and not is_home(client):
+            write_secret(self._overlay, tx.raw)
+            self._lacks_secret = False
         position = Position(height=block.height, index=index)
         ctx = context_of(
             self._overlay,

@@ -167,7 +167,7 @@ class TxResult(msgspec.Struct, frozen=True):
     ----------
     code : 0 for success
     data : what the transaction returned
-    gas_wanted, gas_used : units of the application's choice, 0 when it counts none
+    gas_wanted, gas_used : units of the application's choice; from rules 9 on, they hold a salt
     """
 
     code: int = 0

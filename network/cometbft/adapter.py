@@ -14,6 +14,7 @@ from network.abci import AbciApplication
 from network.abci import abci_pb2 as wire
 from network.application.application import Application
 from network.application.execution import BlockResult, DecidedBlock
+from network.application.salts import result_salt
 from network.block_records import make_record, read_genesis_hash, write_genesis_hash, write_record
 from network.chain.genesis import Genesis
 from network.cometbft.answers import answer_query, block_response, outcome_of
@@ -159,7 +160,10 @@ class LedgerApplication(AbciApplication):
         rules_before = self._application.info().rules_version
         result = self._application.finalize(block)
         self._finalized = _Finalized(request.height, result, make_record(block, result))
-        return block_response(result, rules_before=rules_before, with_events=self._indexes_events)
+        response = block_response(result, rules_before=rules_before, with_events=self._indexes_events)
+        for tx_result, raw in zip(response.tx_results, request.txs, strict=True):
+            tx_result.gas_wanted, tx_result.gas_used = result_salt(raw, rules_before)
+        return response
 
     def commit(self, request: wire.RequestCommit) -> wire.ResponseCommit:
         """Make the block's state durable, and notify the engine's followers."""

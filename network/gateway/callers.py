@@ -7,9 +7,9 @@ from typing import Final
 from weakref import WeakValueDictionary
 
 from chaincode.registry.records import Client
+from network.application.salts import is_home
 from network.engine import Engine
 from network.gateway.errors import ReaderUnknown, TooManyQuestions, TooManyStreams
-from network.gateway.home_access import is_home
 from network.gateway.load import Limits
 from network.transactions import SignedTransaction
 from wattloom.rpc.calls import CALL, Turns

@@ -10,15 +10,14 @@ from typing import Final
 import msgspec
 
 from chaincode.api.keys import SEPARATOR
-from chaincode.api.records import split_party
+from chaincode.api.records import encode, split_party
 from chaincode.api.state import LEDGER
 from chaincode.installed import CONTRACTS
+from chaincode.metering.records import BilledTogether
 from chaincode.registry.records import Client
+from network.application.salts import is_home
 from network.wire import cometbft_pb2, ledger_pb2
 from network.wire import gateway_pb2 as wire
-
-HOME_ROLES: Final = frozenset({"home", "meter"})
-"""The roles of a customer's certificates. An agent's key has the role of its home."""
 
 BUILT_IN: Final = frozenset({LEDGER, *CONTRACTS})
 
@@ -108,11 +107,6 @@ class _Parties(msgspec.Struct, frozen=True):
     payee: str | None = None
 
 
-def is_home(client: Client) -> bool:
-    """Tell whether a client is a home, an agent or a meter, and not one of an organisation's own."""
-    return client.role in HOME_ROLES or client.mandate is not None
-
-
 def may_ask(client: Client, function: str) -> bool:
     """Tell whether any client may run a query, which then checks its role as usual."""
     return not (function in WITHHELD_QUERIES and is_home(client))
@@ -147,6 +141,13 @@ def may_see(home: Client, event: ledger_pb2.Event) -> bool:
     except msgspec.ValidationError:  # a plug-in may use these names for something else
         return False
     return home.party_id in msgspec.structs.astuple(parties)
+
+
+def hide_bills_total(committed: wire.Committed, record: ledger_pb2.BlockRecord) -> None:
+    """Put zeros into the result of a transaction that has billed homes, because each bill names its ID."""
+    events = (each for each in record.events if each.tx_id == committed.tx_id)
+    if any(each.contract == "metering" and each.name in ("billed", "split_billed") for each in events):
+        committed.data = encode(BilledTogether(homes=0, amount_nano=0))
 
 
 def header_only(record: ledger_pb2.BlockRecord) -> wire.BlocksResponse:

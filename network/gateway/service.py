@@ -30,7 +30,7 @@ from network.gateway.errors import (
     Stopping,
     Withheld,
 )
-from network.gateway.home_access import header_only, may_ask, may_prove, may_see
+from network.gateway.home_access import header_only, hide_bills_total, may_ask, may_prove, may_see
 from network.gateway.load import MAX_WAIT_MS, MESSAGE_BYTES, Limits, Metrics, TimerMetrics
 from network.gateway.payloads import answer_with_payloads, payload_status, store_payload
 from network.gateway.programs import Programs
@@ -301,7 +301,14 @@ class GatewayService:
             raise BadRequest(field="tx_id", reason="has 32 bytes")
         if request.wait_ms > MAX_WAIT_MS:
             raise BadRequest(field="wait_ms", reason=f"is at most {MAX_WAIT_MS}")
-        return await self._submissions.status(request.tx_id, wait_s=request.wait_ms / 1_000)
+        status = await self._submissions.status(request.tx_id, wait_s=request.wait_ms / 1_000)
+        may_have_billed = b'"homes":' in status.committed.data  # saves reading the block for other results
+        if may_have_billed and not self._is_public():
+            record = self._engine.results(status.committed.height)
+            if record is None:  # it was pruned a moment ago
+                raise HeightNotKept(height=status.committed.height)
+            hide_bills_total(status.committed, record)
+        return status
 
     async def Events(self, request: wire.EventsRequest, send: Send) -> None:  # noqa: N802
         """Send the events of every block of a range of heights."""

@@ -17,6 +17,7 @@ from chaincode.registry.records import Organisation
 from identity.certificates import BACKDATE_S, Authority, PublicAuthority
 from identity.tls import TlsAuthority
 from network.application.application import Application
+from network.application.salts import result_salt
 from network.block_records import read_genesis_hash, read_record, require_no_later_block, write_genesis_hash
 from network.chain.block import Block, TxResult, block_id, results_hash
 from network.chain.encoding import Timestamp
@@ -150,7 +151,7 @@ def resume(store: Store, application: Application, genesis: Genesis) -> tuple[Ti
         next_validators=genesis.validator_set,
         params=replace(genesis.params, app_version=block.header.app_version),
         app_hash=info.app_hash,
-        last_results_hash=record_results_hash(record),
+        last_results_hash=record_results_hash(record, block),
     )
     return tip, Commit.decode(record.commit), info.app_hash != block.header.app_hash
 
@@ -166,6 +167,8 @@ def _require_same_genesis(origin: bytes, genesis: Genesis) -> None:
         raise LedgerFolderError("genesis.json is not the one of the stored blocks: put theirs back")
 
 
-def record_results_hash(record: ledger_pb2.BlockRecord) -> bytes:
+def record_results_hash(record: ledger_pb2.BlockRecord, block: Block) -> bytes:
     """Return the hash over a block's results, as the next header holds it."""
-    return results_hash(TxResult(code=result.status, data=result.data) for result in record.results)
+    salts = (result_salt(raw, block.header.app_version) for raw in block.txs)
+    results = zip(record.results, salts, strict=False)  # `ledger verify` reports a record that lacks some
+    return results_hash(TxResult(result.status, result.data, *salt) for result, salt in results)

@@ -119,7 +119,10 @@ class _SoloReplay(Replay):
             self._application.commit(batch)
             write_record(batch, header.height, again)
         return self.tip.after(
-            header, signed.block_id, app_hash=result.app_hash, results_hash=record_results_hash(again)
+            header,
+            signed.block_id,
+            app_hash=result.app_hash,
+            results_hash=record_results_hash(again, signed.block),
         )
 
 

@@ -3,15 +3,20 @@
 A key falls into a bucket by the leading bits of its SHA-256. A bucket is stored as one record: the root over
 it, then its keys in byte order and their leaf hashes. So a change rewrites one small record and reads no
 value, and opening a ledger reads roots alone.
+
+Once the state has a secret, each leaf has a salt as its right sibling, and a bucket stores the hash of each
+such pair. A proof shows its own leaf's salt only, so its other hashes cannot confirm a guess at a value.
 """
 
 import hashlib
+import hmac
 from bisect import bisect_left
 
 import msgspec
 
+from chaincode.api.state import LEDGER
 from network.chain.encoding import HASH_BYTES, uvarint
-from network.chain.merkle import EMPTY_ROOT, Proof, decode_ops, prove, verify_value
+from network.chain.merkle import EMPTY_ROOT, Proof, decode_ops, inner_hash, prove, verify_value
 from network.state.errors import StateCorrupt
 
 MAX_KEY_BYTES = 511
@@ -22,6 +27,11 @@ BUCKET_BITS = 15
 
 BUCKETS_PER_CONTRACT = 1 << BUCKET_BITS
 
+SECRET_KEY = "secret"  # noqa: S105 - the record's name
+"""The key of the ledger's own record whose value salts all leaves. Without that record, they have no salt."""
+
+SECRET_ROW = f"{LEDGER}\0{SECRET_KEY}".encode()
+
 NEW_INNER_NODE = hashlib.sha256(b"\x01").copy
 """Returns a new SHA-256 object that already contains the prefix of an inner Merkle node."""
 
@@ -29,7 +39,7 @@ _LEAF_HEADS = [b"\x00" + uvarint(length) for length in range(MAX_KEY_BYTES + 1)]
 
 
 class Bucket(msgspec.Struct, array_like=True):
-    """A bucket's keys in byte order, and their concatenated leaf hashes in the same order."""
+    """A bucket's keys in byte order, and each key's `entry_hash`, concatenated in the same order."""
 
     keys: list[bytes]
     hashes: bytes
@@ -47,8 +57,15 @@ class Bucket(msgspec.Struct, array_like=True):
         return [self.hashes[at : at + HASH_BYTES] for at in range(0, len(self.hashes), HASH_BYTES)]
 
     def prove(self, key: bytes) -> Proof:
-        """Prove a key that is in the bucket."""
+        """Prove the entry of a key that is in the bucket."""
         return prove(self.leaves(), self.keys.index(key))
+
+    def prove_salted(self, key: bytes, value: bytes, secret: bytes) -> Proof:
+        """Prove a leaf that is paired with its salt, in a tree that has two leaves for each key."""
+        pair = self.prove(key)
+        leaf = leaf_hash(key, value)
+        aunts = (_salt_of(leaf, secret), *pair.aunts)
+        return Proof(total=2 * pair.total, index=2 * pair.index, leaf_hash=leaf, aunts=aunts)
 
 
 _decoder = msgspec.msgpack.Decoder(Bucket)
@@ -94,6 +111,16 @@ def leaf_hash(key: bytes, value: bytes) -> bytes:
     """
     sha = hashlib.sha256
     return sha(_LEAF_HEADS[len(key)] + key + b"\x20" + sha(value).digest()).digest()
+
+
+def entry_hash(key: bytes, value: bytes, secret: bytes | None) -> bytes:
+    """Return the hash that a bucket stores for a key: its leaf, or the node above the leaf and its salt."""
+    leaf = leaf_hash(key, value)
+    return leaf if secret is None else inner_hash(leaf, _salt_of(leaf, secret))
+
+
+def _salt_of(leaf: bytes, secret: bytes) -> bytes:
+    return hmac.digest(secret, leaf, "sha256")
 
 
 def packed_root(level: bytes) -> bytes:

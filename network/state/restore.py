@@ -13,23 +13,22 @@ from network.state.buckets import (
     BUCKET_BITS,
     BUCKETS_PER_CONTRACT,
     MAX_KEY_BYTES,
+    SECRET_ROW,
     Bucket,
     bucket_of,
     encode,
-    leaf_hash,
+    entry_hash,
     store_name,
 )
 from network.state.errors import RestoreRejected, StateInUse
 from network.state.history import SEPARATOR, StateVersion, read_version, write_step
 from network.state.store import BUCKETS, LATER_TABLES, META, OWN_TABLES, STATE, Store
+from network.state.trees import Row as Row
 from network.state.trees import StateTrees, build_trees, root_over
 from network.state.views import Batch, View
 
 KEYS_AT_ONCE = 1 << 18
 """The average number of keys that one pass over a contract's rows sorts into buckets; about 40 MB."""
-
-Row = tuple[str, str, bytes]
-"""One row of the state: contract, key and value."""
 
 _UNFINISHED = b"state/unfinished_restore"
 _RESTORED_HEIGHT = b"state/restored_height"
@@ -151,6 +150,7 @@ def _passes(keys: int) -> int:
 def _collect(view: View, contract: str, number: int, passes: int) -> dict[int, Bucket]:
     """Return the buckets of one pass; keys come in their order, so they are appended."""
     stem = contract.encode() + SEPARATOR.encode()
+    secret = view.get(STATE, SECRET_ROW)
     buckets: dict[int, Bucket] = {}
     for row, value in view.scan(STATE, stem, contract.encode() + b"\x01"):
         key = row[len(stem) :]
@@ -158,7 +158,7 @@ def _collect(view: View, contract: str, number: int, passes: int) -> dict[int, B
         if at * passes >> BUCKET_BITS == number:
             bucket = buckets.setdefault(at, Bucket([], b""))
             bucket.keys.append(key)
-            bucket.hashes += leaf_hash(key, value)
+            bucket.hashes += entry_hash(key, value, secret)
     return buckets
 
 

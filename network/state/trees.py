@@ -8,9 +8,9 @@ copies the heaps that it touches, so readers may keep a tree while the next bloc
 
 import functools
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 
 import msgspec
@@ -26,6 +26,7 @@ from network.state.buckets import (
     decode,
     empty_leaves,
     encode,
+    entry_hash,
     leaf_hash,
     root_in,
     store_name,
@@ -218,6 +219,9 @@ def _heap_aunts(heap: bytes, index: int) -> list[bytes]:
 Changes = dict[str, dict[str, bytes | None]]
 """New values by contract and key; None where the key is removed."""
 
+Row = tuple[str, str, bytes]
+"""One row of the state: contract, key and value."""
+
 StateTrees = Mapping[str, ContractTree]
 """One tree per contract."""
 
@@ -246,13 +250,19 @@ def change_trees(
     forest: StateTrees,
     read: Callable[[bytes], bytes | None],
     changes: Changes,
+    *,
+    secret: bytes | None = None,
+    rehashed: Iterable[Row] = (),
 ) -> tuple[StateTrees, Records]:
-    """Return the trees after changes, and the bucket records that these rewrite."""
+    """Return the trees after changes, and the bucket records that these rewrite.
+
+    `secret` is the state's after the changes. If they set or remove it, pass all rows as `rehashed`.
+    """
     grown = dict(forest)
     records = Records()
-    for contract, values in changes.items():
+    for contract, buckets in _by_bucket(chain(rehashed, _changed_rows(changes)), secret).items():
         roots: dict[int, bytes] = {}
-        for number, leaves in _by_bucket(values).items():
+        for number, leaves in buckets.items():
             name = store_name(contract, number)
             bucket = decode(read(name))
             for key, leaf in leaves:
@@ -274,13 +284,22 @@ def hashes_above(forest: StateTrees, stores: Iterable[bytes]) -> dict[str, PastH
     }
 
 
-def _by_bucket(values: Mapping[str, bytes | None]) -> dict[int, list[tuple[bytes, bytes | None]]]:
-    leaves: dict[int, list[tuple[bytes, bytes | None]]] = {}
-    for key, value in values.items():
+def _changed_rows(changes: Changes) -> Iterator[tuple[str, str, bytes | None]]:
+    for contract, values in changes.items():
+        for key, value in values.items():
+            yield contract, key, value
+
+
+def _by_bucket(
+    rows: Iterable[tuple[str, str, bytes | None]], secret: bytes | None
+) -> dict[str, dict[int, list[tuple[bytes, bytes | None]]]]:
+    """Return each row's key and hash, by contract and bucket; the hash is None if the key is removed."""
+    entries: dict[str, dict[int, list[tuple[bytes, bytes | None]]]] = {}
+    for contract, key, value in rows:
         raw = key.encode()
-        leaf = None if value is None else leaf_hash(raw, value)
-        leaves.setdefault(bucket_of(raw), []).append((raw, leaf))
-    return leaves
+        entry = None if value is None else entry_hash(raw, value, secret)
+        entries.setdefault(contract, {}).setdefault(bucket_of(raw), []).append((raw, entry))
+    return entries
 
 
 def root_over(forest: StateTrees, contracts: Iterable[str]) -> bytes:

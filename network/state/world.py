@@ -6,12 +6,12 @@ they may be older than the snapshot. That does no harm: every hash that changed 
 is put back from the snapshot, and the others are the same in both.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from chaincode.api.state import Overlay, Reader
-from network.state.buckets import MAX_KEY_BYTES
+from chaincode.api.state import LEDGER, Overlay, Reader
+from network.state.buckets import MAX_KEY_BYTES, SECRET_KEY, SECRET_ROW
 from network.state.errors import ContractUnknown, StateCorrupt
 from network.state.history import (
     Entry,
@@ -35,6 +35,7 @@ from network.state.store import BUCKETS, STATE, Store
 from network.state.trees import (
     Changes,
     Records,
+    Row,
     StateTrees,
     build_trees,
     change_trees,
@@ -127,7 +128,12 @@ class WorldState:
             raise ValueError(f"height {height} does not follow {base.version.height}")
         with self._store.snapshot() as snapshot:
             rows, entries, values = self._effective(snapshot, changes)
-            forest, records = change_trees(base.forest, snapshot.getter(BUCKETS), values)
+            secret = snapshot.get(STATE, SECRET_ROW)
+            rehashed: Iterable[Row] = ()
+            if SECRET_KEY in values.get(LEDGER, ()):
+                secret, rehashed = values[LEDGER][SECRET_KEY], all_rows(snapshot)
+            read = snapshot.getter(BUCKETS)
+            forest, records = change_trees(base.forest, read, values, secret=secret, rehashed=rehashed)
         covered = self._contracts if contracts is None else _in_order(contracts)
         version = StateVersion(height, root_over(forest, covered), covered)
         undo = None

@@ -4,6 +4,7 @@ from itertools import islice
 
 from network.application.application import Application
 from network.application.execution import DecidedBlock
+from network.application.salts import result_salt
 from network.chain.block import Block, TxResult, block_id, results_hash
 from network.chain.validators import Commit, Flag, Validator, ValidatorSet
 from network.chain.verify import Tip, verify_block
@@ -21,7 +22,8 @@ def followed(tip, executed, block, identity):
         identity,
         app_hash=executed.app_hash,
         results_hash=results_hash(
-            TxResult(code=outcome.status, data=outcome.data) for outcome in executed.outcomes
+            TxResult(outcome.status, outcome.data, *result_salt(raw, block.header.app_version))
+            for outcome, raw in zip(executed.outcomes, block.txs, strict=True)
         ),
         next_validators=ValidatorSet.of(Validator(key, power) for key, power in powers.items() if power),
     )
