@@ -5,6 +5,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass
 from functools import cached_property
 from types import MappingProxyType
@@ -14,6 +15,7 @@ from chaincode.api.context import MarketClock
 from chaincode.api.contract import Contract
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import Status
+from chaincode.api.state import Overlay
 from chaincode.governance.records import Rules
 from chaincode.plugins.trial.runner import TrialRunner, Verdicts
 from chaincode.registry.records import Client
@@ -319,6 +321,10 @@ class Engine(ABC):
     def find_client(self, creator: bytes) -> Client | None:
         """Return the client of a certificate or an agent's key; None before its first transaction."""
         return self._application.find_client(creator)
+
+    def committed_state(self) -> AbstractContextManager[Overlay]:
+        """Return a reader of the committed state, for use in a `with` block."""
+        return self._application.overlay()
 
     def anybody_may_read(self) -> bool:
         """Tell whether the consortium lets everybody follow the ledger."""

@@ -265,6 +265,9 @@ PLANS_ALONE_ANNOUNCED: Final = 8
 HASHES_SALTED: Final = 9
 """Results and the leaves of the state are hashed with salts, so that a home cannot test guesses at them."""
 
+HOMES_READ_OWN_SUMS: Final = 9
+"""`read_sums` shows a home only the version that its bill names, so that it cannot subtract two versions."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

@@ -9,10 +9,10 @@ from itertools import islice
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from chaincode.api import Context, Contract, InvalidArgument, Page
+from chaincode.api import Context, Contract, InvalidArgument, NotFound, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
-from chaincode.api.versions import JOINT_COMMUNITIES, SHARED_ENERGY_ITEMISED
+from chaincode.api.versions import HOMES_READ_OWN_SUMS, JOINT_COMMUNITIES, SHARED_ENERGY_ITEMISED
 from chaincode.metering import (
     across,
     archive,
@@ -29,7 +29,7 @@ from chaincode.metering import (
     settlement,
 )
 from chaincode.metering.archive_records import Archive, ArchivePhase, PageOfRows, Row
-from chaincode.metering.kept import load_period, require_kept
+from chaincode.metering.kept import load_period, require_kept, version_for_home
 from chaincode.metering.records import (
     Commitment,
     Commitments,
@@ -85,12 +85,21 @@ def list_periods(ctx: Context, request: PageOfPeriods) -> Page[Period]:
 def read_sums(ctx: Context, request: SumsRef) -> Sums:
     """Show one version of the community's energy totals on which a period's bills are based.
 
+    From rules 9 on, a home or meter gets only the version that its bill names, or the first if it has no
+    bill. It gets that version also if it asks for version 1.
+
     Raises
     ------
-    NotFound, Archived : no such version, or the period has been dropped
+    NotFound, Archived : no such version for the caller, or the period has been dropped
     """
     require_kept(ctx, request.organisation, request.slot_start_s)
-    return ctx.state.get(keys.sums(request.organisation, request.slot_start_s, request.version), Sums)
+    key = keys.sums(request.organisation, request.slot_start_s, request.version)
+    if ctx.rules_version >= HOMES_READ_OWN_SUMS and ctx.caller.role in (HOME, "meter"):
+        own = version_for_home(ctx.state, ctx.caller.party_id, request.organisation, request.slot_start_s)
+        if request.version not in (1, own):
+            raise NotFound(key=f"metering:{key}")
+        key = keys.sums(request.organisation, request.slot_start_s, own)
+    return ctx.state.get(key, Sums)
 
 
 def read_trades(ctx: Context, request: HomePeriod) -> Trades:

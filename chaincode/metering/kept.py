@@ -1,11 +1,12 @@
 """Reading periods that may have been archived, so that a dropped record is not mistaken for a missing one."""
 
-from chaincode.api import Context
+from chaincode.api import Context, State
+from chaincode.api.records import organisation_of
 from chaincode.api.versions import PERIODS_OPENED_LATE
 from chaincode.metering import keys
 from chaincode.metering.archive_records import Archive, ArchivePhase
 from chaincode.metering.errors import Archived
-from chaincode.metering.records import Period, Sums, Versions
+from chaincode.metering.records import HomeBill, Period, Sums, Versions
 from chaincode.metering.split_records import LateWindow
 
 
@@ -35,6 +36,14 @@ def newest_sums(ctx: Context, period: Period) -> Sums | None:
     if versions is None:
         return None
     return ctx.state.get(keys.sums(period.organisation, period.slot_start_s, versions.sums), Sums)
+
+
+def version_for_home(state: State, party_id: str, organisation: str, slot_start_s: int) -> int:
+    """Return the one version of a period's sums that a home may read: that of its bill, or else the first."""
+    if organisation_of(party_id) != organisation:
+        return 1
+    bill = state.find(keys.bill(party_id, slot_start_s), HomeBill)
+    return 1 if bill is None else bill.sums
 
 
 def closes_s(ctx: Context, period: Period) -> int:

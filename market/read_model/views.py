@@ -321,6 +321,16 @@ class Views:
         latest = {row["slot_start_s"]: row for row in self._ask(_SUMS, from_s=from_s, until_s=until_s)}
         return {start_s: read_result(zlib.decompress(row["record"]), Sums) for start_s, row in latest.items()}
 
+    def own_versions(self, party_id: str, from_s: int, until_s: int) -> dict[int, int]:
+        """Return the version of the sums that each of a home's bills names, by the start of its period."""
+        return {bill.slot_start_s: bill.sums for bill in self.bills(party_id, from_s, until_s)}
+
+    def sums_for_home(self, versions: Mapping[int, int], from_s: int, until_s: int) -> dict[int, Sums]:
+        """Return the sums that a home may learn, by start: its `own_versions`, or else the first ones."""
+        rows = self._ask(_SUMS, from_s=from_s, until_s=until_s)
+        own = (row for row in rows if row["version"] == versions.get(row["slot_start_s"], 1))
+        return {row["slot_start_s"]: read_result(zlib.decompress(row["record"]), Sums) for row in own}
+
     def balance_nano(self, party_id: str, kinds: Sequence[MovementKind] = ()) -> int:
         """Return the sum of a home's movements, or of those of some kinds; negative: owed to its utility."""
         asked = _BALANCE.where(tables.movements.c.kind.in_(kinds)) if kinds else _BALANCE

@@ -4,6 +4,7 @@ The tables list what is allowed, and everything else is withheld. Of a plug-in, 
 that name it as one of their `_Parties`.
 """
 
+import re
 from collections.abc import Mapping
 from typing import Final
 
@@ -11,8 +12,9 @@ import msgspec
 
 from chaincode.api.keys import SEPARATOR
 from chaincode.api.records import encode, split_party
-from chaincode.api.state import LEDGER
+from chaincode.api.state import LEDGER, Overlay, Reader, State
 from chaincode.installed import CONTRACTS
+from chaincode.metering.kept import version_for_home
 from chaincode.metering.records import BilledTogether
 from chaincode.registry.records import Client
 from network.application.salts import is_home
@@ -27,7 +29,7 @@ PUBLIC_RECORDS: Final[Mapping[str, tuple[str, ...]]] = {
     "auction": ("market", "tariff", "rates"),
     "escrow": ("term", "series", "hold_node", "hold_root", "offer", "offer_key"),
     "existence": ("epoch", "tally", "tree"),
-    "metering": ("period", "gain_cap", "sums", "archive", "split", "charter"),
+    "metering": ("period", "gain_cap", "archive", "split", "charter"),
     "registry": ("organisation", "manufacturer"),
     "services": ("programme", "event"),
     "transactive": ("session", "progress", "roster", "masking", "circling", "circle"),
@@ -51,6 +53,10 @@ OWN_RECORDS: Final[Mapping[str, tuple[str, ...]]] = {
     "transactive": ("seat/*/{party}", "circle_seat/*/{party}", "trade/*/{party}", "bill/*/{party}"),
 }
 """The keys of a home's own records, by contract; a star stands for any one part."""
+
+SUMS_KEY: Final = re.compile(
+    r"metering:sums/(?P<organisation>[^/]+)/(?P<start_s>[0-9]{10})/(?P<version>[0-9]{10})"
+)
 
 PUBLIC_EVENTS: Final[Mapping[str, tuple[str, ...]]] = {
     "auction": (
@@ -92,10 +98,13 @@ OWN_EVENTS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The events that a home gets if it is one of their `_Parties`, by contract."""
 
-WITHHELD_QUERIES: Final = frozenset({"ledger:history", "auction:read_batch"})
+WITHHELD_QUERIES: Final = frozenset(
+    {"ledger:history", "auction:read_batch", "metering:read_match", "metering:read_missed"}
+)
 """The queries whose own check of roles would show a home its neighbours' records.
 
-A batch names no homes, but a home's orders have about the same place in every batch.
+A batch names no homes, but a home's orders have about the same place in every batch. A match and the missed
+trades follow the newest sums, so they would show what a late meter has changed.
 """
 
 
@@ -126,6 +135,16 @@ def may_prove(home: Client, contract: str, key: str) -> bool:
         ):
             return True
     return False
+
+
+def is_own_sums(home: Client, contract: str, key: str, committed: Reader) -> bool:
+    """Tell whether a key is that of the one version of a period's sums that a home may read."""
+    found = SUMS_KEY.fullmatch(f"{contract}:{key}")
+    if found is None:
+        return False
+    state = State(Overlay(committed), contract, read_only=True)
+    own = version_for_home(state, home.party_id, found["organisation"], int(found["start_s"]))
+    return int(found["version"]) == own
 
 
 def may_see(home: Client, event: ledger_pb2.Event) -> bool:

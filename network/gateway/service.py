@@ -30,7 +30,14 @@ from network.gateway.errors import (
     Stopping,
     Withheld,
 )
-from network.gateway.home_access import header_only, hide_bills_total, may_ask, may_prove, may_see
+from network.gateway.home_access import (
+    header_only,
+    hide_bills_total,
+    is_own_sums,
+    may_ask,
+    may_prove,
+    may_see,
+)
 from network.gateway.load import MAX_WAIT_MS, MESSAGE_BYTES, Limits, Metrics, TimerMetrics
 from network.gateway.payloads import answer_with_payloads, payload_status, store_payload
 from network.gateway.programs import Programs
@@ -362,7 +369,7 @@ class GatewayService:
         reader = self._reader(request.reader)
         caller = reader.caller
         self._count_question(caller)
-        if reader.home is not None and not may_prove(reader.home, request.contract, request.key):
+        if reader.home is not None and not self._may_prove(reader.home, request.contract, request.key):
             raise Withheld
         if request.height >= self._engine.latest()[0]:  # the next header holds this height's root
             self.feed.waker.wake(request.reader)
@@ -472,6 +479,12 @@ class GatewayService:
 
     def _reader(self, signed: bytes) -> Reader:
         return Reader(signed, self._engine, self._callers, is_public=self._is_public)
+
+    def _may_prove(self, home: Client, contract: str, key: str) -> bool:
+        if may_prove(home, contract, key):
+            return True
+        with self._engine.committed_state() as state:
+            return is_own_sums(home, contract, key, state)
 
     def _is_public(self) -> bool:
         return self._open_reading or self._engine.anybody_may_read()

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from operator import add
 
 from chaincode.api import Int64Array
@@ -20,7 +20,7 @@ from chaincode.metering.records import (
     Trades,
 )
 from market.billing.bills.services import ServicePayment, read_served
-from market.billing.bills.statement import Statement
+from market.billing.bills.statement import Statement, find_sums
 from market.endpoint import LedgerClient
 from network.client import Refused, list_all_async, whole
 
@@ -30,7 +30,10 @@ PAGE_HOMES, PAGE_SLOTS = 1_000, 24_000
 
 @dataclass(frozen=True, slots=True)
 class BilledPeriod:
-    """A home's statement of a period, with the ledger's period, sums, trades, bill and service payments."""
+    """A home's statement of a period, with the ledger's period, sums, trades, bill and service payments.
+
+    `sums` are those that count for the invoice. If the bill names older ones, these are `older_sums`.
+    """
 
     statement: Statement
     period: Period
@@ -38,6 +41,11 @@ class BilledPeriod:
     trades: Trades
     bill: HomeBill
     served: Sequence[ServicePayment] = ()
+    older_sums: Sums | None = None
+
+    def as_billed(self) -> "BilledPeriod":
+        """Return the period by the sums that its bill names, which are all that its home may learn."""
+        return self if self.older_sums is None else replace(self, sums=self.older_sums, older_sums=None)
 
     def mismatch(self) -> str:
         """Return why costs cannot be computed from the statement; empty if they can."""
@@ -169,4 +177,19 @@ async def _read_period(
                 bill,
                 served.get(statement.party_id, ()),
             )
-    return list(found.values())
+    return await _with_final_sums(client, ref, list(found.values()))
+
+
+async def _with_final_sums(
+    client: LedgerClient, ref: PeriodRef, billed: Sequence[BilledPeriod]
+) -> list[BilledPeriod]:
+    """Give each home whose bill names older sums those that count for its invoice."""
+    final = dict[int, Sums | None]()
+    completed = []
+    for each in billed:
+        version = each.statement.sums_to_invoice(each.bill)
+        if version != each.bill.sums and version not in final:
+            final[version] = await find_sums(client, ref, version)  # a restored ledger may lack it
+        sums = final[version] if version != each.bill.sums else None
+        completed.append(each if sums is None else replace(each, sums=sums, older_sums=each.sums))
+    return completed

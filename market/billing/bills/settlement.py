@@ -2,13 +2,14 @@
 
 import asyncio
 import secrets
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api import Int64Array
-from chaincode.api.versions import SUMS_WITHIN_TRADES
+from chaincode.api.versions import HOMES_READ_OWN_SUMS, SUMS_WITHIN_TRADES
 from chaincode.metering.billing import leave_out
 from chaincode.metering.errors import AmountTooLarge
 from chaincode.metering.records import (
@@ -26,6 +27,7 @@ from chaincode.metering.records import (
 from market.billing.bills.array_bills import amounts_of
 from market.billing.bills.billed import read_trades
 from market.billing.bills.key import BillingError
+from market.billing.bills.older_sums import EarlierBills, OlderSums, choose_older_sums
 from market.billing.bills.statement import Statement, compute_sums, read_gain_cap
 from market.endpoint import LedgerClient
 from market.local_time import Ints
@@ -78,6 +80,7 @@ async def settle(
     sums_version: int | None = None,
     too_large: Callable[[str], None] | None = None,
     rules_version: int = 1,
+    earlier: EarlierBills | None = None,
 ) -> dict[str, int]:
     """Bill a period's homes, or correct their bills, and return each home's amount in nano.
 
@@ -91,6 +94,9 @@ async def settle(
 
     Pass the ledger's `rules_version`, so that from rules 8 on a missing reading cannot pass for a private
     trade with another utility.
+
+    With the `earlier` bills, some homes may stay with older sums; see `older_sums`. Their statements then
+    name the new sums, and the amounts that are returned follow the new sums too.
 
     Raises
     ------
@@ -112,27 +118,88 @@ async def settle(
     if cap := await read_gain_cap(client, ref):
         energy = [home._replace(gain_cap=cap) for home in energy]
     amounts_nano, is_cut = await asyncio.to_thread(amounts_of, period, sums, energy)
+    older: list[OlderSums] = []
+    if earlier is not None and sums_version is None and rules_version >= HOMES_READ_OWN_SUMS:
+        older = await choose_older_sums(client, period, sums, statements, energy, earlier)
+    billed_nano = list(amounts_nano)
+    for group in older:
+        by_older = await asyncio.to_thread(
+            amounts_of, period, group.sums, [energy[row] for row in group.rows]
+        )
+        for row, amount_nano, is_home_cut in zip(group.rows, *by_older, strict=True):
+            billed_nano[row] = amount_nano
+            is_cut[row] |= is_home_cut
     if cap:
         statements = _with_cap(cap, statements, is_cut, keep)
+
     if sums_version is None:
         request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
         if sums.across and rules_version >= SUMS_WITHIN_TRADES:
             request = replace(request, private_wh=_net_private_wh(statements))
-        sums_version = (await client.submit("metering:state_sums", request, whole(Summed))).result.version
-    bills = await asyncio.to_thread(_with_digests, statements, amounts_nano)
-    amounts = {each.party_id: each.amount_nano for each in bills}
-    for some in _batches(bills):
-        while left := [each for each in some if each.party_id in amounts]:
-            batch = BillHomes(slot_start_s=ref.slot_start_s, sums=sums_version, bills=left)
-            try:
-                await client.submit("metering:bill_homes", batch, BilledTogether)
-                break
-            except Refused as refusal:
-                if too_large is None or refusal.code != AmountTooLarge.code:
-                    raise
-                del amounts[party_id := str(refusal.details["party_id"])]
-                too_large(party_id)
+        sums_version, older_versions = await _state_sums(client, request, older)
+        await asyncio.to_thread(_note_final_sums, statements, older_versions, sums_version, keep)
+    else:
+        older_versions = {}
+
+    bills = await asyncio.to_thread(_with_digests, statements, billed_nano)
+    by_version = defaultdict[int, list[HomeAmount]](list)
+    for row, bill in enumerate(bills):
+        by_version[older_versions.get(row, sums_version)].append(bill)
+    amounts = {bill.party_id: nano for bill, nano in zip(bills, amounts_nano, strict=True)}
+    for version, own in by_version.items():
+        for some in _batches(own):
+            batch = BillHomes(slot_start_s=ref.slot_start_s, sums=version, bills=some)
+            for party_id in await _bill_homes(client, batch, too_large):
+                del amounts[party_id]
     return amounts
+
+
+async def _state_sums(
+    client: LedgerClient, request: StateSums, older: Sequence[OlderSums]
+) -> tuple[int, dict[int, int]]:
+    """State the new sums; return their version, and by row the versions of the homes that get older ones."""
+    older_versions = {}
+    for version, sums, rows in older:
+        if version is None:
+            stated = await client.submit("metering:state_sums", replace(request, sums=sums), whole(Summed))
+            older_versions |= dict.fromkeys(rows, stated.result.version)
+        else:
+            older_versions |= dict.fromkeys(rows, version)
+    # The new sums come last, because the ledger settles with other utilities by the last version.
+    stated = await client.submit("metering:state_sums", request, whole(Summed))
+    return stated.result.version, older_versions
+
+
+def _note_final_sums(
+    statements: Sequence[Statement],
+    older_rows: Container[int],
+    version: int,
+    keep: Callable[[list[Statement]], None] | None,
+) -> None:
+    """Store the new version with the statements whose bills will name an older one."""
+    changed = [replace(each, final_sums=version) for row, each in enumerate(statements) if row in older_rows]
+    if changed:
+        if keep is None:
+            raise BillingError(f"{len(changed)} statements must name the new sums: pass `keep`")
+        keep(changed)
+
+
+async def _bill_homes(
+    client: LedgerClient, batch: BillHomes, too_large: Callable[[str], None] | None
+) -> list[str]:
+    """Submit bills, and return the parties that were left out because their amounts are too large."""
+    left_out = []
+    while batch.bills:
+        try:
+            await client.submit("metering:bill_homes", batch, BilledTogether)
+            break
+        except Refused as refusal:
+            if too_large is None or refusal.code != AmountTooLarge.code:
+                raise
+            left_out.append(party_id := str(refusal.details["party_id"]))
+            too_large(party_id)
+            batch = replace(batch, bills=[each for each in batch.bills if each.party_id != party_id])
+    return left_out
 
 
 def _net_private_wh(statements: Sequence[Statement]) -> Int64Array:

@@ -56,6 +56,7 @@ class Statement(Record, frozen=True, kw_only=True):
     two_way_wh : the smaller of import and export, if the tariff bills both registers and there is any. The
         invoice bills it; the ledger has only its hash
     netted_wh : the total of such energy if the tariff nets it. It changes no amount, and no hash covers it
+    final_sums : the version of the sums by which the invoice is computed, if the bill names an older one
     """
 
     party_id: PartyId
@@ -69,6 +70,7 @@ class Statement(Record, frozen=True, kw_only=True):
     gain_cap: GainCap | UnsetType = UNSET
     two_way_wh: Int64Array | UnsetType = UNSET
     netted_wh: int | UnsetType = UNSET
+    final_sums: int | UnsetType = UNSET
 
     def with_two_way(self, two_way_wh: Sequence[int], *, is_billed: bool) -> "Statement":
         """Add the energy that both registers counted in each slot, as billed or as netted."""
@@ -79,8 +81,8 @@ class Statement(Record, frozen=True, kw_only=True):
         return replace(self, netted_wh=sum(two_way_wh))
 
     def portable(self) -> "Statement":
-        """Return the statement for its home: without `netted_wh`, which no hash covers."""
-        return replace(self, netted_wh=UNSET)
+        """Return the statement for its home: without the fields that no hash covers."""
+        return replace(self, netted_wh=UNSET, final_sums=UNSET)
 
     @property
     def billed_two_way_wh(self) -> Sequence[int]:
@@ -125,6 +127,10 @@ class Statement(Record, frozen=True, kw_only=True):
         # Hashed in a second step, so that the row cannot pass for one of prices.
         return reading_digest(self.two_way_wh, digest) if self.two_way_wh else digest
 
+    def sums_to_invoice(self, bill: HomeBill) -> int:
+        """Return the version of the sums that counts for the invoice; see `older_sums`."""
+        return max(bill.sums, self.final_sums or 0)
+
     def fits(self, period: Period) -> bool:
         """Tell whether it has one number for each slot of its period."""
         rows = [self.metered_wh]
@@ -147,6 +153,17 @@ async def read_energy(client: LedgerClient, statement: Statement) -> HomeEnergy:
     """Return a home's energy with the firm trades that the ledger has of it."""
     trades = await client.evaluate("metering:read_trades", statement.home_period, whole(Trades))
     return statement.energy(trades)
+
+
+async def find_sums(client: LedgerClient, ref: PeriodRef, version: int) -> Sums | None:
+    """Return a version of a period's sums; None if the ledger has no such version."""
+    asked = SumsRef(organisation=ref.organisation, slot_start_s=ref.slot_start_s, version=version)
+    try:
+        return await client.evaluate("metering:read_sums", asked, whole(Sums))
+    except Refused as refusal:
+        if refusal.code != NotFound.code:
+            raise
+    return None
 
 
 async def read_gain_cap(client: LedgerClient, ref: PeriodRef) -> GainCap | None:
@@ -270,7 +287,9 @@ async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[B
         return checks  # no sums follow from these
     energy = [await read_energy(client, each) for each in statements]
     stated_sums: dict[int, Sums] = {}
-    for version in sorted({check.bill.sums for check in checks if check.bill is not None}):
+    pairs = zip(statements, checks, strict=True)
+    versions = {each.party_id: each.sums_to_invoice(check.bill) for each, check in pairs if check.bill}
+    for version in sorted(set(versions.values())):
         ref = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
         stated_sums[version] = await client.evaluate("metering:read_sums", ref, whole(Sums))
     # Another organisation's auditor learns the rule from the sums, which the ledger has checked against it.
@@ -282,7 +301,7 @@ async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[B
         if stated != recomputed:
             reason = _why_sums_differ(period, energy, stated, recomputed)
             for check in checks:
-                if check.bill is not None and check.bill.sums == version:
+                if versions.get(check.party_id) == version:
                     check.wrong.append(reason)
     return checks
 

@@ -75,14 +75,18 @@ def find_imbalances(
     return found
 
 
+def _version(billed: BilledPeriod) -> int:
+    return billed.statement.sums_to_invoice(billed.bill)
+
+
 def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[str]:
     if missing := sorted(expected - {each.statement.home for each in billed}):
         yield f"no bill of {', '.join(missing)}: bring the readings, and settle again"
     if unusable := [each.statement.home for each in billed if each.mismatch()]:
         yield f"the statements of {', '.join(unusable)} do not fit the ledger's bills: settle again"
         return
-    newest = max(billed, key=lambda each: each.bill.sums)
-    if late := [each.statement.home for each in billed if each.bill.sums < newest.bill.sums]:
+    newest = max(billed, key=_version)
+    if late := [each.statement.home for each in billed if _version(each) < _version(newest)]:
         yield f"{', '.join(late)} are billed by older sums than the others: settle again with all homes"
     homes = [each.statement.energy(each.trades) for each in billed]
     recomputed = sum_up_homes(newest.period, homes, counted_as_missed(newest.sums))

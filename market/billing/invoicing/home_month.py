@@ -55,6 +55,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     by_tariff_nano : the energy of days that the ledger cannot bill, at the tariff
     returned_nano : takes back what the ledger has moved for such days, and for days that are not the home's
     late_prices_nano : what spot prices add that came after the ledger had billed by a substitute
+    late_sums_nano : what other meters' late readings add that the bills' sums lack; the home cannot prove it
     corrected_nano : what prices add that were corrected after the ledger had billed
     late_readings_nano : what readings add that came after the ledger had closed their days
     settled_nano : takes off the late corrections that a clerk has settled in another way, with their VAT
@@ -74,6 +75,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     by_tariff_nano: int = 0
     returned_nano: int = 0
     late_prices_nano: int = 0
+    late_sums_nano: int = 0
     corrected_nano: int = 0
     late_readings_nano: int = 0
     settled_nano: int = 0
@@ -104,6 +106,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
         shared with other utilities' homes; unset if there was none
     trades, peer_to_peer : from format 8 on, set on a day with trades, and on a day of a peer-to-peer market
     two_way_wh : the part of both `from_utility_wh` and `to_utility_wh` that netting would cancel, if any
+    late_sums_nano : what the invoice adds, if the day's bill names older sums than the final ones
     """
 
     day: date
@@ -123,6 +126,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
     trades: TradeTotals | UnsetType = UNSET
     peer_to_peer: bool | UnsetType = UNSET
     two_way_wh: int | UnsetType = UNSET
+    late_sums_nano: int | UnsetType = UNSET
 
     @property
     def reading(self) -> tuple[int, int]:
@@ -149,6 +153,7 @@ class HomeMonth:
     other_meters : its shares of common and further meters
     charges_alone, income_alone : the lines of those shares at the tariff alone
     late_days : the days that have changed after the ledger's deadline
+    as_billed : the month by the sums that its bills name, if some are older. Only its slots may be shown
     """
 
     party_id: str
@@ -168,6 +173,7 @@ class HomeMonth:
     income_alone: Sequence[InvoiceLine] = ()
     traded: TradedSlots | None = None
     late_days: tuple[date, ...] = ()
+    as_billed: "HomeMonth | None" = None
 
     @property
     def rebate_nano(self) -> int:
@@ -202,8 +208,15 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     delivered = with_registers(delivered, [period.statement for period in billed])
     served = [each for period in billed for each in period.served]
     invoice = make_invoice(tariff, delivered, lines_of(served))
+    late_sums_nano = {
+        local_time(each.period.slot_start_s, tariff.zone).date(): int(rows.cost_nano.sum())
+        - each.bill.amount_nano
+        for each, rows in zip(billed, figures, strict=True)
+        if each.older_sums is not None
+    }
     reconciliation = reconcile(
         invoice,
+        late_sums_nano=sum(late_sums_nano.values()),
         trades_nano=int(slots.paid_nano.sum()),
         bills_nano=sum(each.bill.amount_nano for each in billed),
         on_trades_nano=int(on_trades.sum()),
@@ -223,19 +236,26 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     signed = {each.period.slot_start_s for each in billed if each.bill.quality is Quality.SIGNED}
     peer_to_peer = {day.period.slot_start_s for day in billed if is_peer_to_peer(day.period)}
     traded_wh = traded_energy_wh(slots) * by_meter  # rules 1 do not ask whether a trade was delivered
+    days = _days_of(tariff, delivered, slots, traded_wh, estimated, signed, peer_to_peer)
     return HomeMonth(
         party_id=billed[0].bill.party_id,
         delivered=delivered,
         ledger_nano=slots.total_nano,
         invoice=invoice,
         reconciliation=reconciliation,
-        days=tuple(_days_of(tariff, delivered, slots, traded_wh, estimated, signed, peer_to_peer)),
+        days=tuple(_with_late_sums(day, late_sums_nano.get(day.day)) for day in days),
         open_nano=sum(each.bill.due_nano for each in billed),
         wrong=tuple(wrong),
         rebates_nano=slots.rebate_nano,
         served=served,
         traded=TradedSlots.of(slots, starts, traded_wh),
     )
+
+
+def _with_late_sums(day: DayFigures, added_nano: int | None) -> DayFigures:
+    if added_nano is None:
+        return day
+    return structs.replace(day, ledger_nano=day.ledger_nano - added_nano, late_sums_nano=added_nano)
 
 
 def with_registers(delivered: Delivered, statements: Sequence[Statement]) -> Delivered:
@@ -360,6 +380,7 @@ def reconcile(
     by_tariff_nano: int = 0,
     returned_nano: int = 0,
     late_prices_nano: int = 0,
+    late_sums_nano: int = 0,
 ) -> Reconciliation:
     """Return the reconciliation of these amounts with an invoice's total; the remainder is rounding."""
     net_nano = sum(line.amount_nano for line in invoice.charges)
@@ -367,7 +388,7 @@ def reconcile(
     vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
     services_nano = sum(line.amount_nano for line in invoice.income if line.part == SERVICES)
     known_nano = trades_nano + bills_nano + services_nano + on_trades_nano + fixed_nano + vat_nano
-    known_nano += two_way_nano + by_tariff_nano + returned_nano + late_prices_nano
+    known_nano += two_way_nano + by_tariff_nano + returned_nano + late_prices_nano + late_sums_nano
     return Reconciliation(
         trades_nano=trades_nano,
         bills_nano=bills_nano,
@@ -377,6 +398,7 @@ def reconcile(
         by_tariff_nano=by_tariff_nano,
         returned_nano=returned_nano,
         late_prices_nano=late_prices_nano,
+        late_sums_nano=late_sums_nano,
         fixed_nano=fixed_nano,
         vat_nano=vat_nano,
         rounding_nano=invoice.total_cents * NANO_PER_CENT - known_nano,
@@ -400,7 +422,10 @@ def with_changed_invoice(month: HomeMonth, invoice: Invoice, step: str) -> HomeM
 def _faults(tariff: Tariff, billed: BilledPeriod, slots: ItemisedBills, expected: Ints) -> Iterator[str]:
     """Yield the inconsistencies between a period's bill, its statement and the tariff's prices."""
     day = f"{local_time(billed.period.slot_start_s, tariff.zone):%Y-%m-%d}"
-    cost_nano = int(slots.cost_nano.sum())
+    as_billed = slots
+    if billed.older_sums is not None:
+        as_billed = itemised_bills(billed.period, billed.older_sums, billed.statement.energy(billed.trades))
+    cost_nano = int(as_billed.cost_nano.sum())
     if billed.bill.amount_nano != cost_nano:
         yield f"{day}: the ledger's bill is {billed.bill.amount_nano} nano, the readings make {cost_nano}"
     agreed = np.array([slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh, slots.fee_nano_per_wh])

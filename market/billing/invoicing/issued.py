@@ -126,7 +126,15 @@ class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 PLAIN: Final = Special()
 
-_ADDED_TO_DAYS: Final = ("rebate_nano", "estimated", "late_prices_nano", "signed", "trades", "peer_to_peer")
+_ADDED_TO_DAYS: Final = (
+    "rebate_nano",
+    "estimated",
+    "late_prices_nano",
+    "late_sums_nano",
+    "signed",
+    "trades",
+    "peer_to_peer",
+)
 """The figures that older invoices lack, so that a difference in them is no correction."""
 
 

@@ -191,6 +191,8 @@ def with_late_readings(tariff: Tariff, month: HomeMonth, late: LateMonth) -> Hom
     """Add to a month the changed energy of its days on the ledger."""
     if late.correction.needs_clerk:
         month = replace(month, late_days=late.correction.days)
+    if month.as_billed is not None:
+        month = replace(month, as_billed=with_late_readings(tariff, month.as_billed, late))
     return with_readings(tariff, month, late.readings, keeps_gain=late.correction.keeps_gain)
 
 

@@ -48,6 +48,7 @@ def with_late_prices(
             on_trades_nano=month.reconciliation.on_trades_nano,
             two_way_nano=month.reconciliation.two_way_nano,
             late_prices_nano=sum(by_day.values()),
+            late_sums_nano=month.reconciliation.late_sums_nano,
         ),
         days=tuple(
             msgspec.structs.replace(each, late_prices_nano=by_day.get(each.day.toordinal(), msgspec.UNSET))

@@ -94,11 +94,25 @@ def bill_home(
     ------
     NoPrice : the tariff does not cover the month
     """
+    final = _bill_home(month, home, customer, periods, before)
+    if not isinstance(final, HomeMonth) or all(each.older_sums is None for each in periods):
+        return final
+    as_billed = _bill_home(month, home, customer, [each.as_billed() for each in periods], before)
+    return replace(final, as_billed=as_billed) if isinstance(as_billed, HomeMonth) else as_billed
+
+
+def _bill_home(
+    month: Month,
+    home: str,
+    customer: Customer | None,
+    periods: Sequence[BilledPeriod],
+    before: InvoicedMonth | None,
+) -> HomeMonth | list[str]:
     if month.by_split is not None:
         return month.by_split.get(home, [])
     if corrected := month.corrected:
         uncorrected = replace(month, tariff=corrected.before, corrected=None)
-        billed = bill_home(uncorrected, home, customer, periods, before)
+        billed = _bill_home(uncorrected, home, customer, periods, before)
         return corrected.apply(month.tariff, billed, periods) if isinstance(billed, HomeMonth) else billed
     if customer is None:
         is_billed = any(period.bill.amount_nano or not is_withdrawn(period) for period in periods)

@@ -133,6 +133,7 @@ def with_other_days(
             by_tariff_nano=sum(int(each.sum()) for each in costs_nano),
             returned_nano=kept_nano - trades_nano - bills_nano,
             late_prices_nano=month.reconciliation.late_prices_nano,
+            late_sums_nano=month.reconciliation.late_sums_nano,
         ),
         days=tuple(sorted(days, key=lambda each: each.day)),
         open_nano=month.open_nano + sum(each.bill.due_nano for each in outside),

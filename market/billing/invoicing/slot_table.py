@@ -73,7 +73,7 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
     """Return a CSV table with a row for each slot of an invoice; `tariff` is that of its month."""
     if new.issued.by_official_split:
         return split_table([each.split for each, _ in new.months(tariff) if each.split], tariff.zone)
-    tables = [_month_table(*each) for each in new.months(tariff)]
+    tables = [_month_table(month.as_billed or month, own) for month, own in new.months(tariff)]
     return tables[0].encode() if len(tables) == 1 else _joined(tables)
 
 

@@ -209,6 +209,13 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
         yield words.say("Billed by the tariff alone: %(days)s.", days=days)
     if days := words.days(issued.late_price_days):
         yield words.say("Billed by the exchange's prices, which came late: %(days)s.", days=days)
+    if late_cents := to_cents(issued.reconciliation.late_sums_nano):
+        yield words.say(
+            "Late readings of other meters change this invoice by %(amount)s before VAT. To keep them "
+            "private, your daily bills and the table of slots leave them out, so you have no proof of this "
+            "amount.",
+            amount=words.money(late_cents),
+        )
     if days := words.days(issued.late_days or ()):
         yield words.say(
             "Changed after the ledger had closed these days, so the ledger has no proof of the change: "

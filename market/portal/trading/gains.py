@@ -200,6 +200,6 @@ def slot_outlook(site: DeskSite, start_s: int, *, buys: bool) -> SlotOutlook:
         fee_nano_per_wh=int(prices.neighbours[0]),
         is_billed_by_meter=period is not None and bool(period.by_meter),
         clearing_nano_per_wh=expected_clearing_price(portal, start_s),
-        recent=recent_terms(portal, start_s),
+        recent=recent_terms(portal, portal.town.party(site.household.home), start_s),
         has_common_charge=period is not None and bool(period.stand_ins) and not period.at_usual_price,
     )

@@ -9,10 +9,10 @@ from market.portal.context import Portal
 from market.portal.trading.expected_price import same_time_books
 
 
-def recent_terms(portal: Portal, start_s: int) -> list[SlotTerms]:
+def recent_terms(portal: Portal, party_id: str, start_s: int) -> list[SlotTerms]:
     """Return the terms of the billed slots that had trades and a coming slot's rule, at that slot's prices.
 
-    They come from the community's public sums.
+    They come from the sums that the home's own bills name.
     """
     calendar = portal.town.settings.calendar
     period = portal.views.period(calendar.place(start_s)[0])
@@ -25,7 +25,10 @@ def recent_terms(portal: Portal, start_s: int) -> list[SlotTerms]:
         earlier = portal.views.period(midnight_s) if book.volume_wh else None
         if earlier is None or _rule_of(earlier) != _rule_of(period):
             continue
-        if (sums := portal.views.sums_by_start(midnight_s, midnight_s + 1).get(midnight_s)) is not None:
+        versions = portal.views.own_versions(party_id, midnight_s, midnight_s + 1)
+        if (
+            sums := portal.views.sums_for_home(versions, midnight_s, midnight_s + 1).get(midnight_s)
+        ) is not None:
             found.append(_at_prices(Billing(earlier, sums).terms[place], prices))
     return found
 

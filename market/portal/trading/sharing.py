@@ -48,9 +48,14 @@ def _estimates_of_request(portal: Portal, household: Household | None) -> DayEst
         own = own_readings(portal.records, portal.town.settings.calendar, household, int(portal.now_s()))
     position = portal.views.standing()
 
+    versions = {}
+    if household is not None:
+        party_id = portal.town.party(household.home)
+        versions = portal.views.own_versions(party_id, *_compared_span_s(portal, portal.today()))
+
     @cache
     def estimates_of(day: date) -> dict[int, SharingEstimate]:
-        basis = _basis(portal, day, portal.today(), position)
+        basis = _basis(portal, day, portal.today(), position, frozenset(versions.items()))
         if basis is None:
             return {}
         settings = portal.town.settings
@@ -69,9 +74,19 @@ def price_ahead(portal: Portal, household: Household) -> Ahead:
     return with_sharing(tariff, lambda starts_s: sharing_estimates(portal, starts_s, household))
 
 
-@lru_cache(8)  # all homes ask for the same days, and only a new block can change them
-def _basis(portal: Portal, day: date, today: date, _position: ViewPosition | None) -> SharingBasis | None:
+def _compared_span_s(portal: Portal, today: date) -> tuple[int, int]:
+    return portal.slots_of(compared_days(today)[0]).start, portal.slots_of(today).start
+
+
+@lru_cache(16)  # most homes ask for the same days and versions, and only a new block can change them
+def _basis(
+    portal: Portal,
+    day: date,
+    today: date,
+    _position: ViewPosition | None,
+    versions: frozenset[tuple[int, int]],
+) -> SharingBasis | None:
     if (period := portal.views.period(portal.slots_of(day).start)) is None:
         return None
-    first_s, end_s = (portal.slots_of(each).start for each in (compared_days(today)[0], today))
-    return SharingBasis.of(period, portal.views.sums_by_start(first_s, end_s), portal.town.settings.calendar)
+    sums = portal.views.sums_for_home(dict(versions), *_compared_span_s(portal, today))
+    return SharingBasis.of(period, sums, portal.town.settings.calendar)

@@ -17,6 +17,7 @@ from chaincode.metering.records import HomeBill, PageOfPeriod, Period, PeriodRef
 from chaincode.metering.records import Quality as Vouching
 from market.billing.bills.billed import read_trades_of
 from market.billing.bills.inputs import paid_per_slot, per_slot
+from market.billing.bills.older_sums import EarlierBills
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import commit, withdraw
 from market.billing.bills.statement import Statement
@@ -101,9 +102,10 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     if lacking:
         homes.warnings.append(f"the sums stay until the readings of {name_some(lacking)} are back")
     counted = trades_of_day(market, homes.declared, day, also_billed=parties)
-    statements = await asyncio.to_thread(_build_statements, market, day, period, homes, parties, counted)
+    earlier = await asyncio.to_thread(_earlier_bills, market, period, homes)
+    statements = await asyncio.to_thread(_build_statements, market, day, period, homes, earlier, counted)
     measured = await _commit_readings(market, homes, statements)
-    amounts, too_large = await _settle_bills(market, homes, statements, sums_version)
+    amounts, too_large = await _settle_bills(market, homes, statements, sums_version, earlier)
     await save_billed_peaks(market, day, statements)
     awaits_estimate = day in (market.due_estimates or ())
     if not (lacking or too_large or awaits_estimate):
@@ -176,15 +178,21 @@ async def _admit_homes(
     return refused
 
 
+def _earlier_bills(market: Market, period: Period, homes: _Selection) -> EarlierBills:
+    stored = market.records.statements(period.slot_start_s, period.slot_start_s + 1)
+    return EarlierBills(homes.before, {each.party_id: each for each in stored})
+
+
 def _build_statements(
     market: Market,
     day: date,
     period: Period,
     homes: _Selection,
-    parties: Sequence[str],
+    earlier: EarlierBills,
     private: Sequence[PrivateTrade],
 ) -> list[Statement]:
-    """Return a statement for each of the `parties`, which are in the order of the homes' readings."""
+    """Return a statement for each home, in the order of their readings."""
+    parties = [market.town.party(home) for home in homes.readings]
     slots = market.slots_of(day)
     readings = homes.readings.values()
     statements = make_statements(
@@ -195,12 +203,17 @@ def _build_statements(
         private_wh=per_slot(private, parties, slots) if private else None,
         private_nano=paid_per_slot(private, slots) if period.by_meter else None,
     )
-    stored = market.records.statements(slots.start, slots.start + 1)
+    stored = list(earlier.statements.values())
+    final_sums = {each.party_id: each.final_sums for each in stored}  # they count until new sums are stated
     pairs = zip(with_lost_trades(statements, stored, homes.declared), readings, strict=True)
     is_billed = any(reading.two_way_wh for reading in readings) and market.town.bills_both_registers(day)
     completed = []
     for statement, reading in pairs:
-        marked = replace(statement, estimated=reading.is_estimated or UNSET)
+        marked = replace(
+            statement,
+            estimated=reading.is_estimated or UNSET,
+            final_sums=final_sums.get(statement.party_id, UNSET),
+        )
         completed.append(marked.with_two_way(reading.two_way_wh or (), is_billed=is_billed))
     return completed
 
@@ -221,7 +234,11 @@ async def _commit_readings(market: Market, homes: _Selection, statements: Sequen
 
 
 async def _settle_bills(
-    market: Market, homes: _Selection, statements: Sequence[Statement], sums_version: int | None
+    market: Market,
+    homes: _Selection,
+    statements: Sequence[Statement],
+    sums_version: int | None,
+    earlier: EarlierBills,
 ) -> tuple[dict[str, int], list[str]]:
     """Settle on the ledger; return the amounts in nano, and the party ids whose bills are too large."""
     large: list[str] = []
@@ -232,6 +249,7 @@ async def _settle_bills(
         keep=keep,
         sums_version=sums_version,
         too_large=large.append,
+        earlier=earlier,
         rules_version=(await market.utility.describe()).rules_version,
     )
     if large:

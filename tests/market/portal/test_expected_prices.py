@@ -203,7 +203,7 @@ def test_a_suggested_start_is_asked_for_with_the_expected_prices(sign_in, portal
 
 
 def test_previews_know_the_charges_of_the_last_peer_to_peer_days(portal):
-    found = recent_terms(portal, portal.slots_of(portal.today())[NOON])
+    found = recent_terms(portal, portal.town.party(BUYER), portal.slots_of(portal.today())[NOON])
     days = [portal.slots_of(portal.today() - timedelta(days=ago)) for ago in (1, 2, 3)]
     sums = [portal.views.latest_sums(day.start, day.stop)[0].stand_ins for day in days]
     charges = [each.buyers.charge_nano_per_kwh[NOON] for each in sums if each]

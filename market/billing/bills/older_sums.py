@@ -1,0 +1,148 @@
+"""Choose the homes that stay with older sums, because the new ones would show them a late meter's readings.
+
+A home can read only the version of the sums that its bill names. It moves to the new version if the two
+differ by nothing but its own reading, or by at least three other homes. Invoices always follow the new one.
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from itertools import count
+from typing import Final, NamedTuple
+
+import numpy as np
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from chaincode.api import Int64Array
+from chaincode.metering.billing import Billing, HomeEnergy, leave_out
+from chaincode.metering.records import HomeBill, Period, Sums
+from market.billing.bills.statement import Statement, find_sums
+from market.endpoint import LedgerClient
+from market.local_time import Ints
+
+FEWEST_HOMES: Final = 3
+"""So many other homes must share a change. With no more homes than that, one version reveals them."""
+
+LEAST_REST: Final = 0.1
+"""The part of a slot's change that must come from beyond its two largest homes, so that it hides them."""
+
+MOST_EXPOSED: Final = 0.1
+"""The part of a day's change that may lie in other slots, such as those in which the first roof wakes up."""
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierBills:
+    """A period's bills on the ledger, and the statements that were stored for them, both by party ID."""
+
+    bills: Mapping[str, HomeBill]
+    statements: Mapping[str, Statement]
+
+    def metered_wh(self, statement: Statement) -> Sequence[int] | None:
+        """Return the readings by which a home is billed: zeros without a bill, and None if they are lost."""
+        bill = self.bills.get(statement.party_id)
+        if bill is None:
+            return [0] * len(statement.metered_wh)
+        stored = self.statements.get(statement.party_id)
+        return stored.metered_wh.values if stored is not None and stored.digest == bill.digest else None
+
+
+class OlderSums(NamedTuple):
+    """Older sums, and the rows of the homes that they bill; `version` is None until they are stated."""
+
+    version: int | None
+    sums: Sums
+    rows: list[int]
+
+
+async def choose_older_sums(
+    client: LedgerClient,
+    period: Period,
+    new: Sums,
+    statements: Sequence[Statement],
+    energy: Sequence[HomeEnergy],
+    earlier: EarlierBills,
+) -> list[OlderSums]:
+    """Return the homes that must not be billed by the `new` sums, which are not on the ledger yet."""
+    if len(statements) <= FEWEST_HOMES or not earlier.bills:
+        return []
+    stated = await _read_versions(client, statements[0])
+    digests = {party_id: bill.digest for party_id, bill in earlier.bills.items()}
+    changed = {each.party_id for each in statements if digests.get(each.party_id) != each.digest}
+    has_lost_homes = bool(digests.keys() - {each.party_id for each in statements})
+    is_spread = len(changed) >= FEWEST_HOMES and _is_spread(statements, changed, earlier)
+    same_as_new = _versions_like(new, stated)
+    same_as_last = _versions_like(stated[max(stated)], stated)
+
+    rows_by_version = defaultdict[int, list[int]](list)
+    for row, statement in enumerate(statements):
+        bill = earlier.bills.get(statement.party_id)
+        version = bill.sums if bill else 1  # a home without a bill can read the first version
+        others = len(changed) - (statement.party_id in changed)
+        is_own_change = not others and not has_lost_homes and version in same_as_last
+        if not (version in same_as_new or is_own_change or (is_spread and others >= FEWEST_HOMES)):
+            rows_by_version[version].append(row)
+
+    chosen = []
+    for version, rows in rows_by_version.items():
+        billing = Billing(period, stated[version])
+        unfit = [row for row in rows if _is_unfit(billing, statements[row], energy[row], earlier)]
+        chosen.append(OlderSums(version, billing.sums, sorted(set(rows) - set(unfit))))
+        if not (new.stand_ins or new.across or new.joint):  # the ledger and partners act on these parts
+            chosen += [OlderSums(None, _with_surplus(billing.sums, energy[row]), [row]) for row in unfit]
+    return chosen
+
+
+async def _read_versions(client: LedgerClient, statement: Statement) -> dict[int, Sums]:
+    stated = {}
+    for version in count(1):
+        sums = await find_sums(client, statement.period, version)
+        if sums is None:
+            break
+        stated[version] = sums
+    return stated
+
+
+def _versions_like(sums: Sums, stated: Mapping[int, Sums]) -> set[int]:
+    """Return the versions that equal some sums, apart from the energy that other utilities have shared."""
+    own = replace(sums, joint=UNSET)
+    return {version for version, each in stated.items() if replace(each, joint=UNSET) == own}
+
+
+def _is_spread(statements: Sequence[Statement], changed: set[str], earlier: EarlierBills) -> bool:
+    """Tell whether the changes of import, and those of export, are spread over enough homes in most slots."""
+    new_wh = np.array([each.metered_wh.values for each in statements], dtype=np.int64)
+    is_changed = np.array([each.party_id in changed for each in statements])
+    old_rows = [earlier.metered_wh(each) for each in statements if each.party_id in changed]
+    if any(row is None for row in old_rows):
+        return False
+    old_wh = np.array(old_rows, dtype=np.int64)
+    for side in (1, -1):
+        side_wh = (side * new_wh).clip(min=0)
+        change_wh = np.abs(side_wh[is_changed] - (side * old_wh).clip(min=0))
+        # If no other home has a part in a slot's sum, the new version alone tells as much as the difference.
+        has_others = side_wh[~is_changed].any(axis=0)
+        exposed_wh = change_wh[:, has_others & ~_hides_two_largest(change_wh)].sum()
+        if exposed_wh > MOST_EXPOSED * change_wh.sum():
+            return False
+    return True
+
+
+def _hides_two_largest(change_wh: Ints) -> np.typing.NDArray[np.bool_]:
+    rest_wh = np.sort(change_wh, axis=0)[:-2].sum(axis=0)
+    return np.asarray(rest_wh >= LEAST_REST * change_wh.sum(axis=0))
+
+
+def _is_unfit(billing: Billing, statement: Statement, home: HomeEnergy, earlier: EarlierBills) -> bool:
+    """Tell whether the home's own check would reject a bill by these sums, which lack its present energy."""
+    bill = earlier.bills.get(statement.party_id)
+    stored = earlier.statements.get(statement.party_id)
+    if bill and stored and (bill.digest, stored.private_wh) == (statement.digest, statement.private_wh):
+        return False
+    return leave_out(billing.sums, home, billing.period) or bool(billing.slots_below_floor(home))
+
+
+def _with_surplus(sums: Sums, home: HomeEnergy) -> Sums:
+    """Return sums that have room for a home's feed-in, and that tell it nothing new about other homes."""
+    slots = zip(sums.surplus_wh, home.metered_wh, strict=True)
+    return replace(sums, surplus_wh=Int64Array(max(surplus_wh, -own_wh) for surplus_wh, own_wh in slots))

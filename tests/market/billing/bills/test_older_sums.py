@@ -1,0 +1,199 @@
+"""A late meter's readings stay private, and the invoices are those of a month in which none was late."""
+
+import csv
+from dataclasses import dataclass
+from datetime import date, timedelta
+
+import numpy as np
+import pytest
+
+from chaincode.metering import keys
+from chaincode.metering.records import Sums, SumsRef
+from market.billing.bills.statement import audit, check_bill
+from market.data.curves.quality import Quality
+from market.households.household import Household
+from market.households.readings import Reading, Source
+from market.service.duties.bills import bill_day
+from market.town.proofs import latest_invoice
+from network.client import Refused
+from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
+from tests.market.service.duties.support import changed
+from tests.market.service.town import FIRST, bill_of, make_town, opened, start_s
+
+CONSUMERS = ("ann", "bob", "cleo", "dan", "eve", "finn")
+NAMES = (*CONSUMERS, "sun")
+SUNNY = range(9, 16)
+JULY_5 = date(2024, 7, 5)
+
+
+def metered_wh(name):
+    if name == "sun":
+        return [-1_500 * (hour in SUNNY) for hour in range(24)]
+    return np.random.default_rng(NAMES.index(name)).integers(300, 1_000, 24).tolist()
+
+
+def town_of(path, kind="sharing"):
+    town = make_town(path, [Household(home=name, meter=name, since=FIRST, until=FIRST) for name in NAMES])
+    others = "".join(f"  {name}: {{name: {name}}}\n" for name in NAMES[2:])
+    (town.path / "customers.yaml").write_text(CUSTOMERS + others)
+    return town if kind == "sharing" else changed(town, 'kind = "sharing"', f'kind = "{kind}"')
+
+
+async def deliver(market, names, scale=1):
+    """Store the readings of some homes, and bill the day."""
+    await market.clock.wait_until(start_s(FIRST + timedelta(days=1)) + 8 * 3_600)
+    readings = {
+        name: Reading(net_wh=[scale * wh for wh in metered_wh(name)], quality=[Quality.MEASURED] * 24)
+        for name in names
+    }
+    market.records.put_readings(start_s(FIRST), readings, source=Source.METER)
+    await bill_day(market, start_s(FIRST), [])
+
+
+async def readable_sums(market, name):
+    """Return all sums that a home's key gets by a query or as a proof, as JSON."""
+    client, found = market.endpoint.client(market.town.member(name)), set()
+    async with client:
+        for version in range(1, 8):
+            asked = SumsRef(organisation="town", slot_start_s=start_s(FIRST), version=version)
+            try:
+                found.add(rows_of(await client.evaluate("metering:read_sums", asked, Sums)))
+            except Refused as refusal:
+                assert refusal.code == "NOT_FOUND"  # noqa: PT017 - some versions are readable
+    return found
+
+
+def rows_of(sums):
+    """Return what the community drew and what it fed in, Wh."""
+    return tuple(weight // 10**6 for weight in sums.rounds[0].weights), tuple(sums.surplus_wh)
+
+
+def total_of(names):
+    rows = np.array([metered_wh(name) for name in names])
+    return tuple(rows.clip(min=0).sum(axis=0).tolist()), tuple((-rows).clip(min=0).sum(axis=0).tolist())
+
+
+@dataclass
+class Outcome:
+    seen: dict
+    invoices: dict
+    tables: dict
+    is_unproven: bool
+
+
+async def month_with(path, *deliveries):
+    """Bill the day after each delivery, check all bills as their homes do, and write the invoices."""
+    town, seen = town_of(path), {name: set() for name in NAMES}
+    async with opened(town) as market:
+        for names in deliveries:
+            await deliver(market, names)
+            for name in NAMES:
+                seen[name] |= await readable_sums(market, name)
+        statements = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+        for statement in statements:
+            async with market.endpoint.client(town.member(statement.home)) as home:
+                assert (await check_bill(home, statement.portable())).wrong == []
+        assert [each.wrong for each in await audit(market.member("auditor"), statements)] == [[]] * len(NAMES)
+        note, issued = await invoices_of(market, JULY_5)
+    assert "settle again" not in note
+    tables = {
+        each.home: list(csv.DictReader(file.read_text().splitlines()))
+        for each in issued
+        for file in town.invoices.rglob(f"*{each.home}*.csv")
+    }
+    return Outcome(seen, {each.home: each for each in issued}, tables, latest_invoice(town, "ann", FIRST).off_ledger)
+
+
+def without(*late):
+    return [name for name in NAMES if name not in late]
+
+
+@pytest.fixture(scope="module")
+async def in_time(tmp_path_factory):
+    return await month_with(tmp_path_factory.mktemp("in_time") / "town", NAMES)
+
+
+@pytest.mark.parametrize(
+    "late", [["bob"], ["sun"], ["bob", "cleo"], ["bob", "sun"]], ids=lambda late: "+".join(late)
+)
+async def test_one_or_two_late_meters_stay_private_and_change_no_invoice(tmp_path, in_time, late):
+    found = await month_with(tmp_path / "town", without(*late), late)
+
+    first = total_of(without(*late))
+    for name in without(*late):
+        assert found.seen[name] == {first}
+    for name in late:  # it may learn its own readings, and nothing else
+        assert found.seen[name] <= {first, total_of([*without(*late), name])}
+
+    assert {name: each.invoice for name, each in found.invoices.items()} == {
+        name: each.invoice for name, each in in_time.invoices.items()
+    }
+    assert found.is_unproven
+    assert not in_time.is_unproven
+
+
+async def test_the_unproven_amount_is_the_rebate_that_the_late_roof_brings(tmp_path, in_time):
+    found = await month_with(tmp_path / "town", without("sun"), ["sun"])
+    drawn_wh, _ = total_of(CONSUMERS)
+    shared_wh = sum(metered_wh("ann")[hour] * 1_500 / drawn_wh[hour] for hour in SUNNY)
+    ann = found.invoices["ann"]
+
+    assert ann.days[0].from_neighbours_wh == pytest.approx(shared_wh, abs=len(SUNNY))
+    assert ann.reconciliation.late_sums_nano == -in_time.invoices["ann"].rebate_nano < 0
+    assert ann.reconciliation.rounding_nano == in_time.invoices["ann"].reconciliation.rounding_nano
+    # Her share of each slot would show the roof's readings.
+    assert {row["from_neighbours_kwh"] for row in found.tables["ann"]} == {"0.0"}
+    assert len({row["from_neighbours_kwh"] for row in in_time.tables["ann"]}) > 1
+
+
+async def test_meters_that_come_one_by_one_stay_private_from_each_other(tmp_path, in_time):
+    found = await month_with(tmp_path / "town", without("bob", "cleo", "dan"), ["bob"], ["cleo"], ["dan"])
+    first = total_of(without("bob", "cleo", "dan"))
+    assert found.seen["bob"] == {first, total_of(without("cleo", "dan"))}
+    for name in without("bob"):
+        assert found.seen[name] == {first}
+    assert [each.invoice for each in found.invoices.values()] == [
+        each.invoice for each in in_time.invoices.values()
+    ]
+
+
+async def test_three_late_meters_make_new_sums_for_all_other_homes(tmp_path):
+    late = ["bob", "cleo", "dan"]
+    found = await month_with(tmp_path / "town", without(*late), late)
+    assert found.seen["ann"] == {total_of(without(*late)), total_of(NAMES)}
+    assert not found.is_unproven
+    assert found.seen["bob"] == {total_of(without(*late))}  # or it would learn the sum of two
+
+
+async def test_two_small_corrections_do_not_hide_a_late_meter(tmp_path):
+    async with opened(town_of(tmp_path / "town")) as market:
+        await deliver(market, without("bob"))
+        corrected = {
+            name: Reading(net_wh=[metered_wh(name)[0] + 1, *metered_wh(name)[1:]], quality=[Quality.MEASURED] * 24)
+            for name in ("cleo", "dan")
+        }
+        market.records.put_readings(start_s(FIRST), corrected, source=Source.METER)
+        await deliver(market, ["bob"])
+        assert (await bill_of(market, "ann")).sums == 1
+
+
+async def test_a_home_proves_only_the_sums_of_its_own_bill(tmp_path):
+    async with opened(town_of(tmp_path / "town")) as market:
+        await deliver(market, without("bob"))
+        await deliver(market, ["bob"])
+        await deliver(market, [])  # a further block, which signs the state
+        for name, own, other in (("ann", 1, 2), ("bob", 3, 1)):
+            async with market.endpoint.client(market.town.member(name)) as home:
+                assert (await home.prove_state([("metering", keys.sums("town", start_s(FIRST), own))])).values
+                with pytest.raises(Refused, match="WITHHELD"):
+                    await home.prove_state([("metering", keys.sums("town", start_s(FIRST), other))])
+
+
+async def test_a_correction_stays_private_in_a_peer_to_peer_market(tmp_path):
+    async with opened(town_of(tmp_path / "town", "peer-to-peer")) as market:
+        await deliver(market, NAMES)
+        await deliver(market, ["sun"], scale=2)
+        statements = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+        checks = await audit(market.member("auditor"), statements)
+        assert [each.wrong for each in checks] == [[]] * len(NAMES)
+        assert {each.party_id for each in checks if each.bill.sums > 1} == {"town.sun"}
