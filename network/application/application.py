@@ -289,6 +289,7 @@ class Application(CommittedState):
                 rules_version=rules_after.version,
                 time_s=ledger_block.time_s,
                 validator_updates=_updates(seats, consensus.voting_powers(overlay, block.height)),
+                executed_under=rules.version,
                 limits=limits_after if limits_after != limits else None,
             )
             clock = clock and read_clock(overlay)  # a transaction may have moved it

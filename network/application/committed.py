@@ -25,11 +25,12 @@ from chaincode.plugins.guard import GuardedPlugin
 from chaincode.plugins.trial.runner import can_be_tried
 from chaincode.registry.errors import CertificateExpired, ClientRevoked
 from chaincode.registry.membership import Client, admit, find_client
+from network.application import rules as rule_books
 from network.application.admission import Admission
 from network.application.execution import (
     LedgerFacts,
 )
-from network.application.rules import RuleBook, installed_rules, open_state
+from network.application.rules import RuleBook, open_state
 from network.state.proofs import StateProof
 from network.state.store import META, Store
 from network.transactions import (
@@ -71,7 +72,7 @@ class CommittedState:
     """
 
     def __init__(self, store: Store, rules: RuleBook | None) -> None:
-        self.rules = rules or installed_rules()
+        self.rules = rules or rule_books.installed_rules()
         self.store = store
         self.world = open_state(store, self.rules)
         self.admission = Admission()

@@ -76,7 +76,7 @@ class BlockResult:
 
     `validator_updates` are the new powers of validators, by public key, where the block changed them (0: it
     signs no more); `limits` and `rules_version` hold from the next block on. `time_s` is what contracts took
-    for its time.
+    for its time, and `executed_under` is the version of its own rules.
     """
 
     tx_ids: list[bytes]
@@ -87,6 +87,7 @@ class BlockResult:
     time_s: int
     validator_updates: dict[bytes, int] = field(default_factory=dict)
     limits: ConsensusLimits | None = None
+    executed_under: int = 1
 
 
 Delivered = tuple[bytes, Outcome]

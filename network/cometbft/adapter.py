@@ -162,7 +162,7 @@ class LedgerApplication(AbciApplication):
         self._finalized = _Finalized(request.height, result, make_record(block, result))
         response = block_response(result, rules_before=rules_before, with_events=self._indexes_events)
         for tx_result, raw in zip(response.tx_results, request.txs, strict=True):
-            tx_result.gas_wanted, tx_result.gas_used = result_salt(raw, rules_before)
+            tx_result.gas_wanted, tx_result.gas_used = result_salt(raw, result.executed_under)
         return response
 
     def commit(self, request: wire.RequestCommit) -> wire.ResponseCommit:

@@ -323,7 +323,7 @@ class SoloEngine(Engine):
             block.header,
             commit.block_id,
             app_hash=result.app_hash,
-            results_hash=record_results_hash(record, block),
+            results_hash=record_results_hash(record, block, result.executed_under),
         )
         self._last_commit = commit
         self._under_load = len(raws) > 1

@@ -13,6 +13,7 @@ from chaincode.api.errors import ChaincodeError
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.genesis import GenesisAccount, GenesisState, clock_entries
+from chaincode.governance.consensus import rules_at
 from chaincode.registry.records import Organisation
 from identity.certificates import BACKDATE_S, Authority, PublicAuthority
 from identity.tls import TlsAuthority
@@ -140,6 +141,8 @@ def resume(store: Store, application: Application, genesis: Genesis) -> tuple[Ti
     if record is None:
         raise RuntimeError(f"the store has the state of height {info.height} without its block")
     block = Block.decode(record.block)
+    with application.overlay() as overlay:
+        rules_version = rules_at(overlay, info.height).version
     tip = Tip(
         chain_id=genesis.chain_id,
         initial_height=genesis.initial_height,
@@ -151,7 +154,7 @@ def resume(store: Store, application: Application, genesis: Genesis) -> tuple[Ti
         next_validators=genesis.validator_set,
         params=replace(genesis.params, app_version=block.header.app_version),
         app_hash=info.app_hash,
-        last_results_hash=record_results_hash(record, block),
+        last_results_hash=record_results_hash(record, block, rules_version),
     )
     return tip, Commit.decode(record.commit), info.app_hash != block.header.app_hash
 
@@ -167,8 +170,8 @@ def _require_same_genesis(origin: bytes, genesis: Genesis) -> None:
         raise LedgerFolderError("genesis.json is not the one of the stored blocks: put theirs back")
 
 
-def record_results_hash(record: ledger_pb2.BlockRecord, block: Block) -> bytes:
+def record_results_hash(record: ledger_pb2.BlockRecord, block: Block, rules_version: int) -> bytes:
     """Return the hash over a block's results, as the next header holds it."""
-    salts = (result_salt(raw, block.header.app_version) for raw in block.txs)
+    salts = (result_salt(raw, rules_version) for raw in block.txs)
     results = zip(record.results, salts, strict=False)  # `ledger verify` reports a record that lacks some
     return results_hash(TxResult(result.status, result.data, *salt) for result, salt in results)

@@ -122,7 +122,7 @@ class _SoloReplay(Replay):
             header,
             signed.block_id,
             app_hash=result.app_hash,
-            results_hash=record_results_hash(again, signed.block),
+            results_hash=record_results_hash(again, signed.block, result.executed_under),
         )
 
 

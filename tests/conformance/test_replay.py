@@ -22,7 +22,7 @@ def followed(tip, executed, block, identity):
         identity,
         app_hash=executed.app_hash,
         results_hash=results_hash(
-            TxResult(outcome.status, outcome.data, *result_salt(raw, block.header.app_version))
+            TxResult(outcome.status, outcome.data, *result_salt(raw, executed.executed_under))
             for outcome, raw in zip(executed.outcomes, block.txs, strict=True)
         ),
         next_validators=ValidatorSet.of(Validator(key, power) for key, power in powers.items() if power),

@@ -5,16 +5,20 @@ import pytest
 from chaincode.accounts import keys as account_keys
 from chaincode.accounts.records import Transfer
 from chaincode.api.state import HistoryRequest
+from chaincode.api.versions import HASHES_SALTED
 from chaincode.auction.batch_records import BatchRef
 from chaincode.installed import CONTRACTS
 from chaincode.metering import keys as metering_keys
 from chaincode.registry.records import Client as KnownClient
 from chaincode.services import keys as services_keys
 from chaincode.transactive import keys as session_keys
+from network.application.salts import result_salt
+from network.chain.block import Block, TxResult, results_hash
 from network.client import Client, Refused
 from network.consortium.create import create_network
 from network.consortium.spec import parse_spec
 from network.gateway import GatewayThread, Limits, callers, home_access
+from network.state.buckets import SECRET_KEY
 from network.wire import cometbft_pb2, ledger_pb2
 from tests.network.community import Community
 from tests.network.notes import Note, key
@@ -82,6 +86,29 @@ def test_a_home_gets_each_blocks_time_without_its_contents(clients, name):
         field.name for block in own for field, _ in cometbft_pb2.Block.FromString(block.block).ListFields()
     }
     assert fields == {"header"}
+
+
+def test_a_header_does_not_confirm_a_guess_at_a_neighbours_result(clients, community):
+    paid = clients["bert"].submit("accounts:transfer", Transfer(payee=community.party("carl"), amount_nano=7))
+    [following] = clients["anna"].blocks(paid.height + 1, to_height=paid.height + 1)
+    [whole] = clients["clerk"].blocks(paid.height, to_height=paid.height)
+    stated = cometbft_pb2.Block.FromString(following.block).header.last_results_hash
+    [raw] = Block.decode(whole.block).txs
+
+    assert stated != results_hash([TxResult(data=paid.data)])
+    assert stated == results_hash([TxResult(0, paid.data, *result_salt(raw, HASHES_SALTED))])
+
+
+def test_the_first_transaction_of_an_organisation_salts_the_state_and_a_homes_does_not(clients):
+    secret = ("ledger", SECRET_KEY)
+    assert not clients["clerk"].prove_state([secret]).values
+
+    height = clients["clerk"].submit("notes:write", Note(name="n")).height
+    next(clients["clerk"].blocks(height + 1))
+    assert clients["clerk"].prove_state([secret]).values
+    assert clients["anna"].prove_state([("accounts", account_keys.account("hills.anna"))]).values
+    with pytest.raises(Refused, match="WITHHELD"):
+        clients["anna"].prove_state([secret])
 
 
 def test_a_home_proves_its_own_account(clients):

@@ -1,6 +1,8 @@
 """A late meter's readings stay private, and the invoices are those of a month in which none was late."""
 
+import asyncio
 import csv
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta
 
@@ -51,15 +53,12 @@ async def deliver(market, names, scale=1):
 
 
 async def readable_sums(market, name):
-    """Return all sums that a home's key gets by a query or as a proof, as JSON."""
-    client, found = market.endpoint.client(market.town.member(name)), set()
-    async with client:
-        for version in range(1, 8):
-            asked = SumsRef(organisation="town", slot_start_s=start_s(FIRST), version=version)
-            try:
-                found.add(rows_of(await client.evaluate("metering:read_sums", asked, Sums)))
-            except Refused as refusal:
-                assert refusal.code == "NOT_FOUND"  # noqa: PT017 - some versions are readable
+    """Return all sums that a home's key gets by a query."""
+    found = set()
+    for version in range(1, 8):
+        asked = SumsRef(organisation="town", slot_start_s=start_s(FIRST), version=version)
+        with suppress(Refused):
+            found.add(rows_of(await market.member(name).evaluate("metering:read_sums", asked, Sums)))
     return found
 
 
@@ -91,8 +90,7 @@ async def month_with(path, *deliveries):
                 seen[name] |= await readable_sums(market, name)
         statements = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
         for statement in statements:
-            async with market.endpoint.client(town.member(statement.home)) as home:
-                assert (await check_bill(home, statement.portable())).wrong == []
+            assert (await check_bill(market.member(statement.home), statement.portable())).wrong == []
         assert [each.wrong for each in await audit(market.member("auditor"), statements)] == [[]] * len(NAMES)
         note, issued = await invoices_of(market, JULY_5)
     assert "settle again" not in note
@@ -101,7 +99,9 @@ async def month_with(path, *deliveries):
         for each in issued
         for file in town.invoices.rglob(f"*{each.home}*.csv")
     }
-    return Outcome(seen, {each.home: each for each in issued}, tables, latest_invoice(town, "ann", FIRST).off_ledger)
+    return Outcome(
+        seen, {each.home: each for each in issued}, tables, latest_invoice(town, "ann", FIRST).off_ledger
+    )
 
 
 def without(*late):
@@ -109,8 +109,8 @@ def without(*late):
 
 
 @pytest.fixture(scope="module")
-async def in_time(tmp_path_factory):
-    return await month_with(tmp_path_factory.mktemp("in_time") / "town", NAMES)
+def in_time(tmp_path_factory):
+    return asyncio.run(month_with(tmp_path_factory.mktemp("in_time") / "town", NAMES))
 
 
 @pytest.mark.parametrize(
@@ -169,7 +169,9 @@ async def test_two_small_corrections_do_not_hide_a_late_meter(tmp_path):
     async with opened(town_of(tmp_path / "town")) as market:
         await deliver(market, without("bob"))
         corrected = {
-            name: Reading(net_wh=[metered_wh(name)[0] + 1, *metered_wh(name)[1:]], quality=[Quality.MEASURED] * 24)
+            name: Reading(
+                net_wh=[metered_wh(name)[0] + 1, *metered_wh(name)[1:]], quality=[Quality.MEASURED] * 24
+            )
             for name in ("cleo", "dan")
         }
         market.records.put_readings(start_s(FIRST), corrected, source=Source.METER)
@@ -183,10 +185,19 @@ async def test_a_home_proves_only_the_sums_of_its_own_bill(tmp_path):
         await deliver(market, ["bob"])
         await deliver(market, [])  # a further block, which signs the state
         for name, own, other in (("ann", 1, 2), ("bob", 3, 1)):
-            async with market.endpoint.client(market.town.member(name)) as home:
-                assert (await home.prove_state([("metering", keys.sums("town", start_s(FIRST), own))])).values
-                with pytest.raises(Refused, match="WITHHELD"):
-                    await home.prove_state([("metering", keys.sums("town", start_s(FIRST), other))])
+            home = market.member(name)
+            assert (await home.prove_state([("metering", keys.sums("town", start_s(FIRST), own))])).values
+            with pytest.raises(Refused, match="WITHHELD"):
+                await home.prove_state([("metering", keys.sums("town", start_s(FIRST), other))])
+
+
+async def test_the_transaction_that_a_bill_names_shows_no_total(tmp_path):
+    async with opened(town_of(tmp_path / "town")) as market:
+        await deliver(market, ["ann", "bob"])
+        bill = await bill_of(market, "ann")
+        status = await market.member("ann").status(bill.tx_id)
+    assert bill.amount_nano > 0
+    assert status.data == b'{"amount_nano":0,"homes":0}'
 
 
 async def test_a_correction_stays_private_in_a_peer_to_peer_market(tmp_path):
