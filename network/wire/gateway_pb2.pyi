@@ -94,7 +94,7 @@ class EvaluateRequest(_message.Message):
     transaction: _builtins.bytes
     """an encoded wattloom.v1.Transaction that names a query"""
     wants_dropped: _builtins.bool
-    """Dropped records are answered without this too, except in the minute after the caller has asked for a proof of one."""
+    """Set this for gateways of release 0.10.0, which may leave out dropped records without it. Later ones ignore it."""
     unless_stalled: _builtins.bool
     """see the service"""
     def __init__(
@@ -744,13 +744,13 @@ class DescribeResponse(_message.Message):
     newest_block_s: _builtins.int
     """the time of the block at `height`"""
     python: _builtins.str
-    """the version of the node's Python, such as 3.11.7; empty up to release 0.6.0"""
+    """the version of the node's Python, such as 3.11.7"""
     hash_secret: _builtins.str
     """the fingerprint of the secret that gave the node its hash seed; empty without one"""
     behind_blocks: _builtins.int
     """how many blocks the node lacks if it is far behind its peers; otherwise 0"""
     closed_to_homes: _builtins.bool
-    """see the service; false up to release 0.9.0"""
+    """false if the ledger is public; see the service"""
     @_builtins.property
     def known_rules(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """every version that this node's software can execute, oldest first"""
@@ -1001,7 +1001,7 @@ class Plugin(_message.Message):
     digest: _builtins.str
     """SHA-256 of its interface and source, lower-case hexadecimal, to compare nodes"""
     package_digest: _builtins.str
-    """SHA-256 of all source and data files of its package; empty up to release 0.5.0"""
+    """SHA-256 of all source and data files of its package"""
     @_builtins.property
     def uses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """the other contracts that it declares"""

@@ -29,9 +29,9 @@ class GatewayStub:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
-    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    Unless the ledger is public, a home, an agent or a meter gets blocks without transactions and results, and
     only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
-    ledger:history and auction:read_batch.
+    ledger:history, auction:read_batch, metering:read_match and metering:read_missed.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -111,9 +111,9 @@ class GatewayServicer:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
-    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    Unless the ledger is public, a home, an agent or a meter gets blocks without transactions and results, and
     only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
-    ledger:history and auction:read_batch.
+    ledger:history, auction:read_batch, metering:read_match and metering:read_missed.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -143,7 +143,8 @@ class GatewayServicer:
         raise NotImplementedError('Method not implemented!')
 
     def CommitStatus(self, request, context):
-        """Tells what became of a transaction; waits for it if asked.
+        """Tells what became of a transaction; waits for it if asked. Unless the ledger is public, the result of
+        metering:bill_homes and metering:bill_split has zeros here, because homes know these IDs.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -281,9 +282,9 @@ class Gateway:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
-    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    Unless the ledger is public, a home, an agent or a meter gets blocks without transactions and results, and
     only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
-    ledger:history and auction:read_batch.
+    ledger:history, auction:read_batch, metering:read_match and metering:read_missed.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.

@@ -30,9 +30,9 @@ class GatewayStub:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
-    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    Unless the ledger is public, a home, an agent or a meter gets blocks without transactions and results, and
     only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
-    ledger:history and auction:read_batch.
+    ledger:history, auction:read_batch, metering:read_match and metering:read_missed.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -51,7 +51,9 @@ class GatewayStub:
     SubmitStream: _grpc.StreamStreamMultiCallable[_gateway_pb2.SubmitStreamRequest, _gateway_pb2.SubmitStreamResponse]
     """Orders transactions as they come, any number over one call, and answers each as Submit would, in any order."""
     CommitStatus: _grpc.UnaryUnaryMultiCallable[_gateway_pb2.CommitStatusRequest, _gateway_pb2.CommitStatusResponse]
-    """Tells what became of a transaction; waits for it if asked."""
+    """Tells what became of a transaction; waits for it if asked. Unless the ledger is public, the result of
+    metering:bill_homes and metering:bill_split has zeros here, because homes know these IDs.
+    """
     Events: _grpc.UnaryStreamMultiCallable[_gateway_pb2.EventsRequest, _gateway_pb2.EventsResponse]
     """Streams contract events of a range of heights."""
     Blocks: _grpc.UnaryStreamMultiCallable[_gateway_pb2.BlocksRequest, _gateway_pb2.BlocksResponse]
@@ -76,9 +78,9 @@ class GatewayAsyncStub(GatewayStub):
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
-    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    Unless the ledger is public, a home, an agent or a meter gets blocks without transactions and results, and
     only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
-    ledger:history and auction:read_batch.
+    ledger:history, auction:read_batch, metering:read_match and metering:read_missed.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -94,7 +96,9 @@ class GatewayAsyncStub(GatewayStub):
     SubmitStream: _aio.StreamStreamMultiCallable[_gateway_pb2.SubmitStreamRequest, _gateway_pb2.SubmitStreamResponse]  # type: ignore[assignment]
     """Orders transactions as they come, any number over one call, and answers each as Submit would, in any order."""
     CommitStatus: _aio.UnaryUnaryMultiCallable[_gateway_pb2.CommitStatusRequest, _gateway_pb2.CommitStatusResponse]  # type: ignore[assignment]
-    """Tells what became of a transaction; waits for it if asked."""
+    """Tells what became of a transaction; waits for it if asked. Unless the ledger is public, the result of
+    metering:bill_homes and metering:bill_split has zeros here, because homes know these IDs.
+    """
     Events: _aio.UnaryStreamMultiCallable[_gateway_pb2.EventsRequest, _gateway_pb2.EventsResponse]  # type: ignore[assignment]
     """Streams contract events of a range of heights."""
     Blocks: _aio.UnaryStreamMultiCallable[_gateway_pb2.BlocksRequest, _gateway_pb2.BlocksResponse]  # type: ignore[assignment]
@@ -118,9 +122,9 @@ class GatewayServicer(metaclass=_abc_1.ABCMeta):
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
-    A gateway may be closed to homes. A home, an agent or a meter then gets blocks without transactions and results, and
+    Unless the ledger is public, a home, an agent or a meter gets blocks without transactions and results, and
     only its own and the public events, without tx_id. Prove refuses it other keys with WITHHELD, as do the queries
-    ledger:history and auction:read_batch.
+    ledger:history, auction:read_batch, metering:read_match and metering:read_missed.
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
@@ -158,7 +162,9 @@ class GatewayServicer(metaclass=_abc_1.ABCMeta):
         request: _gateway_pb2.CommitStatusRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_gateway_pb2.CommitStatusResponse, _abc.Awaitable[_gateway_pb2.CommitStatusResponse]]:
-        """Tells what became of a transaction; waits for it if asked."""
+        """Tells what became of a transaction; waits for it if asked. Unless the ledger is public, the result of
+        metering:bill_homes and metering:bill_split has zeros here, because homes know these IDs.
+        """
 
     @_abc_1.abstractmethod
     def Events(

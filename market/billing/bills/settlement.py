@@ -158,7 +158,7 @@ async def _state_sums(
     client: LedgerClient, request: StateSums, older: Sequence[OlderSums]
 ) -> tuple[int, dict[int, int]]:
     """State the new sums; return their version, and by row the versions of the homes that get older ones."""
-    older_versions = {}
+    older_versions: dict[int, int] = {}
     for version, sums, rows in older:
         if version is None:
             stated = await client.submit("metering:state_sums", replace(request, sums=sums), whole(Summed))
