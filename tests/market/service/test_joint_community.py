@@ -255,8 +255,11 @@ def test_a_silent_meter_delays_the_offer_until_it_is_estimated_and_the_journal_s
     assert f"{FIRST}: sharing with other utilities waits for the bills of home3" in east
     for later in range(1, 5):
         morning(valley, FIRST + timedelta(days=later))
-    with signed_in(valley.east, Role.HOME, "home0") as browser:
+    with signed_in(valley.east, Role.HOME, "home3") as browser:
         assert browser.get(f"/money/day/{FIRST}.json").json["from_other_utilities_wh"] > 0
+    # The other homes get their part with the invoice, because new sums would show them the estimate.
+    statements = valley.east.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+    assert [each.home for each in statements if each.final_sums] == ["home0", "home1", "home2"]
 
 
 def test_an_audit_accepts_a_pending_rebate_until_it_is_overdue(valley):

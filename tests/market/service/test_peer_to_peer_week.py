@@ -220,9 +220,13 @@ def invoice_cents(costs):
 
 
 async def paid_nano(market, home, day):
+    """Return what a home pays for a day on the ledger, and by its invoice for a neighbour's correction."""
+    [invoice] = [each for each in read_issued(market.town.invoices) if each.home == home]
+    late_nano = sum(each.late_sums_nano or 0 for each in invoice.days if each.day == day)
+    assert not late_nano or (market.settings.organisation, day) == ("north", CORRECTED)
     ref = HomePeriod(party_id=market.town.party(home), slot_start_s=start_s(day))
     trades = await market.utility.evaluate("metering:read_trades", ref, Trades)
-    return sum(trades.paid_nano) + (await bill_of(market, home, day)).amount_nano
+    return sum(trades.paid_nano) + (await bill_of(market, home, day)).amount_nano + late_nano
 
 
 async def check_money(markets, meters):
@@ -355,7 +359,12 @@ async def check_week_with_agents(ledger, standing_in):
     for home, proof in proofs.items():
         verdict = check_proof(proof, genesis_hash)
         assert verdict.wrong == []
-        assert proof.invoice.total_cents == verdict.invoice_cents == invoice_cents(costs[home]), home
+        assert proof.invoice.total_cents == invoice_cents(costs[home]), home
+        if proof.invoice.off_ledger:  # the corrected reading is hidden from the seller's neighbours
+            assert home[0] == "north"
+            assert home[1] != "home0"
+        else:
+            assert verdict.invoice_cents == proof.invoice.total_cents, home
     for name in standing_in:  # the week has tested what it should
         assert sum(outcome.covered_wh for outcome in outcomes[name]) > 500
         assert sum(outcome.compensation for outcome in outcomes[name]) > NANO_PER_CENT
