@@ -178,6 +178,7 @@ def stored_keys(*places: Path) -> list[str]:
     """Return the private keys in those of some files that can be read."""
     found = []
     for file in places:
-        with suppress(KeyFileError):  # any mode will do, because the file system of a USB stick has none
-            found += keys_in(files.read_public(file).decode(errors="replace"))
+        with suppress(KeyFileError, OSError):
+            if file.is_file():  # any mode will do, because the file system of a USB stick has none
+                found += keys_in(files.read_public(file).decode(errors="replace"))
     return found

@@ -1,6 +1,7 @@
 """The further keys of a market's backups, and the places where this machine may have a backup's key."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from identity import files
@@ -43,5 +44,6 @@ def keys_near(backup: Path) -> list[str]:
     folder = backup.resolve().parent
     markets = [Path()]
     for place in (Path(), folder, folder.parent):
-        markets += place.glob("*")
+        with suppress(OSError):  # under sudo, the working directory may be another user's
+            markets += place.iterdir()
     return stored_keys(*folder.glob(TEMPORARY_KEYS), *(each / "keys" / KEY_FILE for each in markets))

@@ -11,6 +11,7 @@ import pytest
 from sqlalchemy.exc import InternalError
 
 from market.backup import databases
+from market.backup.migration_copies import delete_old_copies
 from market.backup.taking import back_up
 from market.households.household import Household
 from market.office.changes.log_verification import verify_log
@@ -21,6 +22,7 @@ from tests.market.backup.towns import restored
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.town import opened
 from tests.releases.shell import ask, attempt, run, serving
+from wattloom import DAY_S
 from wattloom.databases import DatabaseUnusable
 from wattloom.ports import free_address
 
@@ -59,6 +61,24 @@ async def test_every_row_goes_from_sqlite_to_postgresql_and_back(lost, postgres,
     other_spelling = f"{empty['records']}?options=-clock_timeout%3D2000"  # a deadlock would end the test
     with pytest.raises(DatabaseUnusable, match="is named twice"):
         restored(file, tmp_path / "refused", databases=empty | {"accounts": other_spelling})
+
+
+def test_a_migrations_schema_is_dropped_30_days_after_a_backup_has_first_seen_it(lost, postgres, tmp_path):
+    url = postgres.new_database()
+    town, _ = restored(lost.after, tmp_path / "town", last_invoice=2, databases={"records": url})
+    with psycopg.connect(url) as connection:
+        connection.execute("CREATE SCHEMA public_format_0019; CREATE SCHEMA other_format_0019")
+        connection.execute("CREATE TABLE public_format_0019.households AS TABLE households")
+
+    def copies_after(days):
+        delete_old_copies(town, backup_at_s=first_s + days * DAY_S, warn=pytest.fail)
+        with psycopg.connect(url) as connection:
+            found = connection.execute("SELECT nspname FROM pg_namespace WHERE nspname ~ '_format_'")
+            return {name for (name,) in found}
+
+    first_s = back_up(town, tmp_path).facts.made_at_s
+    assert copies_after(29) == {"public_format_0019", "other_format_0019"}
+    assert copies_after(30) == {"other_format_0019"}
 
 
 def test_a_running_market_is_backed_up_as_of_one_moment_and_not_restored_beside_itself(postgres, tmp_path):

@@ -308,7 +308,9 @@ def test_a_backup_needs_the_password_and_a_single_treasurer_and_is_logged(town, 
         assert "EEG-Sonnenhang-2025-01-05.tar.gz.age" in answer.headers["Content-Disposition"]
         assert answer.data.startswith(b"age-encryption.org/")
         (tmp_path / "download").write_bytes(answer.data)
-    assert "invoices/issued/1.json" in read_manifest(tmp_path / "download", keys=[code]).files
+    assert (
+        "invoices/issued/1.json" in read_manifest(tmp_path / "download", keys=[code.replace(" ", "")]).files
+    )
     assert len(downloads()) == 2, "the code and the backup"
 
     portal.accounts.accept(portal.accounts.invite(Role.STAFF, "", now_s=0), "colleague", PASSWORD, now_s=0)
