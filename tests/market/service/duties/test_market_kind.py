@@ -183,7 +183,7 @@ async def test_a_charter_cannot_begin_on_days_that_are_open_as_peer_to_peer(tmp_
             require_signable(client, town, replace(CHARTER, start_s=start_s(CHANGES + timedelta(days=1))))
 
 
-@pytest.mark.parametrize("lines", ['billing = "official-split"', "[day]\non_demand = true\nopen_late = true"])
+@pytest.mark.parametrize("lines", ['billing = "official-split"', "[day]\non_demand = true"])
 def test_a_market_without_an_agenda_refuses_the_setting(tmp_path, lines):
     text = f'organisation = "a"\nchain_id = "a"\ntime_zone = "UTC"\ntariff = "t"\n{lines}\n'
     text += '[trading]\nkind = "peer-to-peer"'
