@@ -47,6 +47,7 @@ def read_days(
     connections_kw: Mapping[str, float],
     zone: tzinfo,
     slot_s: int,
+    keeps_high_power: bool = False,
 ) -> tuple[MeterFile, dict[str, list[MeterDay] | DataError]]:
     """Read a meter file; return it with the days, or the error, of each meter in `connections_kw`.
 
@@ -55,7 +56,13 @@ def read_days(
 
     def read(answers: Answers) -> MeterFile:
         answers = replace(answers, layouts=tuple(layouts))
-        return read_meter_file(file, answers, leave_out_faults=True, connections_kw=connections_kw)
+        return read_meter_file(
+            file,
+            answers,
+            leave_out_faults=True,
+            connections_kw=connections_kw,
+            keeps_high_power=keeps_high_power,
+        )
 
     found = None
     has_defaults = defaults != Answers()

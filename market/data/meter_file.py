@@ -116,11 +116,13 @@ def read_meter_file(
     days: int = 1,
     leave_out_faults: bool = False,
     connections_kw: Mapping[str, float] | None = None,
+    keeps_high_power: bool = False,
 ) -> MeterFile:
     """Read a meter file of one or more homes; with `day`, read only about `days` days from that day on.
 
     With `leave_out_faults` a home whose values cannot be used is left out, unless it is the only one.
     `connections_kw` has the registered connections, by which `plausibility` judges the homes that it names.
+    With `keeps_high_power`, values far above these are no fault, because the caller holds them for a clerk.
 
     Raises
     ------
@@ -128,6 +130,7 @@ def read_meter_file(
     DataError : something in the file is not clear, or not possible
     """
     recording = record_file(file, answers, day=day, days=days, leave_out_faults=leave_out_faults)
+    recording.keeps_high_power = keeps_high_power
     require_series(recording, day)
     zone = zone_of(recording)
     raw = energy_of(recording)

@@ -1,8 +1,8 @@
 """A home's energy in the slots of one day, and the sources that such a reading can come from."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
-from operator import add, sub
+from operator import add, mul, sub
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -24,6 +24,10 @@ class Source(StrEnum):
     FEED_IN_ESTIMATE = "feed-in-estimate"
     BILLED = "billed"
     """The energy of a day's bill that a peak charge prices. It is stored only under such a charge."""
+    HELD = "held"
+    """A meter's values that its home's connection cannot have carried, while they wait for a clerk."""
+    REFUSED = "refused"
+    """Held values that a clerk has refused. They are kept so that a repeated delivery is not held again."""
 
 
 class Reading(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,6 +90,12 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
     def is_estimated(self) -> bool:
         """Whether any slot is an estimate: by the market's rule, the grid operator or the home itself."""
         return Quality.ESTIMATED in self.quality
+
+    def only(self, stays: Sequence[bool]) -> "Reading":
+        """Return a meter's reading in which the slots where `stays` is false are marked as missing."""
+        marks = self.quality or [Quality.ESTIMATED] * len(self.net_wh)
+        net_wh, quality = (list(map(mul, row, stays)) for row in (self.net_wh, marks))
+        return Reading.of_meter(net_wh, quality, map(mul, self.two_way_wh or (), stays))
 
     def improved_by(self, other: "Reading") -> "Reading":
         """Merge two readings slot by slot, taking `other` where its quality is equal or better.

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, suppress
 from typing import Final
 
+from market.data.reader_process import ReaderAway
 from market.service.duties.completed_days import bill_completed_days
 from market.service.duties.gate_orders import ORDERING, keep_ordering, order_before
 from market.service.duties.grid_limits import check_limits
@@ -23,6 +24,7 @@ from market.town.agenda import WAITS, Duty, DutyResult, Event, NoteKind, agenda,
 from market.town.clock import LiveClock
 from market.town.ledger import extend_certificate
 from market.town.outages import note_outage
+from market.town.readings.inbox import take_again
 from market.transactive.sessions import SessionCoordinator
 from network.client import Refused
 from wattloom.errors import WattloomError
@@ -76,7 +78,7 @@ async def run(
         note_outage(market.town, last.at_s, int(market.clock.seconds()))
     await prepare(market)
     await set_prices(market)
-    await mark_missed_days_due(market)  # so that a clerk's invoice run waits for them
+    await _find_awaited_readings(market)
     await _count_payments(market)
     await market.meters.keep_up()
     market.tasks.works(AGENDA)
@@ -220,6 +222,14 @@ async def _slot_duty(market: Market, event: Event) -> DutyResult:
     await check_limits(market, event.at_s)
     await bill_completed_days(market)
     return DutyResult.join([ordered, *map(DutyResult, notes)])
+
+
+async def _find_awaited_readings(market: Market) -> None:
+    """After an upgrade, find the readings for which invoices must wait, before a clerk can start a run."""
+    if not market.records.has_checked_notes():
+        with suppress(ReaderAway, OSError):  # the morning tries again, and reports it
+            await asyncio.to_thread(take_again, market.town, market.records)
+    await mark_missed_days_due(market)
 
 
 async def _count_payments(market: Market) -> None:

@@ -7,7 +7,6 @@ home are set aside, so that the next change, or the correction of a wrong one, f
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import date, timedelta
-from operator import mul
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -19,6 +18,7 @@ from market.data.meter_ids import ByMeter
 from market.households.household import Household, MeterPeriod
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar, local_time
+from market.town.high_readings import held_row, hold_if_too_high
 from market.town.records.changes import DayRows, Owner, Transaction
 from market.town.refusals import ChangeRefused, RefusalReason
 from market.town.refusals import ChangeTooLate as ChangeTooLate
@@ -228,7 +228,7 @@ def _reassign_day(
         for household in affected:
             _release(rows, household.home, _on_day(before.get(household.home), day, slots), slots)
         for household in affected:
-            _claim(rows, household.home, _on_day(household, day, slots), slots)
+            _claim(rows, household, _on_day(household, day, slots), slots)
     if records.is_billed(slots.start):
         records.make_due(slots.start)
 
@@ -247,11 +247,12 @@ def _release(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: ra
     counted = {source: rows.pop(Owner(source, home), None) for source in METERS}
     for period in periods:
         source = METERS[period.feed_in]
+        aside = Owner(source, meter=period.meter, is_aside=True)
         if (reading := counted[source]) is not None:
             reading = _without(reading, rows.get(_handed_in(home, period)))
-            _improve(
-                rows, Owner(source, meter=period.meter, is_aside=True), _split(reading, period, slots)[0]
-            )
+            _improve(rows, aside, _split(reading, period, slots)[0])
+        if (held := rows.pop(held_row(home, period.meter), None)) is not None:
+            _improve(rows, aside, held)  # the connection of its next home decides anew
 
 
 def _handed_in(home: str, period: MeterPeriod) -> Owner:
@@ -265,20 +266,12 @@ def _without(reading: Reading, handed_in: Reading | None) -> Reading:
         return reading
     slots = zip(reading.net_wh, reading.quality, handed_in.net_wh, handed_in.quality, strict=True)
     # A feed-in meter's values are stored without the file's sign.
-    return _only(
-        reading, [mark != own_mark or abs(wh) != abs(own_wh) for wh, mark, own_wh, own_mark in slots]
-    )
+    return reading.only([mark != own_mark or abs(wh) != abs(own_wh) for wh, mark, own_wh, own_mark in slots])
 
 
-def _only(reading: Reading, stays: Sequence[bool]) -> Reading:
-    """Return a copy of a reading in which the slots where `stays` is false are marked as missing."""
-    marks = reading.quality or [Quality.ESTIMATED] * len(reading.net_wh)
-    net_wh, quality = (list(map(mul, row, stays)) for row in (reading.net_wh, marks))
-    return Reading.of_meter(net_wh, quality, map(mul, reading.two_way_wh or (), stays))
-
-
-def _claim(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: range) -> None:
+def _claim(rows: DayRows, household: Household, periods: Sequence[MeterPeriod], slots: range) -> None:
     """Assign to a home the unassigned readings of its devices, its meters and its own files."""
+    home = household.home
     for source in DEVICES if periods else ():
         if (reading := rows.pop(Owner(source, home, is_aside=True), None)) is not None:
             rows[Owner(source, home)] = reading
@@ -286,9 +279,9 @@ def _claim(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: rang
         for source in METERS[: 1 + period.feed_in]:  # a reading stored as feed-in has lost its sign
             aside = Owner(source, meter=period.meter, is_aside=True)
             if (reading := rows.pop(aside, None)) is not None:
-                _improve(rows, aside, _give(rows, home, period, reading, slots))
+                _improve(rows, aside, _give(rows, household, period, reading, slots))
         if (reading := rows.get(_handed_in(home, period))) is not None:
-            _give(rows, home, period, reading, slots, replaces=False)
+            _give(rows, household, period, reading, slots, replaces=False, is_homes_own=True)
 
 
 def keep_readings(
@@ -307,7 +300,7 @@ def keep_readings(
     ----------
     readings : by meter ID
     is_homes_own : whether the readings come from the home's own files, and so are clipped to its connection
-        limit; else slots that belong to no home are stored too
+        limit; else a day far above that limit is held, and slots that belong to no home are stored too
     replaces : whether they replace stored readings of the same quality
     """
     assigned = defaultdict(list)
@@ -332,7 +325,7 @@ def keep_readings(
             elif replaces and copy in rows:
                 # Otherwise an equal value from the grid operator would still be treated as the home's own.
                 rows[copy] = _beside_estimates(rows[copy], own)
-            _give(rows, home, period, own, slots, replaces=replaces)
+            _give(rows, household, period, own, slots, replaces=replaces, is_homes_own=is_homes_own)
         if not is_homes_own:
             _improve(rows, Owner(Source.METER, meter=meter, is_aside=True), rest, replaces=replaces)
     return found
@@ -361,7 +354,7 @@ def _beside_estimates(reading: Reading, theirs: Reading) -> Reading:
     """Return a home's own reading with the slots marked as missing that the grid operator has estimated."""
     if len(theirs.quality) != len(reading.quality):
         return reading
-    return _only(reading, [mark != Quality.ESTIMATED for mark in theirs.quality])
+    return reading.only([mark != Quality.ESTIMATED for mark in theirs.quality])
 
 
 def withdraw_readings(
@@ -370,24 +363,36 @@ def withdraw_readings(
     """Mark some slots of a meter's day as missing, for whichever home has them."""
     spans = [(Owner(Source.METER, meter=meter, is_aside=True), slots.start, slots.stop)]
     for household in homes:
-        own = (period for period in _on_day(household, day, slots) if period.meter == meter)
+        own = [period for period in _on_day(household, day, slots) if period.meter == meter]
+        spans += [(held_row(household.home, meter), it.start_s, it.end_s) for it in own]
         spans += [(Owner(METERS[it.feed_in], household.home), it.start_s, it.end_s) for it in own]
     for owner, start_s, end_s in spans:
         if (known := rows.pop(owner, None)) is not None:
             stays = [
                 not (gone and start_s <= at_s < end_s) for gone, at_s in zip(withdrawn, slots, strict=True)
             ]
-            _improve(rows, owner, _only(known, stays))
+            _improve(rows, owner, known.only(stays))
 
 
 def _give(
-    rows: DayRows, home: str, period: MeterPeriod, reading: Reading, slots: range, *, replaces: bool = True
+    rows: DayRows,
+    home: Household,
+    period: MeterPeriod,
+    reading: Reading,
+    slots: range,
+    *,
+    replaces: bool = True,
+    is_homes_own: bool = False,
 ) -> Reading:
     """Store the slots of a reading that lie in a meter's period for a home; return the other slots."""
     own, rest = _split(reading, period, slots)
     if period.feed_in:  # files may label feed-in as consumption
         own = Reading(net_wh=[-abs(wh) for wh in own.net_wh], quality=own.quality)
-    _improve(rows, Owner(METERS[period.feed_in], home), own, replaces=replaces)
+    owner = Owner(METERS[period.feed_in], home.home)
+    checked = None
+    if not is_homes_own:  # a home's own file must not end a hold
+        checked = hold_if_too_high(rows, owner, home, period.meter, own, slot_s=slots.step, replaces=replaces)
+    _improve(rows, owner, checked or own, replaces=replaces or checked is not None)
     return rest
 
 

@@ -22,7 +22,8 @@ from market.office.homes.moves import require_invoiced
 from market.office.today import market_now_s, market_today
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
-from market.town.readings.file_import import UNKNOWN, keep_layout, take_file
+from market.town.readings.file_import import UNKNOWN, held_warning, keep_layout, take_file
+from market.town.readings.held import release_held
 from market.town.readings.silent_meters import SilentMeter, silent_meters
 from market.town.records import Records
 from wattloom.terminal import AsJson, fail, show_table, warn
@@ -156,6 +157,7 @@ def change_home(
     if agent_orders is not None:
         home = records.choose_orders(name, allowed=agent_orders)
     log_home(town, records, before, home)
+    release_held(town, records)
     records.close()
     typer.echo(f"{name}: takes part until {home.until or 'further notice'}, with the meter {home.meter}")
     if agent_orders is not None:
@@ -247,6 +249,8 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
         typer.echo(f"{history}; those of the last eight weeks serve forecasts", err=True)
     for sentence in (*taken.left_out, *taken.warnings):
         warn(_with_next_step(sentence))
+    if taken.held:
+        warn(str(held_warning(town, taken.held)))
     if layout is not None and taken.layout != next(described_in([layout]))[1]["name"]:
         warn(f"--layout {layout}: does not fit the header of {file}, and is not kept for it")
     elif layout is not None:

@@ -16,7 +16,6 @@ from market.data.columns import Channel, Unit
 from market.data.curves.recording import NET_DIRECTION, RawSeries, Recording, read_options
 from market.data.curves.series import TimeSeries
 from market.data.findings import WarningKind
-from market.data.tables.table import DataError
 from market.local_time import Ints, day_start_s, local_time
 from wattloom.errors import WattloomError
 
@@ -38,12 +37,6 @@ COUNTED = 12
 """A series that rises in this many intervals of a day, and never falls, is a running total."""
 MAX_IN_WHOLE_KWH = 100.0
 """A day of whole numbers above this many kWh is assumed to be in Wh, if the connection is unknown."""
-
-
-class BeyondConnection(DataError):
-    """A home has more energy than its registered connection can have carried."""
-
-    home_id: str
 
 
 class NotAConnection(WattloomError):
@@ -100,12 +93,10 @@ def check_power(
     if connection_kw is not None:
         beyond = f"{has}, with a connection of {connection_kw:g} kW"
         if peak_kw > OVER_CONNECTION * connection_kw:
+            if recording.keeps_high_power:
+                return
             remedy = "correct the value or its unit, or the home's connection with --connection-kw"
-            fault = BeyondConnection(
-                file=recording.file, line=line, column=column, problem=beyond, remedy=remedy
-            )
-            fault.home_id = home
-            raise fault
+            raise recording.fail(line, column, beyond, remedy)
         if peak_kw > connection_kw:
             text = f"line {line}: {beyond}; check the value and the connection"
             recording.findings.warn(text, WarningKind.HIGH_POWER, home=home)

@@ -195,6 +195,7 @@ class Recording:
         self.answers = answers
         self.given = answers
         self.faults: dict[str, DataError] | None = {} if leave_out_faults else None
+        self.keeps_high_power = False
         self.zone = answers.time_zone
         self.label = answers.label
         self.sums_repeated_hour = False

@@ -101,8 +101,15 @@ def log_homes(
     _log_customers(town, transaction.log, by, changes)
 
 
-def log_home(town: Town, records: Records, before: Household | None, after: Household) -> None:
-    """Log a command's change of one home."""
+def log_home(
+    town: Town,
+    records: Records,
+    before: Household | None,
+    after: Household,
+    *,
+    by: ChangeAuthor | None = None,
+) -> None:
+    """Log a change of one home; by default, the command's user has made it."""
     old = _home_texts(town, before)
     new = _home_texts(town, after)
     if before is not None:
@@ -110,7 +117,7 @@ def log_home(town: Town, records: Records, before: Household | None, after: Hous
             "yes" if it.agent_orders else "no" for it in (before, after)
         )
     with records.transaction() as transaction:
-        _log_customers(town, transaction.log, command_user(), {after.home: (old, new)})
+        _log_customers(town, transaction.log, by or command_user(), {after.home: (old, new)})
 
 
 def log_points(log: ChangeLog, by: ChangeAuthor, changes: Mapping[str, Sequence[FieldChange]]) -> None:

@@ -37,11 +37,13 @@ from market.tariffs.tariff import Tariff
 from market.town.exchange_prices import ExchangeQuery, ask_late, days_to_correct
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
+from market.town.readings.held import held_homes
 from market.town.records import Records
 from network.client import Refused, whole
 
 NOT_SHARED: Final = "readings are not billed yet; bill the days that wait"
-NOT_OPENED_YET: Final = "readings are not billed yet"
+NOT_BILLED_YET: Final = "readings are not billed yet"
+HELD_FOR_CLERK: Final = "readings are held; accept or refuse them with `wattloom market held-readings`"
 NOT_FINAL: Final = "readings are provisional; import final ones, or switch off wait_for_final in market.toml"
 
 
@@ -164,7 +166,7 @@ async def read_month(
             reasons[day] = str(error)
             continue
         if day in to_open:
-            reasons[day] = NOT_OPENED_YET
+            reasons[day] = NOT_BILLED_YET
             continue
         for home, found in (await _tariff_days(office, day, unbilled, days.periods)).items():
             if (own := days.beyond_ledger(home, found)) is not None:
@@ -290,6 +292,25 @@ def _outdated_days(
                     "write a charge or credit for the difference"
                 )
     return outdated, warnings
+
+
+def awaiting_readings(office: InvoiceRunContext, month: Month) -> dict[str, list[str]]:
+    """Return the homes whose invoice waits, because it would have an estimate in place of their readings."""
+    town, records = office.town, office.records
+    if not town.mode.has_daily_bills:
+        return {}
+    days = [day for day in days_of(month.first) if day not in month.left_out]
+    found = {home: [HELD_FOR_CLERK] for home in held_homes(town, records, days)}
+    estimated = defaultdict[date, set[str]](set)
+    for period in month.billed:
+        if period.statement.estimated and town.mode.estimates_readings:
+            estimated[month.day(period.period.slot_start_s)].add(period.statement.home)
+    for day in (day for day in sorted(estimated) if day in month.due):
+        homes = list(records.households_of(estimated[day]).values())
+        for home, reading in readings_of(town, records, day, homes=homes).known.items():
+            if not reading.is_estimated and day not in month.by_tariff.get(home, ()):
+                found.setdefault(home, []).append(f"{day}: {NOT_BILLED_YET}")
+    return found
 
 
 def provisional_homes(town: Town, month: Month) -> dict[str, list[date]]:

@@ -40,6 +40,7 @@ from market.office.invoice_runs.months import (
     MorePrices,
     TownMonth,
     awaiting_final,
+    awaiting_readings,
     provisional_homes,
     read_known_accounts,
     read_month,
@@ -226,7 +227,8 @@ class _Planner:
         lost = after_restore.lost_on_ledger(issuer, found)
         self._note_uneven_accounts(found, lost)
         without = self._exclude_homes(first, in_doubt)
-        held = self._held_homes(first)
+        held = await asyncio.to_thread(awaiting_readings, self._office, found.month)
+        held |= self._held_homes(first)
         provisional = provisional_homes(self._office.town, found.month)
         if self._office.town.settings.readings.wait_for_final:
             held = {home: awaiting_final(found.month, days) for home, days in provisional.items()} | held

@@ -12,6 +12,7 @@ from market.portal.api.operations import ApiError, FieldProblem, as_json, operat
 from market.portal.context import the_portal
 from market.portal.office.readings import import_upload
 from market.portal.office.uploads import LARGEST_MB, Upload, safe_name
+from market.town.readings.file_import import held_warning
 
 bp = Blueprint("meter_files", __name__)
 
@@ -60,6 +61,7 @@ def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
     if not taken.is_taken:
         reasons = [FieldProblem("", each) for each in (*taken.left_out, *taken.warnings)]
         raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, "No reading of this file was imported.", reasons)
+    held = [str(held_warning(the_portal().town, taken.held))] if taken.held else []
     result = MeterFileResult(
         understood=taken.understood,
         homes=len(taken.homes),
@@ -67,6 +69,6 @@ def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
         history_days=[the_portal().local(start_s).date() for start_s in sorted(taken.history_days)],
         netted_wh=taken.netted_wh,
         left_out=taken.left_out,
-        warnings=taken.warnings,
+        warnings=[*taken.warnings, *held],
     )
     return as_json(result)

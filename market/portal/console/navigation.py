@@ -53,7 +53,9 @@ def _sections() -> dict[str, list[Entry]]:
         ],
         gettext("Customers"): [
             Entry("homes.show", gettext("Homes"), also=(*of_homes, "office.members", "office.other_meters")),
-            Entry("office.readings.show", gettext("Readings"), also=("office.meters",)),
+            Entry(
+                "office.readings.show", gettext("Readings"), also=("office.meters", "office.held_readings")
+            ),
             Entry("office.changes.show", gettext("Changes")),
         ],
         gettext("Billing"): [

@@ -135,7 +135,8 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
     name = household.home
     party = portal.town.party(household.home)
     records = portal.records
-    readings = {source: records.readings(0, ALWAYS_S, source=source, home=name) for source in Source}
+    sources = [source for source in Source if source not in (Source.HELD, Source.REFUSED)]
+    readings = {source: records.readings(0, ALWAYS_S, source=source, home=name) for source in sources}
     bills = portal.views.bills(party, 0, ALWAYS_S)
     registered = portal.views.home(party)
     statements = records.statements(0, ALWAYS_S, home=name)

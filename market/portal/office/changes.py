@@ -222,6 +222,8 @@ def _actions() -> dict[str, str]:
         "cancelled": gettext("Event cancelled"),
         "limited": gettext("Limit set"),
         "dismissed": gettext("Note on a file dismissed"),
+        "readings-accepted": gettext("Held readings accepted"),
+        "readings-refused": gettext("Held readings refused"),
         "unanswered": gettext("the ledger has not answered"),
     }
 

@@ -27,7 +27,7 @@ from market.office.documents.invoice_list import (
     stored_name,
 )
 from market.office.invoice_runs.drafts import draft_pdf, read_draft
-from market.office.invoice_runs.months import NO_READINGS
+from market.office.invoice_runs.months import HELD_FOR_CLERK, NO_READINGS
 from market.office.invoice_runs.process import start_job
 from market.office.invoice_runs.progress import Job, forget_preview, latest_job
 from market.office.invoice_runs.report import RunReport, last_run
@@ -248,6 +248,7 @@ def _reason(reason: str) -> str:
     usual = {
         NO_BILL: gettext("There is no bill yet. Import the readings; the next morning bills them."),
         NO_READINGS: gettext("Readings are missing. Import them."),
+        HELD_FOR_CLERK: gettext("Readings are held. Accept or refuse them on the page Held readings."),
         NO_VALUES: gettext("Values are missing. Import the grid operator's file."),
         NOT_FINAL: gettext("Values are provisional. Import the final ones."),
         TOO_MUCH: gettext(

@@ -15,10 +15,8 @@ from market.portal.office.uploads import LARGEST_MB, Upload, uploaded
 from market.portal.people.access import may_open
 from market.town.readings.file_import import ImportedFile
 from market.town.readings.inbox import (
-    FileNote,
     dismiss_note,
     file_notes,
-    files_beyond_connections,
     hand_in,
     waits_for_change,
 )
@@ -95,13 +93,6 @@ def dismiss() -> ResponseReturnValue:
         # The entry is never erased, so it leaves out the file's name, which may be a meter's ID.
         log_action(portal.records, the_author(), ChangeSubject.READINGS, "", {}, {"action": "dismissed"})
     return redirect(url_for(".show"), 303)
-
-
-@bp.app_template_global()
-def files_that_hold_bills() -> list[FileNote]:
-    """Return the notes on files that block billing on demand, because a member's readings were left out."""
-    town = the_portal().town
-    return files_beyond_connections(town) if town.mode.bills_days_on_request else []
 
 
 def _figures() -> ReadingsPage:

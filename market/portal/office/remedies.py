@@ -18,7 +18,6 @@ from market.town.readings.inbox import (
     DONE,
     REFUSED,
     asks_operator_for_file,
-    small_connection,
     waits_for_change,
 )
 from wattloom.messages import Message, Remedy, Text, raised_message
@@ -69,18 +68,14 @@ def _text_with_remedy(message: str) -> Markup:
     inbox = the_portal().town.inbox
     for folder in (REFUSED, DONE):  # a file's name is enough for a person who has uploaded it
         message = message.replace(f"{inbox / folder}/", "")
-    if small := small_connection(message):
-        message = message.partition(": wattloom market change-home")[0]
-        form = url_for("office.customer.show", name=small.home, _anchor="connection")
-        links[form] = gettext("Change the connection limit")
-    elif unknown := UNKNOWN_METERS.search(message):
+    if unknown := UNKNOWN_METERS.search(message):
         message = message.partition("; add its home (wattloom market")[0]
         links[url_for("office.members.new", meter=unknown[1])] = gettext("Add a home")
         links[url_for("homes.show")] = gettext("Choose the home whose meter was changed")
     elif MAIL_SECTION.search(message) and can_set_up_mail():
         message = MAIL_SECTION.sub("", message)
         links[url_for("office.mail_settings.show")] = gettext("Set up e-mail")
-    if (small or UNKNOWN in message) and not may_open("office.customer.change"):
+    if UNKNOWN in message and not may_open("office.customer.change"):
         links.clear()
     said = escape("\n".join(map(plain, translated(message).split("\n"))))
     return Markup(" ").join([said, *map(_link, links, links.values())])

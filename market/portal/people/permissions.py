@@ -81,6 +81,7 @@ NEEDED: Final[dict[str, Need]] = {
     "office.documents": BILLING,
     "office.grid_fee": PRICES,
     "office.grid_fee.show": NO_PERMISSION,
+    "office.held_readings": READINGS,
     "office.importing": CUSTOMERS,
     "office.invitations": CUSTOMERS,
     "office.late_corrections": BILLING,

@@ -193,6 +193,7 @@ def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterato
     yield from work.check_journal(moment, records)
     if views is not None:
         yield from work.check_days(moment, records, views, homes)
+    yield from work.check_held_readings(moment, records)
     yield from work.check_late_corrections(moment, records)
     # No cheap key shows a change of a certified meter, so this one changes twice a minute.
     check_meters = partial(meter_checks.check_meters, moment, records)

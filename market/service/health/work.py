@@ -18,6 +18,7 @@ from market.town.agenda import BILL_WITHIN, INCOMPLETE, UNDER_WAY, WAITS, Duty, 
 from market.town.folder import Town
 from market.town.ledger_rules import missing_vote
 from market.town.readings.day_readings import readings_of
+from market.town.readings.held import awaited_files
 from market.town.readings.incomplete_days import completed_days, load_incomplete_days
 from market.town.readings.silent_meters import estimated_days
 from market.town.records import Records
@@ -75,6 +76,12 @@ INVOICE_RUN: Final = CheckDefinition(
     "invoice_run",
     "The homes concerned: they lack an invoice, or its bank file.",
     "Unless it still writes, finish it on the page Invoices, or with `wattloom market invoices --write`.",
+)
+HELD_READINGS: Final = CheckDefinition(
+    Part.MARKET,
+    "held_readings",
+    Message("The homes concerned: their bills and invoices wait.").sentence,
+    Message("Decide on the page Held readings, or with `wattloom market held-readings`.").sentence,
 )
 LATE_CORRECTIONS: Final = CheckDefinition(
     Part.MARKET,
@@ -145,6 +152,16 @@ def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
             yield _under_way(moment, entry)
         else:
             yield INVOICES.failing(f"are not written: {entry.note}", since_s=entry.at_s)
+
+
+def check_held_readings(moment: CheckMoment, records: Records) -> Iterator[Check]:
+    """Yield a warning while readings wait for a clerk."""
+    homes = {each.home for each in records.held_days()}
+    homes.update(each.home for each in awaited_files(moment.town, records))
+    if named := sorted(homes - {""}):
+        yield HELD_READINGS.warning(Message("readings of %(homes)s wait for a clerk", homes=some_of(named)))
+    elif homes:
+        yield HELD_READINGS.warning(Message("no reading is estimated while a meter file is refused"))
 
 
 def check_late_corrections(moment: CheckMoment, records: Records) -> Iterator[Check]:

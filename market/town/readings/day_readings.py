@@ -35,8 +35,7 @@ def readings_of(
         source: records.readings(slots.start, slots.start + 1, source=source, homes=names).get(
             slots.start, {}
         )
-        for source in Source
-        if source not in (Source.ALONE, Source.BILLED)
+        for source in (Source.LIVE, *METERS, Source.ESTIMATE, Source.FEED_IN_ESTIMATE)
     }
     found = DayReadings({}, [])
     for household in records.households() if homes is None else homes:

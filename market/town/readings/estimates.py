@@ -19,6 +19,7 @@ from market.local_time import SlotCalendar, local_time
 from market.town.folder import Town
 from market.town.periods import within_connection
 from market.town.readings.day_readings import readings_of
+from market.town.readings.held import held_homes
 from market.town.records import Records
 from market.town.settings import MarketSettings
 from wattloom.processes import check_stop
@@ -43,11 +44,12 @@ def estimated_on(settings: MarketSettings, day: date) -> date:
 def estimate_day(town: Town, records: Records, day: date, *, but: Container[str] = ()) -> list[str]:
     """Estimate a day's missing readings, except of the homes in `but`; return the homes estimated.
 
-    If there are any, the day is marked for billing.
+    If there are any, the day is marked for billing. Readings that wait for a clerk are not estimated.
     """
     calendar = town.settings.calendar
     known, missing = readings_of(town, records, day)
-    silent = [each for each in missing if each.home not in but]
+    held = held_homes(town, records, [day]) if missing else set()
+    silent = [each for each in missing if each.home not in but and each.home not in held]
     slots = calendar.slots_of(day)
     if not silent:
         return []

@@ -16,7 +16,6 @@ import numpy as np
 from identity import files
 from market.billing.invoicing.months import name_days
 from market.data.curves.coverage import missing_intervals
-from market.data.curves.plausibility import BeyondConnection
 from market.data.curves.quality import Quality
 from market.data.curves.series import MAX_BRIDGED_S
 from market.data.meter_days import MeterDay, read_days
@@ -39,12 +38,14 @@ from market.town.periods import (
     keep_readings,
     own_meters,
 )
+from market.town.readings.held import note_unread
 from market.town.readings.messages import KeptMessages, keep_messages
 from market.town.readings.split_import import take_split_file
 from market.town.records import Records
 from market.town.records.changes import Owner
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, Remedy
 from wattloom.processes import check_stop
 
 LAYOUTS: Final = "layouts"
@@ -75,6 +76,10 @@ UNKNOWN: Final = "no home has the meter"
 """The words that mark an unknown meter in stored notes; the inbox searches for them, so never reword."""
 
 
+class UnknownMeters(DataError):
+    """A file is readable, but no home has any of its meters."""
+
+
 @dataclass(slots=True)
 class ImportedFile:
     """The result of importing one meter file.
@@ -92,6 +97,7 @@ class ImportedFile:
     two_way_wh : by the start of each day, the energy that meters counted as both import and export of a slot
     netted_wh : the part of that energy which the tariff nets
     late_days : by home, the days whose readings it has changed after the ledger's deadline
+    held : the homes that have readings of its days which wait for a clerk, because they are too high
     """
 
     understood: str
@@ -105,6 +111,7 @@ class ImportedFile:
     two_way_wh: Counter[int] = field(default_factory=Counter)
     netted_wh: int = 0
     late_days: dict[str, set[date]] = field(default_factory=dict)
+    held: set[str] = field(default_factory=set)
 
     @property
     def is_taken(self) -> bool:
@@ -133,6 +140,12 @@ class _ReadFile:
     def ours(self) -> list[MeteredHome]:
         """The file's meters that belong to a home."""
         return [each for each in self.found.homes if each.home_id in self.by_meter]
+
+    @property
+    def span_s(self) -> range | None:
+        """The time that the series of these meters cover; None if the file has none that can be read."""
+        series = [each for meter in self.ours for each in meter.series]
+        return range(min(it.start_s for it in series), max(it.end_s for it in series)) if series else None
 
     def is_dated(self, meter: str) -> bool:
         """Tell whether a meter's values count as dated messages.
@@ -185,6 +198,9 @@ def take_file(
         replaces=replaces,
     )
     _store_messages(town, records, read, wanted_s, imported)
+    if not uploaded_by:
+        _hold_unread(town, records, read)
+        _find_held(records, read, imported)
     if town.mode.has_agents and not uploaded_by:
         _report_history(town, read, wanted_s, imported)
     _report_not_stored(town, file, halves, imported)
@@ -203,7 +219,7 @@ def _read_file(
     try:
         found, days = _read(town, file, layouts, ByMeter(connections_kw), is_homes_own=bool(uploaded_by))
     except DataError as fault:
-        raise _advised(town, fault, by_meter) from None
+        raise _advised(town, fault) from None
     return _ReadFile(file, uploaded_by, found, days, by_meter)
 
 
@@ -281,7 +297,7 @@ def _report_unused_meters(town: Town, read: _ReadFile, imported: ImportedFile) -
     """Report faulty and unknown meters; raise `DataError` if all of the file's meters are unknown."""
     found, by_meter, uploaded_by = read.found, read.by_meter, read.uploaded_by
     imported.left_out += [
-        str(_advised(town, fault, by_meter)) for meter, fault in found.faults.items() if meter in by_meter
+        str(_advised(town, fault)) for meter, fault in found.faults.items() if meter in by_meter
     ]
     meters = [*(home.home_id for home in found.homes), *found.faults]
     if unknown := [meter for meter in meters if meter not in by_meter]:
@@ -294,7 +310,7 @@ def _report_unused_meters(town: Town, read: _ReadFile, imported: ImportedFile) -
         if unknown == [read.path.name.split(".")[0]]:
             remedy = "the file names none: call it as the meter of its home, such as AT0010001.csv"
         if len(unknown) == len(meters):
-            raise DataError(file=read.path, problem=problem, remedy=remedy)
+            raise UnknownMeters(file=read.path, problem=problem, remedy=remedy)
         imported.left_out.append(f"{problem}; {remedy}")
 
 
@@ -336,6 +352,32 @@ def _store_messages(
     if named := _named(sorted(kept.waiting)):
         problem = f"has one direction of {named}, and would erase the other on some days"
         imported.warnings.append(f"{read.path}: {problem}; the earlier readings count until the other comes")
+
+
+def _hold_unread(town: Town, records: Records, read: _ReadFile) -> None:
+    """Keep estimates from standing in for the readings of the file's faulty meters."""
+    faulty = [
+        *read.found.faults,
+        *(meter for meter, days in read.days.items() if isinstance(days, DataError)),
+    ]
+    homes = {each.home for meter in faulty for each in read.by_meter.get(meter, ())}
+    note_unread(town, records, read.path.name.encode(errors="replace").decode(), homes, read.span_s)
+
+
+def _find_held(records: Records, read: _ReadFile, imported: ImportedFile) -> None:
+    if span_s := read.span_s:
+        held = records.held_days(span_s.start - DAY_S + 1, span_s.stop)
+        imported.held = imported.homes.intersection(each.home for each in held)
+
+
+def held_warning(town: Town, homes: Collection[str]) -> Message:
+    """Return the warning that some homes' readings are too high, and wait for a clerk."""
+    command = ["wattloom", "market", "held-readings", town.path]
+    return Message(
+        "readings of %(homes)s are far above their connection limit, and are not billed yet",
+        homes=_named(sorted(homes)),
+        remedy=Remedy("accept or refuse them", command=command, page="office.held_readings.show"),
+    )
 
 
 def _report_history(town: Town, read: _ReadFile, wanted_s: range, imported: ImportedFile) -> None:
@@ -529,6 +571,7 @@ def _read(
         connections_kw=connections_kw,
         zone=town.settings.zone,
         slot_s=town.settings.slot_s,
+        keeps_high_power=not is_homes_own,
     )
     try:
         return read_apart(file, read, within_s=HOME_FILE_S if is_homes_own else None)
@@ -538,13 +581,9 @@ def _read(
         raise DataError(file=file, problem=f"cannot be read: {fault}", remedy="correct this") from fault
 
 
-def _advised(town: Town, fault: DataError, by_meter: Mapping[str, Sequence[Household]]) -> DataError:
+def _advised(town: Town, fault: DataError) -> DataError:
     """Return a fault with a remedy that names this market's commands and files."""
-    if isinstance(fault, BeyondConnection):  # the inbox searches stored notes for this command
-        home = by_meter[fault.home_id][-1].home
-        command = f"wattloom market change-home {shlex.join([str(town.path), home])} --connection-kw KW"
-        remedy = f"correct the value or its unit, or register the home's true connection: {command}"
-    elif advice := _layout_advice(town, fault.remedy):
+    if advice := _layout_advice(town, fault.remedy):
         remedy = fault.remedy + advice
     elif isinstance(fault, Unclear):
         remedy = (

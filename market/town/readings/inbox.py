@@ -19,24 +19,26 @@ from pathlib import Path
 from typing import IO, Final, NamedTuple
 
 from identity import files
+from market.billing.bills.correction_deadline import CORRECT_S
 from market.data.file_formats import stated_date_s
 from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.table import DataError, shortened
 from market.town.folder import Town
 from market.town.periods import homes_by_meter
-from market.town.readings.file_import import UNKNOWN, ImportedFile, take_file
+from market.town.readings.file_import import UNKNOWN, ImportedFile, UnknownMeters, take_file
+from market.town.readings.held import NOTE as NOTE
+from market.town.readings.held import REFUSED as REFUSED
+from market.town.readings.held import note_unread, release_held
 from market.town.records import Records
+from market.town.records.certified_meters import FindingKind
 from wattloom.atomic_files import replacing
 from wattloom.logs import log
 from wattloom.processes import check_stop
 
-DONE, REFUSED = "done", "refused"
+DONE: Final = "done"
 
 HOMES: Final = "homes"
 """The inbox's subfolder with one folder for each home that uploads its own files."""
-
-NOTE: Final = ".txt"
-"""The suffix of the note that lies beside an imported or refused file."""
 
 UNFINISHED: Final = (".part", ".tmp", ".crdownload")
 """Suffixes of files that are still being written."""
@@ -56,12 +58,6 @@ More would crowd out the notes on other senders' files.
 _AGAIN: Final = re.compile(r"When this is mended, put the file into (.*) again\.")
 """Finds the folder that a file came from in its stored note, also in notes of earlier releases."""
 
-_CONNECTION: Final = re.compile(
-    r"with a connection of ([0-9]+(?:\.[0-9]+)?) kW; "
-    r".*: wattloom market change-home .* (\S+) --connection-kw KW"
-)
-"""Finds the home and its connection in a stored sentence on a value that this connection cannot carry."""
-
 _OF_HOME: Final = re.compile(rf".*readings/{HOMES}/([^/]+?)(?: again)?\.")
 """Finds the home in the last sentence of a note on its own file."""
 
@@ -72,13 +68,6 @@ class FileNote(NamedTuple):
     path: Path
     is_refused: bool
     sentences: list[str]
-
-
-class SmallConnection(NamedTuple):
-    """A home whose readings were left out of a file, because they exceed its connection of that time."""
-
-    home: str
-    connection_kw: float
 
 
 class _Age(NamedTuple):
@@ -238,19 +227,20 @@ def _copy(content: IO[bytes], file: Path) -> None:
 
 
 def take_again(town: Town, records: Records, *, has_new_meters: bool = False) -> list[str]:
-    """Re-import files whose meters are now known or whose connection limit was raised; return their names.
+    """Re-import files whose meters are now known, and release held readings; return the files' names.
 
     A note names only some of many meters: such a file is imported again if `has_new_meters` is set.
+    Files that an earlier release has left out are imported once more, so that their readings are held.
     """
-    homes = records.households()
     names = []
-    known = homes_by_meter(homes)
-    connections_kw = {each.home: each.connection_kw for each in homes}
+    known = homes_by_meter(records.households())
     with _sorting(town):
+        release_held(town, records)
+        is_upgrade = not town.settings.is_official and not records.has_checked_notes()
         found = [
             each
             for each in _operators_notes(town)
-            if _has_known_meter(each, known, has_new_meters) or _has_raised_connection(each, connections_kw)
+            if _has_known_meter(each, known, has_new_meters) or (is_upgrade and _has_other_fault(each))
         ]
         kept = (each.path.with_suffix("") for each in found)
         waiting = list(filter(Path.is_file, kept))  # a link may lead nowhere by now
@@ -262,29 +252,23 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
                 log.warning("a file cannot be taken again", file=file.name, reason=fault.strerror)
             else:
                 names.append(_plain(file.name))
+        if is_upgrade:
+            for finding in records.meter_findings(since_s=0):
+                if finding.kind is FindingKind.REFUSED and records.signed_days(finding.day_start_s):
+                    records.make_due(finding.day_start_s)  # its signed readings are applied again
+            records.mark_notes_checked()
     return names[::-1]
 
 
-def small_connection(sentence: str) -> SmallConnection | None:
-    """Return the home and its connection, if a note's sentence says that a value exceeds it."""
-    found = _CONNECTION.search(sentence)
-    return SmallConnection(found[2], float(found[1])) if found else None
-
-
 def waits_for_change(sentence: str) -> bool:
-    """Tell whether a note reports an unknown meter or too small a connection; a fix re-imports the file."""
-    return UNKNOWN in sentence or small_connection(sentence) is not None
+    """Tell whether a note reports an unknown meter; adding that meter re-imports the file."""
+    return UNKNOWN in sentence
 
 
 def asks_operator_for_file(town: Town, sentence: str) -> bool:
     """Tell whether a note's sentence asks for a file again, which no home has uploaded."""
     came_from = _AGAIN.fullmatch(sentence)
     return came_from is not None and Path(came_from[1]).parts[-3:-1] != (town.inbox.name, HOMES)
-
-
-def files_beyond_connections(town: Town) -> list[FileNote]:
-    """Return the notes on the grid operator's files with readings that exceed a home's connection."""
-    return [each for each in _operators_notes(town) if any(map(small_connection, each.sentences))]
 
 
 def dismiss_note(town: Town, name: str, *, is_refused: bool) -> bool:
@@ -304,10 +288,9 @@ def _operators_notes(town: Town) -> Iterator[FileNote]:
             yield note
 
 
-def _has_raised_connection(note: FileNote, connections_kw: Mapping[str, float]) -> bool:
-    noted = filter(None, map(small_connection, note.sentences))
-    # The note has a rounded number, so the present one is rounded in the same way.
-    return any(float(f"{connections_kw.get(each.home, 0):g}") > each.connection_kw for each in noted)
+def _has_other_fault(note: FileNote) -> bool:
+    """Tell whether a note of an earlier release reports more than unknown meters."""
+    return not all(map(waits_for_change, note.sentences[:-1]))
 
 
 def _has_known_meter(note: FileNote, known: Collection[str], has_new_meters: bool) -> bool:
@@ -342,9 +325,16 @@ def _take_waiting(
     origin = town.inbox if is_old else file.parent
     uploaded_by = "" if origin == town.inbox else origin.name
     move = partial(_move, file, keeps_link=not uploaded_by)
+    span_s = None
+    if is_old:  # it cannot have readings from after its arrival
+        arrived_s = int(file.stat().st_mtime)
+        span_s = range(arrived_s - CORRECT_S, arrived_s)
+    is_unread = True
     try:
         imported = take_file(town, records, file, uploaded_by=uploaded_by, replaces=not is_old)
+        is_unread = False
     except DataError as fault:
+        is_unread = not isinstance(fault, UnknownMeters)
         imported = ImportedFile("", left_out=[str(fault)])
     # Otherwise this file would stop the import of the other files every morning.
     except (ArithmeticError, ValueError, LookupError) as failure:
@@ -360,7 +350,9 @@ def _take_waiting(
         if imported.netted_wh:
             log.info("import and export netted", file=file.name, netted_wh=imported.netted_wh)
     elif keeps_faulty or any(map(waits_for_change, imported.left_out)):
-        move(town.inbox / REFUSED, [*imported.left_out, *again])
+        refused = move(town.inbox / REFUSED, [*imported.left_out, *again])
+        if is_unread and not uploaded_by:
+            note_unread(town, records, _plain(refused.name), [""], span_s)
     else:
         file.unlink()
     if is_old and not file.exists():
@@ -403,8 +395,8 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
     return [*first, *last][:most], len(found)
 
 
-def _move(file: Path, folder: Path, sentences: Sequence[str], *, keeps_link: bool) -> None:
-    """Move a file into a folder, and write its note beside it.
+def _move(file: Path, folder: Path, sentences: Sequence[str], *, keeps_link: bool) -> Path:
+    """Move a file into a folder, write its note beside it, and return its new path.
 
     Unless `keeps_link` is set, a symbolic link is replaced by a file that names the link's target, because
     the link's owner could still change the target.
@@ -424,6 +416,7 @@ def _move(file: Path, folder: Path, sentences: Sequence[str], *, keeps_link: boo
         target = to.readlink()
         to.unlink()
         to.write_bytes(os.fsencode(f"This was a link to {target}\n"))
+    return to
 
 
 def _free_place(folder: Path, name: str) -> Path:

@@ -11,6 +11,7 @@ from identity.errors import IdentityError
 from identity.existence.receipts import reading_digest, reading_statement
 from identity.signatures import VerifyingKey
 from market.billing.bills.signed_readings import SignedReading
+from market.data.curves.plausibility import OVER_CONNECTION
 from market.data.curves.quality import Quality
 from market.households.household import Household, MeterPeriod
 from market.households.readings import Reading, Source, whole_day
@@ -25,8 +26,6 @@ TOLERANCE_WH: Final = 10
 """Largest difference in a slot between a file and the meter that counts as rounding."""
 
 MAX_WH: Final = 10**9
-OVERLOAD: Final = 2
-"""A slot's energy above this multiple of the home's connection limit is taken for a fault of the meter."""
 
 EARLY_S: Final = 300
 """How far a meter's clock may be ahead of the market's, s."""
@@ -138,10 +137,9 @@ def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None
             continue
         counts = meter.counts_until(slots.stop)
         own = places[meter.meter]
-        # A day on which the flat is empty is set aside. If a move-in is entered late, that day is used
-        # without another check.
-        connected = [home for home, _ in own] or by_meter.get(meter.meter) or homes
-        if counts and (overload := _overload(signed.reading, connected, slots)):
+        # A home's day that is too high is held for a clerk. That of an empty flat would replace a file's.
+        connected = by_meter.get(meter.meter) or homes
+        if counts and not own and (overload := _overload(signed.reading, connected, slots)):
             findings.append(MeterFinding(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, overload))
             continue
         filed = _filed(signed, own, stored, slots)
@@ -179,7 +177,7 @@ def _is_pending(meter: CertifiedMeter, signed: SignedDay, slots: range) -> bool:
 def _overload(reading: SignedReading, homes: Sequence[Household], slots: range) -> str:
     """Describe a power that none of the homes' connections can carry; empty if the reading has none."""
     most_kw = max(map(abs, reading.net_wh)) * 3600 / slots.step / WH_PER_KWH
-    if most_kw > OVERLOAD * max((home.connection_kw for home in homes), default=0):
+    if most_kw > OVER_CONNECTION * max((home.connection_kw for home in homes), default=0):
         return f"{most_kw:,.0f} kW are more than the home's connection can carry"
     return ""
 

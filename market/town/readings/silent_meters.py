@@ -11,6 +11,7 @@ from market.town.folder import Town
 from market.town.periods import LATE_DAYS
 from market.town.readings.day_readings import readings_of
 from market.town.readings.estimates import estimated_on
+from market.town.readings.held import held_homes
 from market.town.records import Records
 
 
@@ -36,6 +37,7 @@ def silent_meters(town: Town, records: Records, today: date) -> list[SilentMeter
     settings = town.settings
     homes = {each.home: each for each in records.households()}
     found: dict[str, tuple[list[date], list[date]]] = {}
+    held = set[str]()
     for day in _open_days(town, today):
         start_s = settings.slots_of(day).start
         statements = records.statements(start_s, start_s + 1) if estimated_on(settings, day) <= today else []
@@ -44,6 +46,7 @@ def silent_meters(town: Town, records: Records, today: date) -> list[SilentMeter
         }  # a day that still waits may lose readings
         doubted = [each for name, each in homes.items() if name not in read and each.takes_part(day)]
         known, lacking = readings_of(town, records, day, homes=doubted)
+        held |= held_homes(town, records, [day]) if lacking else set()
         for household in lacking:
             found.setdefault(household.home, ([], []))[0].append(day)
         for name in (name for name, reading in known.items() if reading.is_estimated):
@@ -54,7 +57,7 @@ def silent_meters(town: Town, records: Records, today: date) -> list[SilentMeter
         periods = homes[home].meters_between(
             settings.slots_of(days[0]).start, settings.slots_of(days[-1]).stop
         )
-        is_due = missing and settings.readings.estimate
+        is_due = missing and settings.readings.estimate and home not in held
         silent.append(
             SilentMeter(
                 home=home,

@@ -21,6 +21,7 @@ from market.town.records.certified_meters import MeterRecords
 from market.town.records.change_log import ChangeLog
 from market.town.records.changes import Transaction, note_changed_homes, put_homes, read_homes_version
 from market.town.records.community_days import CommunityRecords
+from market.town.records.held import HeldRecords
 from market.town.records.journal import JournalRecords
 from market.town.records.late_correction_table import LateRecords
 from market.town.records.plans import PlanRecords
@@ -40,7 +41,14 @@ _HOUSEHOLDS: Final = select(households).where(households.c.home.in_(bindparam("h
 
 
 class Records(
-    BillRecords, LateRecords, PlanRecords, JournalRecords, MeterRecords, PointRecords, CommunityRecords
+    BillRecords,
+    HeldRecords,
+    LateRecords,
+    PlanRecords,
+    JournalRecords,
+    MeterRecords,
+    PointRecords,
+    CommunityRecords,
 ):
     """The utility's database, with its homes and customers. For `url`, see `wattloom.databases`.
 

@@ -77,6 +77,11 @@ class Transaction:
         """Return all homes, by name."""
         return {each.home: each for each in read_households(self._connection)}
 
+    def household(self, home: str) -> Household:
+        """Return a home that is known to exist."""
+        asked = select(households.c.household).where(households.c.home == home)
+        return decode_household(self._connection.execute(asked).scalar_one())
+
     def put_households(
         self, homes: Iterable[Household], people: Mapping[str, Customer] | None = None
     ) -> None:

@@ -56,6 +56,14 @@ set_aside = Table(
     Column("meter", Text, primary_key=True),
     Column("reading", LargeBinary, nullable=False),
 )
+unread_files = Table(
+    "unread_files",
+    metadata,
+    Column("home", String(64), primary_key=True),  # empty if the file may have any home's readings
+    Column("file", Text, primary_key=True),
+    Column("start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("end_s", BigInteger, nullable=False),
+)
 delivered_days = Table(
     "delivered_days",
     metadata,

@@ -259,6 +259,8 @@ TABLE = {
         POST /office/mail/test
         POST /office/meters
         POST /office/meters/revoke
+        GET /office/held-readings[.json]
+        POST /office/held-readings
         POST /office/readings
         POST /office/readings/dismiss
         GET /office/reminders[.json]

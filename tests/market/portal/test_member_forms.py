@@ -1,7 +1,6 @@
 """The forms that add members, and change their metering points and connections."""
 
 # ruff: noqa: F811 - fixtures are imported
-
 import re
 from datetime import UTC, date, datetime, timedelta
 
@@ -20,6 +19,7 @@ from tests.market.portal.treasurer import portal, staff  # noqa: F401 - fixtures
 
 austrian = pytest.mark.parametrize("portal", ["AT"], indirect=True)
 GERMAN = {"Accept-Language": "de"}
+HELD = "/office/held-readings"
 NEW, POINTS = "/office/new-home", "/office/homes/home0001/points"
 ANNA = {
     "name": "Anna <b>",
@@ -181,38 +181,53 @@ def test_a_member_who_has_already_left_is_added_and_gets_the_file_that_waited(po
     assert portal.records.customers()["home0001"].name == "Anna <b>"
 
 
-def test_billing_waits_for_a_file_beyond_the_connection_until_the_limit_is_raised(portal, staff):
+def test_billing_waits_for_readings_beyond_the_connection_until_the_limit_is_raised(portal, staff):
     first = first_month(portal)
     for person, meter in ((ANNA, "CH1"), (BERND, "CH2")):
         save(staff, NEW, person | {"meter": meter, "since": str(first)})
     meter_file(portal, staff, first, "CH1", 0.2)
-    refused, link = meter_file(portal, staff, first, "CH2", 7.25), "/office/homes/home0002#connection"
-    for page in (refused, staff.get("/office/invoices"), staff.get("/office/readings", headers=GERMAN)):
-        assert link in page.text
+    held = meter_file(portal, staff, first, "CH2", 7.25)
+    for page in (held, staff.get("/office/invoices"), staff.get("/office/readings", headers=GERMAN)):
+        assert HELD in page.text
         assert "wattloom market" not in page.text
         assert 'name="bill"' not in page.text
 
     assert staff.post("/office/homes/home0002", data={"connection_kw": "0"}).status_code == 422
-    assert "connection of 14.2 kW" in save(staff, "/office/homes/home0002", {"connection_kw": "14,2"}).text
+    save(staff, "/office/homes/home0002", {"connection_kw": "14,2"})
     assert "home0002" not in portal.records.last_read_days()
     save(staff, "/office/homes/home0002", {"connection_kw": "30"})
     assert "home0002" in portal.records.last_read_days()
-    assert staff.get("/office/readings.json").json["files"] == []
+    assert staff.get(f"{HELD}.json").json == {"too_high": [], "unread": []}
     assert 'name="bill"' in staff.get("/office/invoices").text
     logged = staff.get("/office/changes.json").json["changes"][0]["fields"]
     assert logged == [{"column": "connection_kw", "before": "14.2", "after": "30"}]
 
 
-def test_a_dismissed_file_is_not_read_again_and_no_longer_holds_billing(portal, staff, sign_in):
+@pytest.mark.parametrize(("decision", "connection_kw"), [("accepted", 29), ("refused", 14)])
+def test_a_clerk_decides_on_held_readings_on_their_page(portal, staff, sign_in, decision, connection_kw):
     first = first_month(portal)
     save(staff, NEW, ANNA | {"meter": "CH1", "since": str(first)})
     meter_file(portal, staff, first, "CH1", 7.25)
+    page = staff.get(HELD, headers=GERMAN).text
+    assert "Anna &lt;b&gt;" in page
+    form = {"home": "home0001", "day": re.search(r'name="day" value="(.*?)"', page)[1], "decision": decision}
+    assert sign_in("", Role.AUDITOR).post(HELD, data=form).status_code == 403
+    assert staff.post(HELD, data=form | {"day": f"{first}_28.500_1.000"}).status_code == 422
+    assert staff.post(HELD, data=form).status_code == 303
+    assert staff.post(HELD, data=form).status_code == 422
+    assert 'id="held"' not in staff.get("/office/invoices").text
+    assert portal.records.household("home0001").connection_kw == connection_kw
+    assert ("home0001" in portal.records.last_read_days()) == (decision == "accepted")
+    assert f"Held readings {decision}" in staff.get("/office/changes").text
+
+
+def test_a_dismissed_file_is_not_read_again(portal, staff, sign_in):
+    first = first_month(portal)
+    meter_file(portal, staff, first, "CH1", 0.2)
     form = {"name": "CH1.xml", "is_refused": "1"}
     assert sign_in("", Role.AUDITOR).post("/office/readings/dismiss", data=form).status_code == 403
-    assert "holding-files" in staff.get("/office/invoices").text
     staff.post("/office/readings/dismiss", data=form)
-    assert "holding-files" not in staff.get("/office/invoices").text
-    save(staff, "/office/homes/home0001", {"connection_kw": "30"})
+    save(staff, NEW, ANNA | {"meter": "CH1", "since": str(first)})
     assert portal.records.last_read_days() == {}
 
 

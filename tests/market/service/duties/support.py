@@ -48,6 +48,20 @@ def energy_wh(name):
     return chance.integers(100, 1_000, 24), chance.integers(0, 2_000, 24) * (NAMES.index(name) % 2)
 
 
+PLAIN_PRICES = """name: Plain
+source: made up
+currency: EUR
+time_zone: "+01:00"
+valid_from: 2024-01-01
+vat_percent: 20
+charges:
+  - {name: Energy, part: energy, energy_from: utility, cents_per_kwh: 30}
+  - {name: Local grid, part: grid, energy_from: neighbours, cents_per_kwh: 4}
+feed_in:
+  - {cents_per_kwh: 6}
+"""
+
+
 def june(day):
     return date(2024, 6, 1) + timedelta(days=day - 1)
 

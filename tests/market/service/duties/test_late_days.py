@@ -15,7 +15,7 @@ from market.town.proofs import sealed_tariff
 from market.town.readings.inbox import import_inbox
 from tests.market.office.invoice_runs.support import JULY_5, office_of, without_late_opening
 from tests.market.service.duties import spot_market
-from tests.market.service.duties.support import june, town_of
+from tests.market.service.duties.support import PLAIN_PRICES, june, town_of
 from tests.market.service.town import (
     FIRST,
     OPENS,
@@ -58,24 +58,12 @@ async def test_a_day_before_the_first_start_is_shared_and_corrected(tmp_path):
         assert 0 < (await bill_of(market, "ann", EARLY)).amount_nano < shared.amount_nano
 
 
-PRICES = """name: Plain
-source: made up
-currency: EUR
-time_zone: "+01:00"
-valid_from: 2024-01-01
-vat_percent: 20
-charges:
-  - {name: Energy, part: energy, energy_from: utility, cents_per_kwh: 30}
-  - {name: Local grid, part: grid, energy_from: neighbours, cents_per_kwh: 4}
-feed_in:
-  - {cents_per_kwh: 6}
-"""
 MISSED = june(20)
 SHARED = {"ann": 10 * (30 - 10) * 1.2, "bob": -10 * (6 + 10)}
 """Cents for 10 kWh from Bob to Ann. Each gets half of what sharing saves, which is 30 - 4 - 6 for a kWh."""
 
 
-def stopped_town(tmp_path, tariff=PRICES):
+def stopped_town(tmp_path, tariff=PLAIN_PRICES):
     town = town_of(tmp_path, MISSED, MISSED, tariff)
     write_registers(town.inbox / "grid.csv", MISSED, AT1=(10, 0), AT2=(0, 10))
     return town

@@ -22,6 +22,7 @@ from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Wording
 from market.commands.bill import proof_report
 from market.inventory import update_inventory
+from market.office.homes.held_readings import list_held
 from market.office.homes.moves import MeterChange, Move, change_meter, move
 from market.service.contents import all_faults
 from market.service.duties import bills
@@ -216,7 +217,7 @@ async def test_a_signed_day_that_no_connection_could_carry_is_not_billed(town):
         write_readings(town.inbox / "first.csv")
         await morning_after(own.market, FIRST)
         assert await billed(own.market, "ann") == (Quality.MEASURED, 500)
-        assert "900 kW are more than" in own.warnings()["signed_readings"]
+        assert [each.peak_kw for each in list_held(town, own.market.records).too_high] == [900]
 
         move(town, own.market.records, Move(home="ann", last_day=FIRST), today=SECOND, save=True)
         await own.sign(SECOND, 10**9)  # of an empty flat
