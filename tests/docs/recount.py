@@ -71,11 +71,11 @@ class Prices(NamedTuple):
         )
 
 
-def costs_of_day(prices, homes, *, is_shared):
+def costs_of_day(prices, homes):
     """Return by home what it pays for energy and what it earns, in cents without VAT."""
     net_wh = np.array(list(homes.values()))
     drawn_wh, fed_wh = np.maximum(net_wh, 0), np.maximum(-net_wh, 0)
-    shared_wh = np.minimum(drawn_wh.sum(0), fed_wh.sum(0)) * is_shared
+    shared_wh = np.minimum(drawn_wh.sum(0), fed_wh.sum(0))
     bought_wh, sold_wh = (wh * shared_wh / np.maximum(wh.sum(0), 1) for wh in (drawn_wh, fed_wh))
     inside = (prices.utility - prices.fee + prices.feed_in) / 2
     pays = (drawn_wh - bought_wh) * prices.utility + bought_wh * (inside + prices.fee)
@@ -87,16 +87,16 @@ def ledger_cents(prices, readings, billed):
     """Return by home what the ledger takes for some days."""
     found = Counter()
     for day in billed:
-        for home, (pays, earns) in costs_of_day(prices, readings[day], is_shared=True).items():
+        for home, (pays, earns) in costs_of_day(prices, readings[day]).items():
             found[home] += pays - earns
     return found
 
 
-def invoice_cents(prices, readings, month, closed):
-    """Return by home the total of a month's invoice; on closed days nobody shares."""
+def invoice_cents(prices, readings, month):
+    """Return by home the total of a month's invoice."""
     net, income = Counter(), Counter()
     for day in month:
-        for home, (pays, earns) in costs_of_day(prices, readings[day], is_shared=day not in closed).items():
+        for home, (pays, earns) in costs_of_day(prices, readings[day]).items():
             net[home] += pays + prices.fixed_cents / len(month)
             income[home] -= earns
     return {

@@ -18,7 +18,6 @@ from tests.docs.pages import ROOT, Page
 from tests.market.portal.browsers import DESKTOP, running_chromium
 
 APRIL = recount.days(date(2026, 4, 1), date(2026, 4, 30))
-CLOSED = recount.days(date(2026, 4, 21), date(2026, 4, 24))
 MAY_PAID = recount.days(date(2026, 5, 1), date(2026, 5, 14))
 """The tutorial ends on 18 May, and the ledger moves a day's money three days after its end."""
 
@@ -50,7 +49,7 @@ def check_books(folder):
     measured = recount.read_meters([*daily, desk / "late-readings.csv"], home_of)
 
     # Invoices: one for each home by the estimate, and one correction; all other differences are small.
-    first, final = (recount.invoice_cents(prices, each, APRIL, CLOSED) for each in (estimated, measured))
+    first, final = (recount.invoice_cents(prices, each, APRIL) for each in (estimated, measured))
     invoices = recount.read_invoices(town / "invoices" / "issued")
     assert list(invoices) == list(range(1, len(customers) + 3))
     assert list(invoices.values()) == [
@@ -80,10 +79,9 @@ def check_books(folder):
     assert growth_cents == sum(owed.values())
 
     # Ledger: April's payments have evened its bills out; what is left is May, and the small differences.
-    april = [day for day in APRIL if day not in CLOSED]
-    billed = recount.ledger_cents(prices, measured, april + MAY_PAID)
-    repaid = recount.ledger_cents(prices, estimated, april)
-    repaid[SILENT] = recount.ledger_cents(prices, measured, april)[SILENT]
+    billed = recount.ledger_cents(prices, measured, APRIL + MAY_PAID)
+    repaid = recount.ledger_cents(prices, estimated, APRIL)
+    repaid[SILENT] = recount.ledger_cents(prices, measured, APRIL)[SILENT]
     left = {home: repaid[home] - billed[home] for home in owed}
     assert balances_in_cents(Town(town), owed) == pytest.approx(left, abs=0.001)
     assert left[MOVED_OUT] == 0

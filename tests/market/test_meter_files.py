@@ -243,10 +243,8 @@ async def test_a_farm_waits_alone_until_its_true_connection_is_registered(tmp_pa
         write_readings(town.inbox / "farm.csv", meters=["AT2"], kwh="900")
         note = await morning_after(running, FIRST)
         assert "1 homes billed" in note
-        assert "farm.csv is refused" in note
-        assert f"change-home {town.path} farm --" in (town.inbox / "refused" / "farm.csv.txt").read_text()
+        assert "farm" in run(market, "held-readings", town.path).stdout
         run(market, "change-home", town.path, "farm", "--connection-kw", "1000")
-        (town.inbox / "refused" / "farm.csv").rename(town.inbox / "farm.csv")
         assert f"{FIRST}: 2 homes billed" in await morning_after(running, FIRST + timedelta(days=1))
         farm, ann = [(await bill_of(running, home)).amount_nano for home in ("farm", "ann")]
         assert farm == 1800 * ann

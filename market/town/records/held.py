@@ -51,7 +51,7 @@ class HeldRecords(RecordsPart):
     def unread_files(self) -> list[UnreadFile]:
         """Return the files with readings that could not be read, by home."""
         asked = select(unread_files).order_by(*unread_files.primary_key)
-        return [UnreadFile(*row) for row in self._database.rows(asked)]
+        return [UnreadFile._make(row) for row in self._database.rows(asked)]
 
     def put_unread_files(self, files: Iterable[UnreadFile]) -> None:
         """Store that some files have readings which could not be read."""

@@ -24,6 +24,7 @@ from market.service.duties.erasure import erase_due
 from market.town.late_marking import mark_late
 from market.town.proofs import latest_invoice
 from tests.market.office.invoice_runs.late_clerk import AUGUST, DECEMBER, JUNE, SECOND, clerk_on
+from tests.market.office.invoice_runs.support import without_late_opening
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, ZONE, make_town, start_s
 
@@ -91,7 +92,8 @@ async def test_late_readings_of_a_recent_day_that_the_tariff_has_billed_wait_too
     async with clerk_on(tmp_path, AUGUST) as clerk:
         clerk.town.add_homes([Household(home="cleo", meter="AT4", since=day, until=day)], now_s=start_s(day))
         clerk.hand_in(day, AT4=1_000)
-        assert await clerk.invoice() == {"cleo": 24}
+        with without_late_opening():
+            assert await clerk.invoice() == {"cleo": 24}
         assert "a clerk must confirm" in clerk.hand_in(day, AT4=11_000).warnings[-1]
         assert await clerk.invoice() == {}
         assert await clerk.waiting() == {"cleo": 240}
