@@ -80,8 +80,8 @@ INVOICE_RUN: Final = CheckDefinition(
 HELD_READINGS: Final = CheckDefinition(
     Part.MARKET,
     "held_readings",
-    Message("The homes concerned: their bills and invoices wait.").sentence,
-    Message("Decide on the page Held readings, or with `wattloom market held-readings`.").sentence,
+    "The homes named: their bills and invoices wait.",
+    "Decide on the page Held readings, or with `wattloom market held-readings`.",
 )
 LATE_CORRECTIONS: Final = CheckDefinition(
     Part.MARKET,
