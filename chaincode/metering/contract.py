@@ -12,7 +12,12 @@ from msgspec.structs import replace
 from chaincode.api import Context, Contract, InvalidArgument, NotFound, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
-from chaincode.api.versions import HOMES_READ_OWN_SUMS, JOINT_COMMUNITIES, SHARED_ENERGY_ITEMISED
+from chaincode.api.versions import (
+    HOMES_READ_OWN_SUMS,
+    JOINT_COMMUNITIES,
+    SHARED_ENERGY_ITEMISED,
+    UNBILLED_PERIODS_REOPEN,
+)
 from chaincode.metering import (
     across,
     archive,
@@ -263,6 +268,7 @@ metering.transaction(roles=[UTILITY])(settlement.bill_homes)
 metering.transaction(roles=[HOME, UTILITY])(settlement.pay)
 metering.transaction(roles=[UTILITY], since=2)(archive.archive_period)
 metering.transaction(roles=[UTILITY], since=3)(late_periods.open_late_period)
+metering.transaction(roles=[UTILITY], since=UNBILLED_PERIODS_REOPEN)(late_periods.reopen_period)
 metering.transaction(roles=[UTILITY], since=3)(official_split.state_split)
 metering.transaction(roles=[UTILITY], since=3)(official_split.bill_split)
 metering.transaction(roles=[UTILITY], since=JOINT_COMMUNITIES)(charters.sign_charter)

@@ -1,4 +1,4 @@
-"""Billing periods that are opened after delivery, for communities that start with past readings."""
+"""Billing periods that are opened after delivery, as after a long stop or for past readings."""
 
 from typing import Final
 
@@ -8,9 +8,9 @@ from chaincode.metering import keys
 from chaincode.metering.archive_records import Archive
 from chaincode.metering.errors import NotYetDelivered, PeriodOverlaps
 from chaincode.metering.kept import closes_s, load_period
-from chaincode.metering.periods import check_terms, period_of
+from chaincode.metering.periods import check_terms, own_period, period_of
 from chaincode.metering.records import MAX_SLOTS, Period, PeriodRef
-from chaincode.metering.split_records import LateWindow, OfficialSplit, OpenLatePeriod
+from chaincode.metering.split_records import LateWindow, OfficialSplit, OpenLatePeriod, ReopenPeriod
 from wattloom import DAY_S
 
 OLDEST_S: Final = 5 * 366 * DAY_S
@@ -42,6 +42,29 @@ def open_late_period(ctx: Context, request: OpenLatePeriod) -> Period:
     ctx.state.put(keys.late(period.organisation, period.slot_start_s), window)
     ctx.emit("period_opened", period)
     return period
+
+
+def reopen_period(ctx: Context, request: ReopenPeriod) -> LateWindow:
+    """Give a period that was never billed a new deadline, which counts from now.
+
+    Raises
+    ------
+    NotFound, Archived : no such period, or it has been dropped
+    Forbidden : the caller is not its utility
+    InvalidArgument : it has sums, is archived, is not over, or began more than five years ago
+    """
+    # READ
+    period = own_period(ctx, request.slot_start_s)
+    place = period.organisation, period.slot_start_s
+    # CHECK
+    if ctx.state.exists(keys.versions(*place)) or ctx.state.exists(keys.archive(*place)):
+        raise InvalidArgument(reason="the period has sums or is archived, so its deadline stays")
+    if not period.end_s <= ctx.block_time_s <= period.slot_start_s + OLDEST_S:
+        raise InvalidArgument(reason="the period is not over, or began more than five years ago")
+    # WRITE
+    window = LateWindow(closes_s=max(closes_s(ctx, period), ctx.block_time_s + period.correct_s))
+    ctx.state.put(keys.late(*place), window)
+    return window
 
 
 def read_window(ctx: Context, request: PeriodRef) -> LateWindow:

@@ -96,6 +96,12 @@ class OpenLatePeriod(OpenPeriod, frozen=True, kw_only=True):
     window_s: Annotated[int, Meta(ge=0, le=2 * 366 * DAY_S)] = 0
 
 
+class ReopenPeriod(Record, frozen=True, kw_only=True):
+    """Request to open again a period that has closed without any bill."""
+
+    slot_start_s: TimeS
+
+
 class LateWindow(Record, frozen=True, kw_only=True):
     """The deadline for a period's readings and bills. For a late period, it counts from the opening."""
 

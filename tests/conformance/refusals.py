@@ -96,6 +96,7 @@ NOT_CALLED = {
     "metering:archive_period": "needs a period that is over for 30 days, tests/chaincode/metering",
     "metering:check_archive": "as the one above",
     "metering:drop_archived": "as the one above",
+    "metering:reopen_period": "needs a period that has closed, tests/chaincode/metering",
     "metering:free_earnings": "runs days after delivery, tests/chaincode/metering",
     "metering:offer_rest": "needs a whole day under a charter, tests/market/service/test_joint_month.py",
     "metering:read_match": "as the one above",

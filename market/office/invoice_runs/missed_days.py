@@ -1,4 +1,4 @@
-"""Decide which of the days that the ledger never opened are opened late, so that their energy is shared.
+"""Decide which of the days that the service has missed are opened late, so that their energy is shared.
 
 The service opens these days, and an invoice run waits for them. Invoices bill the others by the tariff.
 """
@@ -19,7 +19,7 @@ def first_closed_day(town: Town) -> date:
 
 
 def days_to_open_late(town: Town, missed: Iterable[date], today: date) -> list[date]:
-    """Return those never-opened days that the service opens. May raise `BillingError` or `TariffError`."""
+    """Return those days without bills that the service opens. May raise `BillingError` or `TariffError`."""
     first = first_closed_day(town)
     days = [day for day in missed if day >= first]
     if not days:

@@ -148,7 +148,8 @@ async def read_month(
     from_day = first_closed_day(town)
     left_out = {day for day in days.never_opened if is_by_hand or day < from_day}
     due = {calendar.day(start_s) for start_s in office.records.due_days()}
-    to_open = await asyncio.to_thread(days_to_open_late, town, due & {*days.never_opened}, office.today)
+    missed = due.intersection([*days.never_opened, *days.closed]) - {day for _, day in days.bills}
+    to_open = await asyncio.to_thread(days_to_open_late, town, missed, office.today)
     exchange = ExchangeQuery(town, [*days.never_opened, *days.closed])
     by_tariff = defaultdict[str, dict[date, TariffDay]](dict)
     reasons = dict[date, str]()

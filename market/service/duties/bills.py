@@ -27,7 +27,7 @@ from market.households.household import Household
 from market.households.readings import Reading
 from market.service.duties.billed_peaks import save_billed_peaks
 from market.service.duties.community_day import keep_community_day
-from market.service.duties.late_days import closes_s, open_late
+from market.service.duties.late_days import closes_s, open_late, reopen
 from market.service.duties.opening import AHEAD
 from market.service.duties.private_trades import absent_sellers, delivered_in, trades_of_day, with_lost_trades
 from market.service.duties.registration import admit_late
@@ -133,7 +133,8 @@ async def _period_to_bill(market: Market, day: date) -> Period | DutyResult:
             if has_begun
             else DutyResult(note)
         )
-    if market.clock.seconds() + MARGIN_S > await closes_s(market, period):
+    is_closed = market.clock.seconds() + MARGIN_S > await closes_s(market, period)
+    if is_closed and not await reopen(market, period):
         return DutyResult(TOO_LATE, INCOMPLETE, NoteKind.DAY_CLOSED)
     if period.provisional and day in market.town.spot_prices.waiting_days():
         raise PricesAwaited("its spot prices are not set")  # a bill would make the fallback price final

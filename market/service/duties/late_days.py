@@ -7,9 +7,10 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
-from chaincode.api.versions import PERIODS_OPENED_LATE
+from chaincode.api import InvalidArgument
+from chaincode.api.versions import PERIODS_OPENED_LATE, UNBILLED_PERIODS_REOPEN
 from chaincode.metering.records import Period, PeriodRef
-from chaincode.metering.split_records import LateWindow, OpenLatePeriod
+from chaincode.metering.split_records import LateWindow, OpenLatePeriod, ReopenPeriod
 from market.billing.bills.key import BillingError, make_period
 from market.billing.invoicing.numbering import read_gap
 from market.office.invoice_runs.missed_days import days_to_open_late, first_closed_day
@@ -37,12 +38,9 @@ async def open_late(market: Market, day: date) -> Period | None:
 
     Raises `PricesAwaited` if the day cannot be opened yet, such as without its spot prices.
     """
-    town = market.town
     try:
-        if not market.records.has_readings(market.slots_of(day).start) or not await _to_open(market, [day]):
+        if not await _may_open(market, day):
             return None
-        if read_gap(town.invoices).held_since_s is not None and town.mode.bills_automatically:
-            raise PricesAwaited("an invoice that the restore has lost may have this day")
         if vote := missing_vote((await market.utility.describe()).rules_version):
             raise PricesAwaited(vote)
         request = await _request_to_open(market, day)
@@ -50,6 +48,37 @@ async def open_late(market: Market, day: date) -> Period | None:
         raise PricesAwaited(f"the day cannot be opened yet: {error}") from error
     await market.utility.submit("metering:open_late_period", request)
     return await market.period(day, to_bill=True)
+
+
+async def reopen(market: Market, period: Period) -> bool:
+    """Open a day again that has closed without any bill; tell whether it can be billed now.
+
+    Raises `PricesAwaited` as `open_late` does.
+    """
+    if market.town.mode.bills_days_on_request or market.records.is_billed(period.slot_start_s):
+        return False
+    if (await market.utility.describe()).rules_version < UNBILLED_PERIODS_REOPEN:
+        return False
+    try:
+        if not await _may_open(market, market.day(period.slot_start_s)):
+            return False
+        await market.utility.submit("metering:reopen_period", ReopenPeriod(slot_start_s=period.slot_start_s))
+    except (TariffError, BillingError) as error:
+        raise PricesAwaited(f"the day cannot be opened yet: {error}") from error
+    except Refused as refusal:
+        if refusal.code != InvalidArgument.code:
+            raise
+        return False  # it is archived, or has bills that restored records lack
+    return True
+
+
+async def _may_open(market: Market, day: date) -> bool:
+    town = market.town
+    if not market.records.has_readings(market.slots_of(day).start) or not await _to_open(market, [day]):
+        return False
+    if read_gap(town.invoices).held_since_s is not None and town.mode.bills_automatically:
+        raise PricesAwaited("an invoice that the restore has lost may have this day")
+    return True
 
 
 async def _request_to_open(market: Market, day: date) -> OpenLatePeriod:

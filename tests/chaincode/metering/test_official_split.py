@@ -21,6 +21,7 @@ from chaincode.metering.split_records import (
     BillSplit,
     OfficialSplit,
     OpenLatePeriod,
+    ReopenPeriod,
     SplitAmount,
     SplitBill,
     SplitBillRef,
@@ -182,6 +183,37 @@ def test_the_billing_window_of_a_late_period_counts_from_its_opening(world, wind
     world.advance_to(opened_s + (days + 1) * DAY_S)
     with pytest.raises(WindowClosed):
         world.bill_for(home, [2_000], slot_start_s=PAST_S)
+
+
+def reopen(world, start_s=PAST_S):
+    world.submit(UTILITY, "metering:reopen_period", ReopenPeriod(slot_start_s=start_s))
+
+
+def test_a_closed_period_is_reopened_only_until_it_has_a_bill(world):
+    open_late(world)
+    home = world.homes[0]
+    world.advance_to(world.time_s + 61 * DAY_S)
+    with pytest.raises(WindowClosed):
+        world.bill_for(home, [1_000], slot_start_s=PAST_S)
+    reopen(world)
+    world.advance_to(world.time_s + 59 * DAY_S)
+    assert world.bill_for(home, [1_000], slot_start_s=PAST_S).amount_nano == 1_000 * SHORTFALL
+    with pytest.raises(InvalidArgument, match="has sums"):
+        reopen(world)
+
+
+def test_reopening_never_shortens_a_deadline(world):
+    open_late(world, window_s=452 * DAY_S)
+    reopen(world)
+    world.advance_to(world.time_s + 451 * DAY_S)
+    assert world.bill_for(world.homes[0], [1_000], slot_start_s=PAST_S).amount_nano == 1_000 * SHORTFALL
+
+
+def test_a_period_is_not_reopened_after_five_years(world):
+    open_late(world)
+    world.advance_to(PAST_S + 5 * 366 * DAY_S + 1)
+    with pytest.raises(InvalidArgument, match="five years"):
+        reopen(world)
 
 
 def test_a_period_that_opens_late_cannot_have_provisional_prices(world):

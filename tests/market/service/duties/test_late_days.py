@@ -85,6 +85,21 @@ async def test_the_invoices_wait_until_the_days_of_a_stop_are_shared(tmp_path, b
         assert totals(market) == SHARED
 
 
+@pytest.mark.parametrize("is_archived", [False, True])
+async def test_a_day_that_was_open_when_a_stop_of_months_began_is_shared(tmp_path, is_archived):
+    town = town_of(tmp_path, FIRST, FIRST, PLAIN_PRICES)
+    async with opened(town) as market:
+        await market.clock.wait_until(start_s(date(2024, 9, 4)))
+        if is_archived:
+            await morning_after(market, date(2024, 9, 3))
+        write_registers(town.inbox / "grid.csv", FIRST, AT1=(10, 0), AT2=(0, 10))
+        import_inbox(town, market.records)
+        assert (await write_run(office_of(market))).invoices == []
+        await morning_after(market, date(2024, 9, 4))
+        await write_run(office_of(market))
+        assert totals(market) == ({"ann": 10 * 30 * 1.2, "bob": -10 * 6} if is_archived else SHARED)
+
+
 async def test_a_day_that_an_earlier_release_has_passed_over_is_shared_after_the_upgrade(tmp_path):
     async with opened(stopped_town(tmp_path)) as market:
         with without_late_opening():
