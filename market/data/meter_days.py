@@ -99,11 +99,25 @@ def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iter
         require_fit(file, series, midnights[0], slot_s)
     net_wh, quality, smaller_wh = slots_of(home, midnights[0], midnights[-1], slot_s)
     has_registers = home.has_registers
+    if has_registers and not quality.all():
+        _keep_single_registers(home, range(midnights[0], midnights[-1], slot_s), net_wh, quality)
     for start_s, end_s in pairwise(midnights):
         places = slice((start_s - midnights[0]) // slot_s, (end_s - midnights[0]) // slot_s)
         if quality[places].any():
             two_way_wh = smaller_wh[places] if has_registers else None
             yield MeterDay(start_s, net_wh[places], quality[places], two_way_wh)
+
+
+def _keep_single_registers(home: MeteredHome, slots: range, net_wh: Ints, quality: Ints) -> None:
+    """Fill in the slots in which one register has counted energy, and the other's value is missing.
+
+    The other is estimated as zero, because energy mostly flows in one direction at a time.
+    """
+    for alone in (replace(home, pv=None), replace(home, load=None)):
+        counted_wh, _, _ = slots_of(alone, slots.start, slots.stop, slots.step)
+        is_kept = (quality == Quality.MISSING) & (counted_wh != 0)
+        net_wh[is_kept] = counted_wh[is_kept]
+        quality[is_kept] = Quality.ESTIMATED
 
 
 def slots_of(home: MeteredHome, start_s: int, end_s: int, slot_s: int) -> tuple[Ints, Ints, Ints]:

@@ -187,6 +187,15 @@ def test_a_strangers_meter_and_a_homes_own_faulty_file_hold_nothing(clerk):
     assert clerk.billed_wh() == [300] * 24
 
 
+def test_a_measured_register_counts_although_the_other_is_missing(clerk):
+    registers = ["1,0"] * 6 + ["2,"] * 6 + [",3"] * 6 + ["0,"] * 6
+    rows = [f"{FIRST}T{hour:02d}:00+01:00,AT1,{both}" for hour, both in enumerate(registers)]
+    (clerk.town.inbox / "grid.csv").write_text("\n".join(["start,meter,import_kwh,export_kwh", *rows]))
+    import_inbox(clerk.town, clerk.records)
+    assert clerk.billed_wh() == [1_000] * 6 + [2_000] * 6 + [-3_000] * 6 + [300] * 6
+    assert readings_of(clerk.town, clerk.records, FIRST).known["ann"].is_estimated
+
+
 def test_the_command_lists_and_decides_single_days(clerk):
     def run(*words):
         return CliRunner().invoke(app, ["held-readings", str(clerk.town.path), *words])
