@@ -28,6 +28,7 @@ from chaincode.metering.split_records import (
     StateSplit,
 )
 from chaincode.testing import caller
+from tests.chaincode.metering.archive import rows_of, state_root
 from tests.chaincode.metering.world import DAY_S, DELIVERY_S, SHORTFALL, SURPLUS, UTILITY, World
 
 PAST_S = DELIVERY_S - 100 * DAY_S
@@ -199,6 +200,16 @@ def test_a_closed_period_is_reopened_only_until_it_has_a_bill(world):
     world.advance_to(world.time_s + 59 * DAY_S)
     assert world.bill_for(home, [1_000], slot_start_s=PAST_S).amount_nano == 1_000 * SHORTFALL
     with pytest.raises(InvalidArgument, match="has sums"):
+        reopen(world)
+
+
+def test_a_period_that_is_not_over_or_is_archived_is_not_reopened(world):
+    with pytest.raises(InvalidArgument, match="is not over"):
+        reopen(world, world.open_period(slot_start_s=DELIVERY_S + 10 * DAY_S).slot_start_s)
+    open_late(world)
+    world.advance_to(world.time_s + 61 * DAY_S)
+    state_root(world, rows_of(world, PAST_S), PAST_S)
+    with pytest.raises(InvalidArgument, match="is archived"):
         reopen(world)
 
 
