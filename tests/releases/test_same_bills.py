@@ -1,128 +1,171 @@
-"""An upgrade changes no bill by itself.
+"""An upgraded market bills like a new one, and corrects no invoice that was right.
 
-Each stored market goes on for a month twice, by the real `market serve`: with the last release, and with
-today's code. Both get the same meter files. No setting is touched but the ledger's port.
+The stored markets have billed up to 2 July, and have opened the following week. Each goes on with its
+settings untouched, and August is compared with a calculation that uses none of Wattloom's code. A new market
+with the same choices has to meet the same figures.
 
-The service runs on five mornings only, and makes up for the days between. So it holds no further session:
-better plans may move the community price, and that is no change of billing.
-
-Releases up to 0.8.0 rounded half a cent of income towards zero, which was wrong. A new invoice with such an
-amount pays one cent more; none of these has one.
-
-Release 0.9.0 left a home its gain on energy that a late reading no longer showed, which was wrong too.
-`test_late_corrections.py` compares those corrections.
+The month has what the releases have billed differently: a stop of two weeks, a meter whose two registers run
+in the same hour, a silent meter, and a day that only a home's own file reports.
+No session or trade takes place.
 """
 
-import json
-import re
-import shutil
-from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta
+import asyncio
+from collections import Counter
+from datetime import date, timedelta
+from fractions import Fraction
+from functools import cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from xml.etree import ElementTree
 
 import pytest
+from msgspec.structs import replace
 
-from market.town.agenda import Duty
-from tests.market.at_home.harness import ROOT
-from tests.market.replay.days import JUNE, write_days
-from tests.pythons import python_for_releases
-from tests.releases import looks
-from tests.releases.installations import Installation, MarketServer, SharedClock
-from tests.releases.shell import RELEASES, run, unpack
-from wattloom.ports import free_address
+from chaincode.metering.records import PeriodRef
+from market.billing.bills.statement import read_gain_cap
+from market.billing.invoicing.documents import read_issued
+from market.households.household import Household
+from market.office.invoice_runs.months import InvoiceRunContext
+from market.office.invoice_runs.run import write_run
+from market.town.clock import ReplayClock
+from market.town.folder import Town
+from tests.market.service.duties.invoiced_month import CUSTOMERS
+from tests.market.service.duties.support import changed
+from tests.market.service.town import make_town, morning_after, opened, start_s
+from tests.releases.shell import run, unpack
 
-HOMES = ("home0001", "home0002", "home0003")
-JULY = datetime(2024, 7, 1, tzinfo=JUNE.tzinfo)
-"""The stored markets have billed its first two days, and write its invoices on 2 August."""
+PRODUCER, FAMILY, SHOP = HOMES = ("home0001", "home0002", "home0003")
+METERS = dict(zip(HOMES, ("h0", "h1", "h2"), strict=True))
+FEED_IN_CENTS, VAT = 6, Fraction(120, 100)
 
-MORNINGS = (4, 11, 18, 25, 33)
-"""Days of July, counted on into August. A start opens seven days, so no day of July is missed."""
+JULY, AUGUST, SEPTEMBER = (date(2024, month, 1) for month in (7, 8, 9))
+MORNINGS = (date(2024, 7, 31), date(2024, 8, 7), date(2024, 8, 28), SEPTEMBER, date(2024, 9, 5))
+"""The days on which the service runs. Each opens a week, so nobody opens those from 15 to 28 August."""
 
-SILENT = {"h1": range(8, 11), "h2": range(22, 32)}
-"""Days on which a meter tells nothing: one for a while, and one from then on."""
-
-UNIQUE = ("MsgId", "PmtInfId", "CreDtTm")
-"""What differs between any two files for the bank."""
-
-
-def meter_files(folder, homes):
-    """Return the text of the file that arrives before each morning; the first also corrects a day of June."""
-    write_days(folder, days=32, homes=homes, start=JULY - timedelta(days=1))
-    header, *rows = (folder / "homes.csv").read_text().split()
-    files = {morning: [header] for morning in MORNINGS}
-    for row in rows:
-        at, meter, *_ = row.split(",")
-        day = (datetime.fromisoformat(at) - JULY).days + 1
-        if (day > 2 and day not in SILENT.get(meter, ())) or (day, meter) == (0, "h1"):
-            files[next(morning for morning in MORNINGS if morning > day)].append(row)
-    return {morning: "\n".join(lines) + "\n" for morning, lines in files.items()}
+SILENT = {FAMILY: date(2024, 8, 30), PRODUCER: date(2024, 8, 31)}
+"""The day on which each of two meters reports nothing."""
 
 
-def for_the_bank(file):
-    if file.suffix == ".json":
-        return json.loads(file.read_text())
-    found = ((each.tag.rpartition("}")[2], each.text) for each in ElementTree.parse(file).iter())
-    return [f"{name} {text}" for name, text in found if text and text.strip() and name not in UNIQUE]
+def days(first, end):
+    return [first + timedelta(days=number) for number in range((end - first).days)]
 
 
-def go_on(source, folder, files):
-    """Let the code in `source` run the market in a folder, and return all that it asks of homes and bank."""
-    clock, town = SharedClock(folder), folder / "town"
-    installation = Installation(source, clock, python_for_releases())  # both use the same NumPy
-    settings = town / "market.toml"
-    settings.write_text(settings.read_text().replace("127.0.0.1:7460", free_address()))
-    for morning, text in files.items():
-        (town / "readings" / f"until-{morning}.csv").write_text(text)
-        due_s = int((JULY + timedelta(days=morning - 1, hours=8)).timestamp())
-        clock.set(due_s + 60)
-        with MarketServer(installation, "town") as service:
-            service.until_duty(Duty.INVOICES if morning == MORNINGS[-1] else Duty.BILL, due_s)
-            service.stop()
-    asked = [
-        f"market bills town --month {month} --home {home}"
-        for month in ("2024-06", "2024-07")
-        for home in HOMES
-    ]
-    bills = dict(zip(asked, installation.ask(*asked), strict=True))
-    assert installation.loaded()
-    return {
-        "bills": bills,
-        "invoices": [
-            json.loads(each.read_text()) | {"format": "any"}
-            for each in sorted(town.glob("invoices/issued/*.json"), key=lambda file: int(file.stem))
-        ],
-        "bank": {
-            each.name: for_the_bank(each)
-            for each in sorted(town.glob("invoices/bank/*"))
-            if re.match("debits|transfers|owed", each.name)
-        },
-    }
+def registers_wh(home, day, hour):
+    """Return a meter's import and export. The family's days are alike, so its estimate is exact."""
+    is_sunny = 9 <= hour < 17
+    if home == PRODUCER:
+        return (0, 600 * (1 + day.day % 3)) if is_sunny else (300, 0)
+    if home == FAMILY:
+        return 500, 0
+    return (1_200, 200) if is_sunny else (400, 0)
+
+
+def table(homes, some_days, *, is_silent):
+    rows = ["slot_start,home_id,import_kwh,export_kwh"]
+    for home in homes:
+        for day in (each for each in some_days if (each == SILENT.get(home)) == is_silent):
+            for hour in range(24):
+                drawn, fed_in = registers_wh(home, day, hour)
+                rows.append(f"{day}T{hour:02}:00+01:00,{METERS[home]},{drawn / 1_000},{fed_in / 1_000}")
+    return "\n".join(rows) + "\n"
+
+
+def community_price(price, need_wh, surplus_wh):
+    """Return the cents for a shared kWh on a day without a session, by the manual's formula."""
+    middle = Fraction(price + FEED_IN_CENTS, 2)
+    shared_wh = min(need_wh, surplus_wh)
+    worth = middle * shared_wh + price * (need_wh - shared_wh) + FEED_IN_CENTS * (surplus_wh - shared_wh)
+    return (3 * worth / max(need_wh, surplus_wh) + middle) / 4
+
+
+def august_by_hand(kind):
+    """Return each home's total in cents: the tariff for both registers, less what sharing saves."""
+    charges, income = Counter(), Counter()
+    for day in days(AUGUST, SEPTEMBER):
+        for hour in range(24):
+            price = 35 if 16 <= hour < 21 else 20
+            measured = {home: registers_wh(home, day, hour) for home in HOMES}
+            needs = {home: max(drawn - fed_in, 0) for home, (drawn, fed_in) in measured.items()}
+            need_wh, surplus_wh = sum(needs.values()), measured[PRODUCER][1]
+            inside = community_price(price, need_wh, surplus_wh)
+            shared_wh = min(need_wh, surplus_wh) if kind == "sharing" else 0
+            income[PRODUCER] += shared_wh * (inside - FEED_IN_CENTS)
+            for home, (drawn, fed_in) in measured.items():
+                charges[home] += drawn * price - Fraction(shared_wh * needs[home], need_wh) * (price - inside)
+                income[home] += fed_in * FEED_IN_CENTS
+    return {home: float((charges[home] * VAT - income[home]) / 1_000) for home in HOMES}
+
+
+async def invoices(market):
+    now_s = int(market.clock.seconds())
+    office = InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
+    return await write_run(office)
+
+
+async def go_on(town, first):
+    """Run a market whose meters report from the day `first` on, and return the documents of its last run."""
+    town.settings = replace(town.settings, ledger=replace(town.settings.ledger, address="127.0.0.1:0"))
+    own_file = town.inbox / "homes" / PRODUCER / "own.csv"
+    async with opened(town, ReplayClock(start_s(MORNINGS[0]))) as market:
+        for morning in MORNINGS:
+            if new_days := days(first, min(morning, SEPTEMBER)):
+                (town.inbox / f"{morning}.csv").write_text(table(HOMES, new_days, is_silent=False))
+                first = new_days[-1] + timedelta(days=1)
+            if morning == SEPTEMBER:
+                own_file.parent.mkdir(parents=True)
+                own_file.write_text(table([PRODUCER], [SILENT[PRODUCER]], is_silent=True))
+            await morning_after(market, morning - timedelta(days=1))
+            if morning == MORNINGS[1]:
+                assert (await invoices(market)).held == []
+        last = await invoices(market)
+        assert last.held == []
+        for day in days(AUGUST, SEPTEMBER):
+            ref = PeriodRef(organisation="town", slot_start_s=start_s(day))
+            assert await read_gain_cap(market.utility, ref) is not None
+        return last
+
+
+def collected_cents(town, names):
+    files = [town.invoices / "bank" / name for name in names if name.startswith("debits")]
+    amounts = [each.text for file in files for each in ElementTree.parse(file).iterfind(".//{*}InstdAmt")]
+    return [int(Fraction(each) * 100) for each in amounts]
+
+
+def totals_of(last):
+    return {each.home: each.asked_cents for each in last.invoices}
+
+
+@cache
+def new_markets_cents(kind):
+    homes = [Household(home=home, meter=meter, since=AUGUST) for home, meter in METERS.items()]
+    customers = CUSTOMERS.replace("  ann:", f"  {FAMILY}:").replace("  bob:", f"  {PRODUCER}:")
+    with TemporaryDirectory() as folder:
+        town = changed(make_town(Path(folder) / "town", homes), 'kind = "sharing"', f'kind = "{kind}"')
+        (town.path / "customers.yaml").write_text(f"{customers}  {SHOP}: {{name: Shop}}\n")
+        return totals_of(asyncio.run(go_on(town, AUGUST)))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("release", "part"),
-    [*((name, "town") for name in RELEASES), ("8be2667", "peers"), ("9667574", "batches")],
+    ("release", "part", "kind"),
+    [("71083aa", "town", "sharing"), ("83d02a5", "town", "sharing"), ("83d02a5", "peers", "peer-to-peer")],
 )
-def test_a_stored_market_bills_invoices_and_collects_as_under_the_last_release(
-    release, part, last_release, tmp_path
-):
-    stored = unpack(f"{release}/stored.tar.xz", tmp_path, part) / part
-    run("identity renew-tls", stored / "town/ledger/tls", "--authority", stored / "town/ledger/tls")
-    homes = 6 if part == "batches" else 3
-    files = meter_files(tmp_path / "measured", homes)
-    folders = [shutil.copytree(stored, tmp_path / name) for name in ("before", "today")]
-    with ThreadPoolExecutor() as pool:
-        before, today = pool.map(go_on, (last_release, ROOT), folders, (files, files))
+def test_a_stored_market_bills_a_further_month_like_a_new_one(release, part, kind, tmp_path):
+    expected = new_markets_cents(kind)
+    assert expected == pytest.approx(august_by_hand(kind), abs=1.5)  # charges, VAT and income are rounded
+    folder = unpack(f"{release}/stored.tar.xz", tmp_path, part) / part / "town"
+    run("identity renew-tls", folder / "ledger/tls", "--authority", folder / "ledger/tls")
+    town = Town(folder)
+    stored = read_issued(town.invoices)
 
-    assert list(looks.differences(before, today)) == []
-    assert today["bank"].keys() == before["bank"].keys()
-    july = [each for each in before["invoices"] if each["first"] == "2024-07-01"]
-    estimated = [[day["day"][-2:] for day in each["days"] if day["estimated"]] for each in july]
-    assert estimated[:3] == [[], *([f"{day:02d}" for day in days] for days in SILENT.values())]
-    assert any(each["differences"] for each in july), "June is corrected"
-    assert len(before["bills"]["market bills town --month 2024-07 --home home0003"]) == 31
-    assert (
-        f"InstdAmt {july[1]['payment']['due_cents'] / 100:.2f}"
-        in before["bank"][f"debits-{homes + 1}-{2 * homes}.xml"]
-    )
+    last = asyncio.run(go_on(town, date(2024, 7, 3)))
+
+    assert totals_of(last) == expected
+    assert collected_cents(town, last.bank_files) == [expected[FAMILY]]
+    issued = read_issued(town.invoices)
+    assert issued[: len(stored)] == stored
+    new = issued[len(stored) :]
+    assert [(each.first, each.home) for each in new] == [
+        (it, home) for it in (JULY, AUGUST) for home in HOMES
+    ]
+    assert [each.number for each in new if each.corrects or each.differences] == []
