@@ -69,12 +69,15 @@ def collect_prices(
 
 def write_prices(prices: Mapping[date, Sequence[int]], zone: tzinfo, file: Path) -> None:
     """Write prices as a CSV file that a tariff can name."""
+    # A file whose prices per kWh are all below one cent would be refused as one in euros.
+    is_tiny = all(abs(price) < CENT_PER_KWH for day in prices.values() for price in day)
+    column, unit = ("cents_per_mwh", CENT_PER_KWH // 1_000) if is_tiny else ("cents_per_kwh", CENT_PER_KWH)
     rows = (
-        f"{local_time(at_s, zone).isoformat(timespec='minutes')},{Decimal(price) / CENT_PER_KWH:.4f}\n"
+        f"{local_time(at_s, zone).isoformat(timespec='minutes')},{Decimal(price) / unit:.4f}\n"
         for day in sorted(prices)
         for at_s, price in zip(quarters_of(day, zone), prices[day], strict=True)
     )
-    files.replace(file, "".join(["start,cents_per_kwh\n", *rows]).encode(), mode=files.PUBLIC)
+    files.replace(file, "".join([f"start,{column}\n", *rows]).encode(), mode=files.PUBLIC)
 
 
 class _WaitingServers(PriceServers):

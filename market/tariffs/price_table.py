@@ -26,6 +26,7 @@ from market.data.tables.times import (
 )
 from market.data.tables.zones import ZONE_KEY, civil_times, seasons, zone_in, zone_titles
 from market.local_time import Ints, local_time, time_zone
+from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.series import (
     COUPLED,
     PER_MWH,
@@ -83,6 +84,7 @@ class _Table:
         times = TimeCells(columns, self._names, samples, None, zone)
         notation = Notation(shown_mark(samples[self._price]) or ("." if self._unit > PER_MWH else None))
         starts, lengths_s, prices = zip(*self._cells(columns, times, notation), strict=True)
+        self._require_cents(prices)
         rows = []
         for (line, _), start, start_s, length_s, price in zip(
             self._rows, starts, self._starts_s(starts, zone), lengths_s, prices, strict=True
@@ -117,6 +119,13 @@ class _Table:
             return found[0], unit_in(self._names[found[0]], currency)
         except ValueError as error:
             raise self._fail(self._line, found[0], str(error), f"convert the prices to {currency}") from error
+
+    def _require_cents(self, prices: Sequence[int | None]) -> None:
+        """Refuse a column of cents that probably has euros. An exchange states such low prices per MWh."""
+        highest = max(abs(price or 0) for price in prices)
+        if self._unit == CENT_PER_KWH and 0 < highest < CENT_PER_KWH:
+            remedy = "write eur_per_kwh in the header if they are euros, and otherwise state them per MWh"
+            raise self._fail(self._line, self._price, "has only prices below one cent", remedy)
 
     def _require_currency(self) -> None:
         """Refuse a row whose own cell names another currency than the header does."""

@@ -18,6 +18,7 @@ from market.billing.invoicing.months import DAY, months_later
 from market.office.invoice_runs.report import last_run
 from market.tariffs.marketable import require_marketable
 from market.tariffs.tariff import Tariff, TariffError
+from market.town.agenda import AHEAD
 from market.town.folder import Town
 from market.town.own_prices import require_own_prices
 from wattloom.logs import log
@@ -38,11 +39,13 @@ class NextDays(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     last_opened : no later day is open on the ledger
+    unpriced_since : the first day that a new market has run for, but could not open without its own prices
     """
 
     last_opened: date
     rules_version: int
     waiting: WaitingChange | None = None
+    unpriced_since: date | msgspec.UnsetType = msgspec.UNSET
 
 
 def read_next(town: Town) -> NextDays | None:
@@ -62,8 +65,27 @@ def note_opened(town: Town, last_opened: date, rules_version: int) -> None:
     with _locked(town):
         known = read_next(town)
         noted = NextDays(last_opened=last_opened, rules_version=rules_version)
-        if known != (noted := replace(noted, waiting=known.waiting) if known else noted):
+        if known is not None:
+            # A start that was followed by a long pause was only a trial.
+            has_paused = (last_opened - known.last_opened).days > AHEAD
+            since = msgspec.UNSET if has_paused else known.unpriced_since
+            noted = replace(noted, waiting=known.waiting, unpriced_since=since)
+        if known != noted:
             _write(town, noted)
+
+
+def note_unpriced(town: Town, day: date) -> None:
+    """Note that a day stays closed for lack of prices, so that the market's first tariff will cover it."""
+    with _locked(town):
+        known = read_next(town)
+        if known is not None and not known.unpriced_since and not town.tariffs.first_days():
+            _write(town, replace(known, unpriced_since=day))
+
+
+def start_of_first_tariff(town: Town, tariff: Tariff, day: date) -> date:
+    """Return the day from which a market's first tariff holds, if it opens `day` with it."""
+    noted = read_next(town)
+    return min(day, max((noted and noted.unpriced_since) or day, tariff.valid_from))
 
 
 def follow_tariff_file(town: Town, today: date) -> list[str]:

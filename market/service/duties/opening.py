@@ -16,7 +16,13 @@ from chaincode.metering.errors import Archived
 from market import inventory
 from market.agents.forecast.community import find_record
 from market.billing.bills.key import BillingError, make_period
-from market.office.invoice_runs.tariff_entry import follow_tariff_file, note_opened, read_next
+from market.office.invoice_runs.tariff_entry import (
+    follow_tariff_file,
+    note_opened,
+    note_unpriced,
+    read_next,
+    start_of_first_tariff,
+)
 from market.service.duties.grid_services import skip_for_absent
 from market.service.duties.members_rules import (
     find_books,
@@ -41,7 +47,7 @@ from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.agenda import AHEAD as AHEAD
 from market.town.ledger_rules import missing_vote
-from market.town.own_prices import in_place_of_example, require_own_prices
+from market.town.own_prices import PricesUnconfirmed, in_place_of_example, require_own_prices
 from market.town.proofs import sealed_tariff
 from network.client import Refused
 from network.consortium.parameter_risks import LONGEST_GATE_S
@@ -104,6 +110,8 @@ async def open_days(market: Market) -> list[str]:
         except (TariffError, BillingError, Refused) as error:
             notes.append(f"the market is closed from {day} on: {error}")
             note_opened(market.town, await _last_opened(market), rules_version)
+            if isinstance(error, PricesUnconfirmed):
+                note_unpriced(market.town, day)
             break  # days must be opened in order, so continuing would skip this one permanently
     else:
         awaits_books = rules.gate_closure_s > LONGEST_GATE_S and await _lacks_own_books(market)
@@ -213,8 +221,9 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
         period = replace(period, provisional=True)
         fallback = np.full(len(quarters_of(day, settings.zone)), tariff.spot.fallback_nano_per_wh)
         town.spot_prices.write(day, Stage.PROVISIONAL, DayPrices(fallback, Origin.FALLBACK))
+    first = day if kept else start_of_first_tariff(town, tariff, day)
     if tariff != kept:
-        town.tariffs.add(tariff, day)  # first, so that no crash leaves a day without its tariff
+        town.tariffs.add(tariff, first)  # first, so that no crash leaves a day without its tariff
     market.tariff = town.tariff()
     period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
     try:
@@ -226,7 +235,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
         await market.utility.submit("metering:open_period", period)
     except Refused:
         if await market.period(day) is None:  # otherwise an earlier attempt has succeeded
-            town.tariffs.take_back(day)
+            town.tariffs.take_back(first)
             town.spot_prices.forget(day, Stage.PROVISIONAL)
             market.tariff = town.tariff()
             raise

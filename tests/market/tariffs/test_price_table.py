@@ -5,6 +5,7 @@ import pytest
 
 from market.data.tables.table import DataError
 from market.local_time import time_zone
+from market.tariffs.price_download import write_prices
 from market.tariffs.price_table import read_table
 from market.tariffs.series import Wanted
 from market.tariffs.spot import quarters_of
@@ -88,6 +89,7 @@ def test_hours_may_be_followed_by_quarter_hours_and_a_missing_row_stays_a_gap():
         ("start,EUR/MWh,note\n2026-06-01 12:00,5,a\n2026-06-01 13:00,5", "line 3: has 2 cells"),
         ("start,EUR/MWh\n2026-06-01 12:00,five", "line 2, column EUR/MWh: 'five' is not a number"),
         ("start,EUR/MWh\n2026-06-01 12:00,5,5", "line 2: has 3 cells"),
+        ("start,ct/kWh\n2026-06-01 12:00,0.12\n2026-06-01 13:00,-0.01", "has only prices below one cent"),
         ("start,EUR/kWh\n2026-06-01 12:00,120", "check the unit"),
         ("start,EUR/kWh\n2026-06-01 12:00,1e999", "check the unit"),
         (
@@ -197,3 +199,8 @@ def test_a_lone_start_without_a_time_does_not_give_way_to_another_column(other):
 def test_start_and_end_may_be_unix_times():
     assert read(f"from,to,EUR/MWh\n{NOON},{NOON + 1_800},5") == {NOON: 5_000, NOON + 900: 5_000}
     assert read(f"from,to,EUR/MWh\n2026-06-01 12:00,{NOON + 900},5") == {NOON: 5_000}
+
+
+def test_downloaded_prices_below_one_cent_can_be_read_again(tmp_path):
+    write_prices({date(2026, 6, 1): [-1_234, 9_999] * 48}, VIENNA, tmp_path / "prices.csv")
+    assert list(read((tmp_path / "prices.csv").read_text()).values()) == [-1_234, 9_999] * 48

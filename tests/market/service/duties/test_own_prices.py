@@ -16,7 +16,7 @@ from market.town.folder import Town
 from market.town.own_prices import PricesUnconfirmed, require_own_prices
 from tests.market.replay.days import TARIFF
 from tests.market.service.duties.support import bill, june, open_on, state, town_of
-from tests.market.service.town import FIRST, opened, start_s
+from tests.market.service.town import FIRST, morning_after, opened, start_s, write_readings
 from tests.releases.shell import attempt
 
 EXAMPLE = EXAMPLE_TARIFF.read_text().replace("+02:00", "+01:00").replace("2026-01-01", "2024-01-01")
@@ -104,6 +104,20 @@ async def invoiced_cents(market):
     now_s = int(market.clock.seconds())
     office = InvoiceRunContext(market.town, market.records, market.utility, market.member("bank"), now_s)
     return {each.home: each.asked_cents for each in (await write_run(office)).invoices}
+
+
+@pytest.mark.parametrize(("entered_on", "billed_days"), [(3, 2), (20, 0)])
+async def test_days_that_waited_for_the_first_prices_are_billed_unless_the_start_was_a_trial(
+    tmp_path, entered_on, billed_days
+):
+    async with opened(town_of(tmp_path, last=june(3), tariff=EXAMPLE)) as market:
+        state(market.town, TARIFF)
+        await open_on(market, entered_on)
+        for day in map(june, (2, 3)):
+            write_readings(market.town.inbox / f"{day}.csv", day)
+        await morning_after(market, june(entered_on))
+        cents = (await invoiced_cents(market)).get("ann", 0)
+    assert cents == billed_days * 333  # 0.5 kWh in 19 hours at 20 cents and in 5 at 35, with VAT
 
 
 # Each home draws 0.5 kWh in each hour of two days, and pays 20 % VAT.
