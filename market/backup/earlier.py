@@ -89,7 +89,7 @@ def _has_parts(backup: Path, keys: Sequence[str]) -> bool:
             start = io.BytesIO(encryption.decrypted_start(backup, keys) or b"")
         with tarfile.open(fileobj=start, mode="r|gz") as packed:
             first = packed.next()
-            manifest = first and packed.extractfile(first)
+            manifest = None if first is None else packed.extractfile(first)
             one_file = b'{"format":%d,' % FORMAT_WITHOUT_PARTS
             return manifest is not None and manifest.read(len(one_file)) != one_file
     return False
