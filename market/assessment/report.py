@@ -37,6 +37,7 @@ from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
 from market.replay.town import replay_settings, replay_tariff
 from market.tariffs.cautions import Caution
 from market.tariffs.files import read_tariff
+from market.tariffs.unit_slips import require_cents
 from market.units import WH_PER_KWH
 
 TEMPLATE: Final = Path(__file__).parent / "templates" / "assessment.html"
@@ -131,6 +132,7 @@ def assess_files(
     """
     source = tariff_name or str(ITEMISED_EXAMPLE)
     stated = read_tariff(source)
+    require_cents(stated, source)
     with (
         TemporaryDirectory(prefix="wattloom-") as folder,
         closing(Workers(jobs, Path(folder), show)) as workers,

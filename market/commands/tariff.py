@@ -256,6 +256,7 @@ def bill(
     A home with faulty or missing readings is left out and named in a warning.
     """
     terms = read_tariff(tariff)
+    require_cents(terms, tariff)
     first, days = days_of(period)
     warn_of_end(tariff, first)
     answers = options.answers_of(

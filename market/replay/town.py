@@ -39,6 +39,7 @@ from market.tariffs.history import TariffHistory
 from market.tariffs.price_download import DailyPrices, collect_prices, write_prices
 from market.tariffs.tariff import LINES, NoPrice, Tariff, TariffError
 from market.tariffs.times import Validity
+from market.tariffs.unit_slips import require_cents
 from market.town.agenda import Duty, events_of
 from market.town.folder import SETTINGS, SIMULATED, Town
 from market.town.membership import Membership, membership
@@ -149,6 +150,7 @@ def open_town(
         _extend_spot_prices(town, traded, show)
         return Replayed(town, houses, whole, first, days)
     # Before anything is written:
+    require_cents(read_tariff(tariff), tariff)
     prices = collect_prices(read_tariff(tariff), tariff_file(tariff).parent, traded, whole.zone, show)
     opens = datetime.combine(first - timedelta(days=1), datetime.min.time(), whole.zone)
     place = None if join is None else join(opens.replace(hour=START_HOUR))

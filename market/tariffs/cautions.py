@@ -6,7 +6,7 @@ as a price of zero. A line that states `cents_per_kwh: 0` is a decision, and get
 
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 
@@ -16,9 +16,6 @@ from market.tariffs.marketable import weekly_prices
 from market.tariffs.mistakes import no_prices
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import TimeWindow, first_time
-
-LOWEST_USUAL_FEED_IN_CENTS: Final = 0.5
-"""A lower feed-in price was probably written in whole units of the currency."""
 
 
 class Caution(NamedTuple):
@@ -124,11 +121,6 @@ def _feed_in_cautions(tariff: Tariff, name_or_file: str, days: Sequence[int]) ->
         yield Caution(
             "feed-in always costs money, so the saving is too high if producers are paid for it",
             "write what a kWh earns under feed_in without a minus sign",
-        )
-    if 0 < highest < LOWEST_USUAL_FEED_IN_CENTS:
-        yield Caution(
-            f"feed-in earns almost nothing, at most {highest} hundredths of {tariff.currency} per kWh",
-            f"for {highest} {tariff.currency}, write {float(highest * 100):g}",
         )
 
 

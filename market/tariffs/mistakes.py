@@ -12,7 +12,7 @@ from itertools import combinations
 import numpy as np
 from msgspec import UNSET
 
-from market.tariffs.charges import CENT_PER_KWH, Charge, ChargePart, EnergyFrom
+from market.tariffs.charges import CENT_PER_KWH, Charge, EnergyFrom
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import EXAMPLES, TimeWindow, Validity, first_time
 from wattloom.form import WrongField
@@ -71,7 +71,6 @@ def doubts(tariff: Tariff) -> list[str]:
     """Return warnings, each with a remedy, for entries that may be intended but are often mistakes."""
     found = [
         *_added_windows(tariff),
-        *whole_currency_doubts(tariff),
         *_never_due(tariff),
         *_spot_doubts(tariff),
     ]
@@ -170,20 +169,6 @@ def _added_windows(tariff: Tariff) -> Iterator[str]:
                     f"{charge.cents_per_kwh + other.cents_per_kwh} cents {first_time(charge.week())}; "
                     "give both the same name if it is to take its place"
                 )
-
-
-def whole_currency_doubts(tariff: Tariff) -> Iterator[str]:
-    """Yield a warning if the prices of energy look like whole units of the currency."""
-    prices = [charge.cents_per_kwh for charge in tariff.charges if charge.part is ChargePart.ENERGY]
-    if (
-        tariff.spot is None
-        and 0 < (highest := max(prices)) < 1
-        and highest not in (tariff.confirmed_cents or ())
-    ):
-        yield (
-            f"energy costs at most {highest} hundredths of {tariff.currency} per kWh; "
-            f"for {highest} {tariff.currency} write cents_per_kwh: {(highest * 100).normalize():f}"
-        )
 
 
 def _never_due(tariff: Tariff) -> Iterator[str]:

@@ -15,7 +15,7 @@ LOWEST_USUAL_MARKUP_CENTS: Final = Decimal("0.1")
 
 def is_below_one_cent(cents: Decimal | float) -> bool:
     """Tell whether a price per kWh is so low that it was probably meant in whole units of the currency."""
-    return 0 < abs(cents) < 1
+    return 0 < abs(float(cents)) < 1
 
 
 def doubtful_cents(tariff: Tariff, since: date) -> list[Decimal]:

@@ -38,7 +38,7 @@ def example_cents(town: Town, tariff: Tariff, day: date) -> set[Decimal]:
     lines = [each for each in tariff.charges if each.part is ChargePart.ENERGY and each.covers(on)]
     energy = {each.cents_per_kwh for each in lines}
     feed_in = {each.cents_per_kwh for each in tariff.feed_in if each.covers(on)}
-    example_energy, example_feed_in = town.mode.example_cents
+    example_energy, example_feed_in = map(Decimal, town.mode.example_cents)
     is_communitys = town.mode.has_treasurer and (energy, feed_in) == ({example_energy}, {example_feed_in})
     return energy if is_communitys or energy == UTILITY_EXAMPLE_CENTS else set()
 

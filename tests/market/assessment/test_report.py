@@ -15,8 +15,7 @@ from market.commands.market.assess import assess
 from market.data.tables.table import DataError
 from market.replay.run import replay
 from market.replay.town import EXAMPLE_TARIFF, open_town
-from market.tariffs.files import read_tariff
-from market.tariffs.mistakes import doubts
+from market.tariffs.errors import TariffError
 from tests.market.tariffs.price_stand_in import price_server
 from wattloom.errors import WattloomError
 
@@ -127,13 +126,11 @@ def test_the_report_warns_if_it_nets_against_the_tariff(tmp_path):
     assert any("use and generation are netted" in caution for caution in report["cautions"])
 
 
-def test_the_report_warns_of_a_price_that_seems_to_be_in_euros(tmp_path):
+def test_a_price_that_seems_to_be_in_euros_is_refused(tmp_path):
     write_meters(tmp_path)
     in_euros = re.sub(r"cents_per_kwh: (\d+)", lambda found: f"cents_per_kwh: {int(found[1]) / 100}", TARIFF)
-    cautions = assessed(tmp_path, in_euros, jobs=1)["cautions"]
-    warnings = doubts(read_tariff(tmp_path / "tariff.yaml"))
-    assert warnings
-    assert set(warnings) <= set(cautions)
+    with pytest.raises(TariffError, match="less than one cent"):
+        assessed(tmp_path, in_euros, jobs=1)
 
 
 def test_a_tariff_is_simulated_as_it_is_read(tmp_path):

@@ -45,9 +45,10 @@ from tests.market.billing.bank.statements import detail, document, entry, transf
 from tests.market.portal.bank_office import require_approval, run
 from tests.market.portal.conftest import QUICK_HASH, hidden_fields, with_ledger
 from tests.market.portal.price_forms import confirm, portal_of, preview_correction
-from tests.market.portal.support import signed_in
+from tests.market.portal.support import PASSWORD, signed_in
 from tests.market.service.on_demand_town import town  # noqa: F401 - fixture
 from tests.market.service.town import start_s
+from tests.releases.shell import run
 from wattloom.health import State
 
 pytestmark = pytest.mark.long
@@ -315,6 +316,7 @@ def test_an_approval_outlasts_a_crash_but_holds_only_for_its_iban(building, monk
 
 
 def test_a_limit_counts_from_when_it_is_set_and_applies_to_the_sums_when_it_changes(building):
+    building.portal.accounts.remove("dora", now_s=0)
     building.set_limit(None)
     building.pay("tom", "70")
     assert not (building.town.invoices / "payouts.json").exists()
@@ -355,7 +357,26 @@ def test_a_check_warns_unless_two_people_can_approve(building):
     building.portal.accounts.sign_on("subject", "carl", [Permission.PAYMENTS])
     assert states() == [State.WARNING]
     building.set_limit(None)
+    assert states() == [State.WARNING]
+    for name in ("dora", "carl (2)"):
+        building.portal.accounts.remove(name, now_s=0)
     assert states() == []
+
+
+def test_a_payout_above_the_usual_limit_waits_until_the_operator_lifts_the_rule(building):
+    building.set_limit(None)
+    for amount in ("500", "0.01"):
+        building.pay("tom", amount)
+    assert building.paid() == {TOM: 50_000}
+    assert "wattloom market remove-user" in building.carl.get("/office/bank-files").text
+    building.portal.accounts.set_permissions("dora", [])
+    removal = {"user": "dora", "confirmed": "1", "password": PASSWORD}
+    assert building.carl.post("/office/users/remove", data=removal).status_code == 409
+    building.post("bank-files")
+    assert building.paid() == {TOM: 50_000}
+    run("market remove-user", building.town.path, "dora")
+    building.post("bank-files")
+    assert (building.paid(), building.requests()) == ({TOM: 50_001}, [])
 
 
 def test_amounts_add_up_by_iban_across_files_until_they_are_approved(building):

@@ -45,7 +45,6 @@ def cautions_in_2026(folder, text):
         (FEED_IN, "", "add the line feed_in: [{cents_per_kwh: PRICE}]"),
         ("kwh: 6", "kwh: 6, months: apr-sep", "nothing at some times, such as on Mondays in January"),
         ("kwh: 6", "kwh: -7.8", "without a minus sign"),
-        ("kwh: 6", "kwh: 0.078", "for 0.078 EUR, write 7.8"),
         ("from: utility", "from: any", "write energy_from: utility on 'Energy'"),
         ("kwh: 6", "kwh: 18", "sharing cannot pay, because"),
     ],

@@ -2,6 +2,7 @@
 
 import json
 import unicodedata
+from contextlib import nullcontext
 from datetime import date
 
 import numpy as np
@@ -16,6 +17,7 @@ from market.tariffs.history import TariffHistory
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.mistakes import doubts
 from market.tariffs.tariff import TariffError
+from market.tariffs.unit_slips import require_cents
 from tests.market.commands.tariff_command import call
 from tests.market.tariffs.samples import ENERGY, tariff
 
@@ -264,3 +266,13 @@ def test_wrong_percentages_and_shared_fees_are_refused(tmp_path, lines, message)
     )
     with pytest.raises(TariffError, match=message):
         read_tariff(file)
+
+
+@pytest.mark.parametrize(
+    ("cents", "is_refused"), [("0.28", True), ("-0.28", True), ("1", False), ("0", False)]
+)
+def test_a_price_below_one_cent_is_refused_until_it_is_confirmed(write, cents, is_refused):
+    text = f"{HEAD}feed_in: [{{cents_per_kwh: {cents}}}]\n"
+    with pytest.raises(TariffError, match="28 cents") if is_refused else nullcontext():
+        require_cents(read_tariff(write(text)), "tariff.yaml")
+    require_cents(read_tariff(write(f"{text}confirmed_cents: [{cents}]\n")), "tariff.yaml")

@@ -74,8 +74,11 @@ def test_no_published_tariff_looks_like_euros():
 def test_the_commands_refuse_a_tariff_in_euros(tmp_path):
     (file := tmp_path / "euros.yaml").write_text(IN_EUROS)
     town = town_of(tmp_path)
+    readings = write_readings(tmp_path / "meters.csv")
     for refused in (
         attempt("tariff check", file),
+        attempt("tariff bill --period 2024-06", readings, "--tariff", file),
+        attempt("market assess", readings, "--tariff", file, "--to", tmp_path / "report"),
         attempt("market init --time-zone +01:00", tmp_path / "new", "--tariff", file),
         attempt("market change-tariff --write", town.path, file),
     ):
