@@ -20,7 +20,7 @@ from tests.releases.surface_interfaces import PACKAGES, ROOT, Facts, default, mo
 
 OURS = rf"(?:{'|'.join(PACKAGES)})(?:\.\w+)*"
 PROTOCOLS = ("__aenter__", "__aiter__", "__call__", "__enter__", "__iter__")
-NOT_THE_MANUAL = {"decisions", "python.md"}
+NOT_THE_MANUAL = {"decisions"}
 """Pages that name modules for another reason than to offer them."""
 
 

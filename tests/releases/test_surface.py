@@ -34,6 +34,7 @@ FOLLOW_NEWEST_RULES = {
     "chaincode.api:Block",
     "chaincode.registry.membership:admit",
     "chaincode.testing:MemoryLedger",
+    "network.solo.start:create_ledger",
 }
 """Their default is the newest rules, as that of a new ledger."""
 
