@@ -15,7 +15,7 @@ from market.assessment.workers import Workers
 from market.data.curves.recording import Answers
 from market.data.findings import WarningKind
 from market.data.large.checking import Reader, Summary, buckets_for
-from market.data.large.folders import Files
+from market.data.large.folders import Files, group_into_tables
 from market.data.large.parsing import MAX_DAYS, MAX_HOMES, TOO_MANY_DAYS, TOO_MANY_HOMES, ReadingScope
 from market.data.large.shelf import Shelf
 from market.data.meter_file import NO_ANSWERS
@@ -136,31 +136,25 @@ def _read_files(given: MeterFiles, reader: Reader, workers: Workers) -> Summary:
     return summary
 
 
-def _summaries(members: Files, reader: Reader, workers: Workers) -> Iterator[Summary]:
-    # If the names are dates, the last file and the first show at once that the period is too long.
-    *earlier, last = members
-    files = [last, *earlier]
-    sizes = [file.stat().st_size for file in files]
+def _summaries(files: Files, reader: Reader, workers: Workers) -> Iterator[Summary]:
+    # If the names are dates, the last table and the first show at once that the period is too long.
+    *earlier, last = group_into_tables(files, reader.scope.answers)
+    tables = [last, *earlier]
+    sizes = [sum(file.stat().st_size for file in table) for table in tables]
     is_small = are_small(files)
     step = "reading the files (step 1 of 3)"
-    if len(files) >= workers.jobs:
-        yield from workers.run(
-            step,
-            [partial(reader.read, file, members[file]) for file in files],
-            is_small=is_small,
-            sizes=sizes,
-        )
+    if max(sizes) * workers.jobs <= sum(sizes):
+        tasks = [partial(reader.read, table) for table in tables]
+        yield from workers.run(step, tasks, is_small=is_small, sizes=sizes)
         return
 
-    # One process parses a file, but all can check its homes.
+    # One process parses a table, but all can check its homes.
     checks = []
-    tasks = [partial(reader.begin, file, members[file]) for file in files]
-    for file, (summary, batches) in zip(
-        files, workers.run(step, tasks, is_small=is_small, sizes=sizes), strict=True
-    ):
+    beginnings = [partial(reader.begin, table) for table in tables]
+    for summary, batches in workers.run(step, beginnings, is_small=is_small, sizes=sizes):
         yield summary
         groups = [batches[at : at + BATCHES_PER_TASK] for at in range(0, len(batches), BATCHES_PER_TASK)]
-        checks += [partial(reader.check, group, summary.zones[file]) for group in groups]
+        checks += [partial(reader.check, group, summary.main_zone()) for group in groups]
     yield from workers.run("checking the readings (step 1 of 3)", checks, is_small=is_small)
 
 

@@ -1,7 +1,9 @@
 """Pass each part of a file to the reader for its format: `splits`, `standards` or the table reader."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from datetime import date
+from functools import partial
 from itertools import chain, islice
 from pathlib import Path
 from typing import NamedTuple
@@ -15,7 +17,9 @@ from market.data.curves.series import STEPS_S, shown_label
 from market.data.findings import WarningKind
 from market.data.meter_table.layouts import OPEN, ColumnRole, Meaning, read_meaning
 from market.data.meter_table.part_names import PartName, other_medium, read_part_name
+from market.data.meter_table.partitions import with_partition_columns
 from market.data.meter_table.reader import record_table
+from market.data.meter_table.split_tables import TablePart, inspect_part, join_tables
 from market.data.meter_table.words import NOT_ELECTRICITY, read_name
 from market.data.splits.deliveries import Deliveries
 from market.data.splits.reading import REPORTS, read_part, record_points
@@ -31,7 +35,7 @@ from market.data.standards.other_formats import (
     name_by_start,
 )
 from market.data.tables.moments import Moment
-from market.data.tables.sources import FilePart, Intake, Member, member_parts, parts_of
+from market.data.tables.sources import OLD_WORKBOOK, ZIP, FilePart, Intake, Member, member_parts, parts_of
 from market.data.tables.table import (
     HEADER_WITHIN_LINES,
     Block,
@@ -82,14 +86,27 @@ def record_file(
     return recording
 
 
-def record_large_file(recording: Recording, content: Opener, member: Member | None) -> None:
-    """Record all series of a file whose tables may be of any length. The caller chooses among them."""
+def record_large_files(recording: Recording, files: Iterable[tuple[Path, Member | None, Opener]]) -> None:
+    """Record all series of one file, or of a table's files, at any length. The caller chooses among them."""
     intake = _intake(recording)._replace(large=True)
-    if member is None:
-        _record_parts(recording, parts_of(recording.file, intake, content))
-    else:
-        _record_parts(recording, member_parts(recording.file, member, intake, content), member)
+    parts = (
+        parts_of(file, intake, content) if member is None else member_parts(file, member, intake, content)
+        for file, member, content in files
+    )
+    _record_parts(recording, chain.from_iterable(parts))
     recording.part = ""
+
+
+def glance_at(file: Path, member: Member, start: Opener, answers: Answers) -> TablePart | None:
+    """Find the table that a folder's file belongs to, from its `start`; None if it must be read by itself."""
+    recording = Recording(file, answers)
+    with suppress(DataError), reading(file):  # reading the whole file reports the error
+        with start() as stream:
+            if stream.read(len(ZIP)) in (ZIP, OLD_WORKBOOK):
+                return None
+        for part in member_parts(file, member, Intake(large=True, is_glance=True), start):
+            return inspect_part(recording, part, partial(_name_of_table, recording))
+    return None
 
 
 def _intake(recording: Recording) -> Intake:
@@ -137,7 +154,7 @@ def _number(day: date) -> int:
     return (day - date(1970, 1, 1)).days
 
 
-def _record_parts(recording: Recording, parts: Iterator[FilePart], member: Member | None = None) -> None:
+def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     """Read all parts that have readings, which must share their time settings; report the other parts."""
     chosen, findings = recording.given.part, recording.findings
     readers = _Readers([], Mscons(recording), Deliveries(recording.file, findings, recording.leave_out))
@@ -145,9 +162,11 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart], member: Membe
     reasons = list[NoReadings]()
     clocks = dict[object, str]()
     unwanted = list[str]()
-    for part in parts:
+    is_in_folder = False
+    for part in join_tables(recording, parts, partial(_name_of_table, recording)):
         names.append(part.name)
-        named = _named(recording, part, member)
+        is_in_folder = part.file is not None
+        named = _named(recording, part)
         if chosen is not None and chosen not in _names(part):
             findings.ignored(f"part {part.name}", "not chosen")
         elif why := _unwanted(recording, part, named.described):
@@ -157,7 +176,8 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart], member: Membe
             findings.ignored(f"part {part.name}", reason.problem[:100])
             reasons.append(reason)
         elif part.name:
-            findings.understood(f"part {part.name}", "readings")
+            for name in [each.name for each in recording.joined.get(part.name, ())] or [part.name]:
+                findings.understood(f"part {name}", "readings")
             _doubt_device(recording, part, named)
             clocks.setdefault((recording.zone, recording.label, recording.sums_repeated_hour), part.name)
             if len(clocks) > 1:
@@ -179,7 +199,7 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart], member: Membe
             if any(names)
             else "give a workbook or zip file with readings"
         )
-        error = NoReadings if member else DataError  # another file of the folder may be that part
+        error = NoReadings if is_in_folder else DataError  # another file of the folder may be that part
         raise error(
             file=recording.file, problem=f"has no part {chosen}" if names else "is empty", remedy=remedy
         )
@@ -196,11 +216,25 @@ def _names(part: FilePart) -> tuple[str, ...]:
     return part.name, part.sheet, Path(part.name).name
 
 
-def _named(recording: Recording, part: FilePart, member: Member | None) -> PartName:
+def _name_of_table(recording: Recording, part: FilePart) -> PartName | None:
+    """Return what a file's name says about it, unless it cannot be one of several files of a table."""
+    if not part.name or part.sheet or recording.given.part or other_medium(part.name)[0]:
+        return None
+    if part.source is not None:
+        with part.source() as stream:
+            start = stream.read(START_BYTES)
+        text = decoder_for(start).decode(start)
+        if signs_of(text) or name_by_start(text):
+            return None
+    named = _named(recording, part)
+    return None if named.described else named
+
+
+def _named(recording: Recording, part: FilePart) -> PartName:
     """Return what a sheet or zip member contains, according to the user or else to its name."""
     path = part.name.removesuffix(part.sheet)
     named = read_part_name(path, part.sheet, beside_use=part.beside_use)
-    container = member.folder if member and path.rstrip("/") == member.path else recording.file.name
+    container = part.folder or recording.file.name
     named = named._replace(home=named.home or container.split(".")[0])
     for name in filter(recording.meanings.__contains__, _names(part)):
         recording.used_meanings.add(name)
@@ -282,11 +316,13 @@ def _record_part(recording: Recording, part: FilePart, named: PartName, readers:
         return
     first = list(islice(content, 1))
     is_records = is_nem12(list(islice(lines_of(first), HEADER_WITHIN_LINES)))
-    blocks = chain(iter(first), content)
+    blocks: Iterator[Block] = chain(iter(first), content)
     del first  # lets go of the block once it is read
     if is_records:
         readers.nem12.extend([] if readers.nem12 else [Nem12(recording)])
         readers.nem12[0].read(lines_of(blocks))
     else:
         recording.default_home = named.home
+        if part.name not in recording.joined:
+            blocks = with_partition_columns(recording, part.name.removesuffix(f"/{part.sheet}"), blocks)
         record_table(recording, blocks, sheet="" if named.described else part.sheet, named=named)

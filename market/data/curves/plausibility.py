@@ -98,7 +98,7 @@ def check_power(
             remedy = "correct the value or its unit, or the home's connection with --connection-kw"
             raise recording.fail(line, column, beyond, remedy)
         if peak_kw > connection_kw:
-            text = f"line {line}: {beyond}; check the value and the connection"
+            text = f"{recording.line_name(line)}: {beyond}; check the value and the connection"
             recording.findings.warn(text, WarningKind.HIGH_POWER, home=home)
     elif peak_kw > max(HOUSE_KW, (pv_kw or 0.0) * PV_OVER_RATING):
         say_it = f"if it is right, give the home's connection: --connection-kw {home}=KW"
@@ -106,7 +106,7 @@ def check_power(
         most_kw = min(LARGEST_CONNECTION_KW, max(SPIKE_KW, SPIKE_OVER_USUAL * usual_kw))
         if peak_kw > most_kw and home not in recording.specified:
             raise recording.fail(line, column, has, f"correct the value, or {by_unit}; {say_it}")
-        text = f"line {line}: {has}, more than a house has"
+        text = f"{recording.line_name(line)}: {has}, more than a house has"
         recording.findings.warn(text, WarningKind.HIGH_POWER, home=home, advice=say_it)
 
 

@@ -5,11 +5,12 @@
 
 import shlex
 from array import array
+from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import tzinfo
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -24,6 +25,8 @@ from market.data.tables.moments import DateOrder, Moment, NotAMoment, UnknownOrd
 from market.data.tables.numbers import GAPS, NotANumber, Notation
 from market.data.tables.table import DataError, TooLarge, Unclear
 from wattloom import DAY_S
+
+ErrorT = TypeVar("ErrorT", bound=DataError)
 
 NO_OFFSET = 1 << 30
 """Marks a timestamp that has no UTC offset."""
@@ -79,6 +82,14 @@ class Answers:
         said = [f"--{name}={value}" for name, value in one.items() if value is not None]
         said += [f"--{name}={value}" for name, values in many.items() for value in values]
         return said + ["--home-columns"] * self.home_columns
+
+
+class JoinedPart(NamedTuple):
+    """A file, or a member of a zip file, that continues a table after so many lines."""
+
+    lines_before: int
+    file: Path
+    name: str
 
 
 @dataclass(slots=True)
@@ -138,6 +149,12 @@ class RawSeries:
             cells = np.asarray(column, dtype=store.typecode)
             store.frombytes(cells.tobytes() if cells.ndim else cells.tobytes() * count)
 
+    def where(self, is_kept: npt.NDArray[np.bool_]) -> "RawSeries":
+        """Return the same series with some of its cells."""
+        kept = self.emptied()
+        kept.extend(*(np.asarray(column)[is_kept] for column in self.cells))
+        return kept
+
     def emptied(self) -> "RawSeries":
         """Return the same series without its cells."""
         return replace(
@@ -175,6 +192,7 @@ class Recording:
     extent : the first and the last time in a table, also outside of the days that are read
     weather : whether temperature and wind are read, in place of energy
     part : the sheet or the member of a zip file that is being read
+    joined : the parts of each table, by the name of its first one. Its lines count on through all of them
     default_home : the home of values that name none
     specified : homes whose units and directions a specification fixes, so that nothing is guessed of them
     corrected_s : of an MSCONS meter, the starts of the intervals that its sender marks as corrections
@@ -203,6 +221,7 @@ class Recording:
         self.series: dict[tuple[str, Channel, str, int], RawSeries] = {}
         self.findings = FileFindings()
         self.part = ""
+        self.joined = dict[str, list[JoinedPart]]()
         self.default_home = file.name.split(".")[0]
         self.specified = set[str]()
         self.corrected_s = dict[str, set[int]]()
@@ -260,11 +279,28 @@ class Recording:
         """Tell whether a home's values are needed. A subclass notes the others as left out."""
         return True
 
+    def part_of(self, line: int | None) -> JoinedPart:
+        """Return the file and the part that have a line of the table that is being read."""
+        parts = self.joined.get(self.part or next(iter(self.joined), ""), ())
+        later = bisect_left(parts, line or 0, key=lambda part: part.lines_before)
+        return parts[later - 1] if later > 1 else JoinedPart(0, self.file, self.part)
+
+    def line_name(self, line: int | None) -> str:
+        """Return words such as `line 5`, with the name of its part if that is not the table's first."""
+        lines_before, _, name = self.part_of(line)
+        return f"line {line - lines_before} of {name}" if line and lines_before else f"line {line}"
+
     def fail(self, line: int | None, column: str | None, problem: str, remedy: str) -> DataError:
         """Return a `DataError` for a cell of this file."""
-        return DataError(
-            file=self.file, part=self.part, line=line, column=column, problem=problem, remedy=remedy
-        )
+        return self.error(DataError, line, column, problem, remedy)
+
+    def error(
+        self, kind: type[ErrorT], line: int | None, column: str | None, problem: str, remedy: str
+    ) -> ErrorT:
+        """Return an error of some kind for a cell of this file."""
+        lines_before, file, part = self.part_of(line)
+        own_line = line and line - lines_before
+        return kind(file=file, part=part, line=own_line, column=column, problem=problem, remedy=remedy)
 
     def ask(self, line: int | None, column: str | None, problem: str, option: str | Sequence[str]) -> Unclear:
         """Return an `Unclear` error that names the option with which the user can answer it.
@@ -296,9 +332,7 @@ class Recording:
             remedy = f"say which is true: {', or '.join(options)}; add it to {command}"
         else:
             remedy = f"say it: {command} {options[0]}"
-        question = Unclear(
-            file=self.file, part=self.part, line=line, column=column, problem=problem, remedy=remedy
-        )
+        question = self.error(Unclear, line, column, problem, remedy)
         question.findings = self.findings
         return question
 
@@ -374,6 +408,7 @@ class Recording:
         other.sums_repeated_hour = self.sums_repeated_hour
         other.notation = self.notation
         other.extent = self.extent
+        other.joined = self.joined
         other.default_home = self.default_home
         other.possible_kinds = self.possible_kinds
         other.ignored_names = self.ignored_names

@@ -176,7 +176,9 @@ def _once(recording: Recording, raw: RawSeries, rows: _Rows, zone: tzinfo) -> In
             problem = f"the clock of {zone} skipped this time; the meter's own may never change"
             raise recording.ask(line, raw.column, problem, steady_zone_options(zone))
         when = f"{local_time(int(rows.at_s[place]), zone):%Y-%m-%d %H:%M}"
-        problem = f"repeats {when} of {raw.home} with another value than line {min(line, other)}"
+        problem = (
+            f"repeats {when} of {raw.home} with another value than {recording.line_name(min(line, other))}"
+        )
         remedy = "remove the wrong row, or name each row's home"
         if raw.name is not None:
             kind, home = read_options(next(iter(recording.possible_kinds), "COLUMN"), "kind", "home")

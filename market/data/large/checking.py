@@ -1,5 +1,6 @@
 """Run the usual checks on each home of a parsed file, so that a fault costs only the days that it affects."""
 
+import os
 import zlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -21,10 +22,11 @@ from market.data.curves.quality import UNREADABLE
 from market.data.curves.recording import RawSeries, Recording
 from market.data.curves.series import TimeSeries
 from market.data.findings import FileFindings, FileWarning, WarningKind
-from market.data.large.parsing import HomeBatch, Progress, ReadingScope, parse_file
+from market.data.large.exports import divide_into_exports
+from market.data.large.folders import Files
+from market.data.large.parsing import HomeBatch, Progress, ReadingScope, parse_table
 from market.data.large.shelf import Shelf
 from market.data.meter_file import MeteredHome, check_home, energy_of, format_in_words, require_series
-from market.data.tables.sources import Member
 from market.data.tables.table import DataError, NoReadings, NotMeasured, Unclear, reading
 from market.data.tables.zones import both_offsets_s, seasons
 from market.local_time import Ints
@@ -37,8 +39,9 @@ MAX_BUCKETS: Final = 1_024
 
 
 class Piece(NamedTuple):
-    """What one file has of a meter: checked readings, and the days that were rejected.
+    """What one table has of a meter: checked readings, and the days that were rejected.
 
+    `file` is a folder if the readings are in several files.
     `rejected_days` counts local days from 1 January 1970, and `fault` is the first reason for them.
     """
 
@@ -153,19 +156,17 @@ class Reader:
     pieces: Shelf
     buckets: int
 
-    def read(self, file: Path, member: Member | None, progress: Progress) -> Summary:
-        """Parse and check a whole file. May raise `DataError`."""
-        summary, batches = self.begin(file, member, lambda share: progress(share / 2))
+    def read(self, table: Files, progress: Progress) -> Summary:
+        """Parse and check the files of a table. May raise `DataError`."""
+        summary, batches = self.begin(table, lambda share: progress(share / 2))
         if batches:
-            summary.add(self.check(batches, summary.zones[file], lambda share: progress(0.5 + share / 2)))
+            summary.add(self.check(batches, summary.main_zone(), lambda share: progress(0.5 + share / 2)))
         return summary
 
-    def begin(self, file: Path, member: Member | None, progress: Progress) -> tuple[Summary, list[HomeBatch]]:
-        """Parse a file and check its first homes; return the other batches, which any process can `check`."""
+    def begin(self, table: Files, progress: Progress) -> tuple[Summary, list[HomeBatch]]:
+        """Parse a table and check its first homes; return the other batches for any process to `check`."""
         try:
-            whole, batches = parse_file(
-                file, member, self.scope, Shelf(Path(mkdtemp(dir=self.scratch))), progress
-            )
+            whole, batches = parse_table(table, self.scope, Shelf(Path(mkdtemp(dir=self.scratch))), progress)
             has_only_unwanted = (whole.ignored or whole.unlisted) and not (whole.series or whole.faults)
             summary = Summary() if has_only_unwanted else self._check_first(whole, batches)
         except (NoReadings, NotMeasured) as reason:
@@ -175,7 +176,7 @@ class Reader:
             Summary(ignored=whole.ignored, unlisted=whole.unlisted, used_meanings=whole.used_meanings)
         )
         if not has_only_unwanted:
-            summary.add(self._finish(whole, {}))
+            summary.add(self._finish(whole, []))
             summary.drop_warnings(lambda warning: warning.home in unwanted)
         if isinstance(summary.first_fault, Unclear) and not summary.usable_meters:
             raise summary.first_fault
@@ -201,7 +202,7 @@ class Reader:
         if not whole.series:
             if not (whole.faults or first.faults):
                 require_series(whole, None)
-            return self._finish(first, {})
+            return self._finish(first, [])
         doubt_file(whole)
         later_series = (raw for batch in others for raw in batch.load(delete=False).series.values())
         summary = self._check(first, zone_of(whole, chain(first.series.values(), later_series)))
@@ -212,30 +213,32 @@ class Reader:
         return summary
 
     def _check(self, recording: Recording, zone: tzinfo) -> Summary:
-        pieces = {}
+        pieces = []
         every = list[TimeSeries]()
         homes = energy_of(recording)
         for meter, series in homes.items():
-            home = _HomeCheck(
-                recording, series, zone, self.scope.zone or zone, self.connections_kw.get(meter)
-            )
-            with reading(recording.file):
-                pieces[meter] = home.piece()
-            every += home.registers if pieces[meter].readings else ()
+            for export in divide_into_exports(recording, series, zone):
+                home = _HomeCheck(
+                    recording, export, zone, self.scope.zone or zone, self.connections_kw.get(meter)
+                )
+                with reading(recording.file):
+                    pieces.append(_in_own_file(recording, export, home.piece()))
+                every += home.registers if pieces[-1].readings else ()
         summary = self._finish(recording, pieces)
         summary.clock = ClockEvidence.of(recording, homes.values())
-        summary.zones[recording.file] = zone
+        edge_files = (edge.file for edge in (summary.first, summary.last) if edge)
+        summary.zones = dict.fromkeys((recording.file, *edge_files), zone)
         summary.formats = {format_in_words(recording, zone, every)} if every else set()
         summary.repeats = sum(series.repeats for series in every)
         return summary
 
-    def _finish(self, recording: Recording, pieces: Mapping[str, Piece]) -> Summary:
+    def _finish(self, recording: Recording, pieces: Sequence[Piece]) -> Summary:
         """Shelve the pieces and the faults of a recording's homes, and summarise them."""
         file = recording.file
         summary = Summary(warnings={(file, warning): None for warning in recording.findings.warnings})
         summary.used_meanings = recording.used_meanings
         faulty = [Piece(file, meter, (), (), fault) for meter, fault in (recording.faults or {}).items()]
-        for piece in (*pieces.values(), *faulty):
+        for piece in (*pieces, *faulty):
             self.pieces.add(zlib.crc32(piece.meter.encode()) % self.buckets, piece)
             summary.meters.add(piece.meter)
             if not piece.readings:
@@ -245,8 +248,24 @@ class Reader:
                 summary.has_unclear_columns |= home.has_unclear_columns
                 for series in home.series:
                     summary.steps_s.add(series.step_s)
-                    summary.cover(*(Edge(at_s, file) for at_s in _span_s(series)))
+                    summary.cover(*(Edge(at_s, piece.file) for at_s in _span_s(series)))
         return summary
+
+
+def _in_own_file(recording: Recording, series: Sequence[RawSeries], piece: Piece) -> Piece:
+    """Name the file of a table that holds a piece, and count its lines; or else name the files' folder."""
+    first = recording.part_of(min(raw.lines[0] for raw in series))
+    last = recording.part_of(max(raw.lines[-1] for raw in series))
+    if first.file != last.file:
+        return piece._replace(file=Path(os.path.commonpath([first.file.absolute(), last.file.absolute()])))
+    if first.file == recording.file:
+        return piece
+
+    def counted(own: TimeSeries | None) -> TimeSeries | None:
+        return own and replace(own, lines=(own.lines - first.lines_before).clip(0))
+
+    homes = [replace(home, load=counted(home.load), pv=counted(home.pv)) for home in piece.readings]
+    return piece._replace(file=first.file, readings=homes)
 
 
 def _choose(batch: HomeBatch, *, across_homes: bool = False) -> Recording:
@@ -341,8 +360,7 @@ class _HomeCheck:
         parts = []
         for raw, own in zip(self.series, cell_days, strict=True):
             is_inside = ((period[0] <= own) & (own <= period[-1])).any(axis=0)
-            part = replace(raw.emptied(), fault=None)
-            part.extend(*(np.asarray(column)[is_inside] for column in raw.cells))
+            part = replace(raw.where(np.asarray(is_inside)), fault=None)
             if not np.isnan(part.values).all():
                 parts.append(part)
         is_whole = {raw.channel for raw in parts} == {raw.channel for raw in self.series}

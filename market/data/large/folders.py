@@ -2,9 +2,13 @@
 
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import closing
 from pathlib import Path
 
+from market.data.curves.recording import Answers
+from market.data.file_formats import glance_at
 from market.data.meter_table.part_names import paired
+from market.data.tables.large_tables import LargeFile
 from market.data.tables.sources import Member, is_left_by_program
 from market.data.tables.table import DataError, reading
 
@@ -28,14 +32,30 @@ def list_files(paths: Sequence[Path], *, but: Collection[Path] = ()) -> Files:
             files = [file for file in _files_below(path) if file.resolve() not in unwanted]
         if not files:
             raise DataError(file=path, problem="holds no meter file", remedy="check the path")
-        own_name = name if len(paths) > 1 else Path()
+        own_name = name if len(paths) > 1 or "=" in name.name else Path()
         for file in files:
             found.setdefault(file.resolve(), (file, (own_name / file.relative_to(path)).as_posix()))
-    if len(found) == 1 and not paths[0].is_dir():
+    if len(found) == 1 and not paths[0].is_dir() and "=" not in paths[0].resolve().parent.name:
         return {paths[0]: None}
     pairs = paired([name for _, name in found.values()])
-    folder = (paths[0] if len(paths) == 1 else min(paths).parent).resolve().name
+    named = (paths[0] if len(paths) == 1 and paths[0].is_dir() else min(paths).parent).resolve()
+    folder = _above_partitions(named).name
     return {file: Member(name, name in pairs, folder) for file, name in sorted(found.values())}
+
+
+def group_into_tables(files: Files, answers: Answers) -> list[Files]:
+    """Group the files that hold rows of the same table. Every other file is a group of its own."""
+    if len(files) == 1:
+        return [files]
+    tables: dict[object, dict[Path, Member | None]] = {}
+    for file, member in files.items():
+        found = None
+        if member is not None and file.is_file():
+            with closing(LargeFile(file)) as content:
+                found = glance_at(file, member, content.open_start, answers)
+        if found is None or not found.is_needless:
+            tables.setdefault((found and found.key) or file, {})[file] = member
+    return list(tables.values()) or [files]
 
 
 def _names(paths: Sequence[Path]) -> list[Path]:
@@ -45,8 +65,13 @@ def _names(paths: Sequence[Path]) -> list[Path]:
     is_needed = is_repeated or any("=" in path.parent.name for path in whole)
     if not is_needed or len({path.anchor for path in whole}) > 1:
         return [Path(path.name) for path in whole]
-    common = os.path.commonpath([path.parent for path in whole])
+    common = _above_partitions(Path(os.path.commonpath([path.parent for path in whole])))
     return [path.relative_to(common) for path in whole]
+
+
+def _above_partitions(folder: Path) -> Path:
+    """Return the innermost folder of a path whose name is no column such as `meter=ann`."""
+    return next(each for each in (folder, *folder.parents) if "=" not in each.name)
 
 
 def _files_below(folder: Path) -> Iterator[Path]:

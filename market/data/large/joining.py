@@ -69,6 +69,8 @@ def join_pieces(pieces: Sequence[Piece], zone: tzinfo, midnight_s: int) -> Joine
                     require_fit(piece.file, series, midnight_s, SLOT_LENGTHS_S[-1])
             except DataError as fault:
                 joined.fault = joined.fault or detached(fault)
+                # They may lie between another file's rows, which would then pass for longer intervals.
+                joined.disputed_s += _known_starts_s(home.series[0], since_s=midnight_s)
             else:
                 homes.append((piece.file, home))
     if len(homes) < 2:
@@ -90,10 +92,15 @@ def join_pieces(pieces: Sequence[Piece], zone: tzinfo, midnight_s: int) -> Joine
         only_pvs = []
     first_export_s = _first_energy_s(pvs)
     only_loads = [series for series in only_loads if series.start_s < first_export_s]
-    load = _join(joined, loads, only_pvs, zone, midnight_s)
-    pv = _join(joined, pvs, only_loads, zone, midnight_s)
+    load = _refined(joined, _join(joined, loads, only_pvs, zone, midnight_s), loads)
+    pv = _refined(joined, _join(joined, pvs, only_loads, zone, midnight_s), pvs)
     joined.home = replace(homes[0][1], load=load, pv=pv)
     return joined
+
+
+def _known_starts_s(series: TimeSeries, *, since_s: int) -> list[int]:
+    starts_s = series.start_s + series.step_s * np.flatnonzero(~np.isnan(series.values))
+    return list(starts_s[starts_s >= since_s].tolist())
 
 
 def _rank(home: MeteredHome) -> list[tuple[int, int, bytes]]:
@@ -171,10 +178,36 @@ def _join(
     return whole
 
 
+def _refined(joined: JoinedHome, whole: TimeSeries | None, sources: Sequence[_Source]) -> TimeSeries | None:
+    """Put the shorter intervals back, so that a meter's hourly months do not hide the peaks of its others."""
+    finer = [(file, series) for file, series in sources if whole and series.step_s < whole.step_s]
+    if whole is None or not finer:
+        return whole
+    step_s = math.gcd(*(series.step_s for _, series in finer))
+    refined = in_steps(whole, step_s, like_s=whole.start_s)
+    for file, series in sorted(finer, key=lambda each: each[1].step_s, reverse=True):
+        own = in_steps(series, step_s, like_s=whole.start_s).between(whole.start_s, whole.end_s)
+        is_known = ~np.isnan(own.values)
+        is_filled = is_known.reshape(whole.values.size, -1).all(axis=1)
+        # A part of a long interval cannot replace its share, but shows an error if it has more energy.
+        part_kwh = np.nansum(own.values.reshape(whole.values.size, -1), axis=1)
+        if (too_high := np.flatnonzero(~is_filled & (part_kwh > whole.values + SAME_KWH))).size:
+            joined.disputed_s += (whole.start_s + whole.step_s * too_high).tolist()
+            problem = f"has more energy in a part of {whole.step_s // 60} minutes in {file}"
+            joined.dispute = (
+                joined.dispute or f"meter {series.raw.home} {problem} than elsewhere in all of them"
+            )
+        is_known &= (is_filled | np.isnan(whole.values)).repeat(whole.step_s // step_s)
+        np.copyto(refined.values, own.values, where=is_known)
+        np.copyto(refined.qualities, own.qualities, where=is_known)
+    return refined
+
+
 def _dispute(one: _Source, other: _Source, at_s: int, zone: tzinfo) -> str:
     claims = []
     for file, series in (one, other):
         place = (at_s - series.start_s) // series.step_s
-        claims.append(f"{series.values[place]:g} kWh in {file}, line {series.lines[place]}")
+        where = f"the files of {file}" if file.is_dir() else f"{file}, line {series.lines[place]}"
+        claims.append(f"{series.values[place]:g} kWh in {where}")
     when = f"{local_time(at_s, zone):%Y-%m-%d %H:%M}"
     return f"meter {one[1].raw.home} on {when} has {claims[0]}, but {claims[1]}"

@@ -1,7 +1,7 @@
 """Parse a meter file with the usual readers, but move its cells to the disk, in batches of homes."""
 
 import copy
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import tzinfo
@@ -11,13 +11,14 @@ from typing import Final
 import numpy as np
 
 from market.data.curves.recording import Answers, RawSeries, Recording
-from market.data.file_formats import record_large_file
+from market.data.file_formats import record_large_files
+from market.data.large.folders import Files
 from market.data.large.shelf import Shelf, load_bucket
 from market.data.meter_ids import ungrouped
 from market.data.meter_table.layouts import ColumnRole, read_meaning
-from market.data.tables.large_tables import LargeFile
+from market.data.tables.large_tables import LargeFile, require_hadoop_checksums
 from market.data.tables.sources import Member
-from market.data.tables.table import DataError, Unclear, reading
+from market.data.tables.table import DataError, Opener, Unclear, reading
 from wattloom import DAY_S
 
 MAX_HOMES: Final = 50_000
@@ -111,7 +112,8 @@ class SpillingRecording(Recording):
         self.first_skipped = self.first_skipped or fault
         if not home or home not in self._warned_homes:
             self._warned_homes.add(home)
-            self.findings.warn(f"{fault.within_file()}; such rows count as gaps", home=home)
+            place = "" if fault.file == self.file else f"its table's file {fault.file.name}, "
+            self.findings.warn(f"{place}{fault.within_file()}; such rows count as gaps", home=home)
 
     def is_due(self, rows: int, groups: int) -> bool:  # noqa: ARG002 - memory is the limit here
         """Tell whether enough values are waiting."""
@@ -173,22 +175,51 @@ class HomeBatch:
         return recording
 
 
-def parse_file(
-    file: Path, member: Member | None, scope: ReadingScope, shelf: Shelf, progress: Progress
+def parse_table(
+    files: Files, scope: ReadingScope, shelf: Shelf, progress: Progress
 ) -> tuple[SpillingRecording, list[HomeBatch]]:
-    """Parse a file onto an empty shelf; return its recording without cells, and its batches of homes.
+    """Parse one or more files of a table onto an empty shelf.
+
+    Returns the recording without its cells, and its batches of homes.
 
     Raises
     ------
-    DataError : the file is unreadable, not clear, or too large
+    DataError : a file is unreadable, not clear, or too large
     """
-    with reading(file), closing(LargeFile(file)) as content:
-        recording = SpillingRecording(file, scope, shelf, lambda: progress(content.share_read()))
-        record_large_file(recording, content.open, member)
+    first = next(iter(files))
+    with reading(first):
+        source = _OpenFiles(files)
+        recording = SpillingRecording(first, scope, shelf, lambda: progress(source.share_read()))
+        with closing(source.in_turn()) as contents:
+            record_large_files(recording, contents)
         recording.spill()
     if recording.first_skipped and not recording.series:
         raise recording.first_skipped
     return recording, list(_batches(recording, shelf))
+
+
+class _OpenFiles:
+    """Opens the files of a table one after the other, and knows how far they have been read."""
+
+    def __init__(self, files: Files) -> None:
+        self._files = files
+        self._sizes = [max(file.stat().st_size, 1) for file in files]
+        self._current: tuple[int, LargeFile] | None = None
+
+    def in_turn(self) -> Generator[tuple[Path, Member | None, Opener], None, None]:
+        """Yield each file with its content, which is valid until the next is requested."""
+        for number, (file, member) in enumerate(self._files.items()):
+            with reading(file), closing(LargeFile(file)) as content:
+                require_hadoop_checksums(file)
+                self._current = number, content
+                yield file, member, content.open
+
+    def share_read(self) -> float:
+        """Return the share of all files that has been read, from 0 to 1."""
+        if self._current is None:
+            return 0.0
+        number, content = self._current
+        return (sum(self._sizes[:number]) + self._sizes[number] * content.share_read()) / sum(self._sizes)
 
 
 def _batches(whole: SpillingRecording, shelf: Shelf) -> Iterator[HomeBatch]:

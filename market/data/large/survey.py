@@ -8,7 +8,7 @@ from market.data.curves.coverage import Coverage, coverage_of
 from market.data.curves.recording import Answers
 from market.data.findings import FileFindings, WarningKind
 from market.data.large.checking import Reader, Summary, buckets_for
-from market.data.large.folders import list_files
+from market.data.large.folders import group_into_tables, list_files
 from market.data.large.joining import join_pieces, pieces_by_meter
 from market.data.large.parsing import ReadingScope
 from market.data.large.shelf import Shelf
@@ -37,8 +37,8 @@ def survey(
         pieces = Shelf(Path(mkdtemp(dir=scratch)))
         reader = Reader(ReadingScope(answers), connections_kw, Path(scratch), pieces, buckets_for(files))
         summary = Summary()
-        for file, member in files.items():
-            summary.add(reader.read(file, member, lambda _: None))
+        for table in group_into_tables(files, answers):
+            summary.add(reader.read(table, lambda _: None))
         summary.require_readings(path)
         return _joined(path, summary, pieces)
 

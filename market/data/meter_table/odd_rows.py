@@ -42,6 +42,7 @@ class OddRows:
         self._heads = {tuple(filter(None, cells)) for cells in heads}
         self._footer: DataError | None = None
         self._footer_row: Sequence[str] = ()
+        self._footer_line = 0
 
     def check(self, block: Block, is_time: Bools) -> None:
         """Report the irregular rows of the next block; raise `DataError` unless they can be skipped.
@@ -49,6 +50,8 @@ class OddRows:
         A skipped row is set to false in `is_time`.
         """
         last = int(np.flatnonzero(is_time)[-1]) if is_time.any() else -1
+        if self._recording.part_of(block.lines[0]).lines_before >= self._footer_line:
+            self._footer = None  # it was the end of an earlier file of the table
         if self._footer is not None and last >= 0:
             self._skip(self._footer_row, self._footer)
             self._footer = None
@@ -104,9 +107,11 @@ class OddRows:
             if self._footer is None:
                 self._footer = self._times.fault(line, cells)
                 self._footer_row = row
-            findings.ignored(f"line {line}: {'; '.join(filled)[:40]}", "a remark below the table")
-            if not check_factors(findings, f"line {line}", filled) and has_values:
-                findings.warn(f"line {line} has values but no time, and is taken for a sum")
+                self._footer_line = line
+            place = self._recording.line_name(line)
+            findings.ignored(f"{place}: {'; '.join(filled)[:40]}", "a remark below the table")
+            if not check_factors(findings, place, filled) and has_values:
+                findings.warn(f"{place} has values but no time, and is taken for a sum")
 
     def _require_width(self, line: int, row: Sequence[str]) -> None:
         """Raise `DataError` if a row has extra cells, or lacks a key cell or some of its values."""

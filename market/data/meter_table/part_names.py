@@ -8,7 +8,7 @@ from urllib.parse import unquote
 
 from market.data.columns import Channel
 from market.data.meter_table.layouts import Meaning
-from market.data.meter_table.words import OBIS, Name, fold, home_rank, read_name
+from market.data.meter_table.words import OBIS, Name, fold, read_name
 
 OTHER_MEDIA = re.compile(
     r"\b((erd|aard)?gas|gaz|(warm|kalt|trink|ab)?wasser|(hot |cold )?water|eau|agua|acqua|chaleur"
@@ -32,10 +32,10 @@ MONTH = re.compile(r"(?<![^-_ ])20[1-4]\d[-_](0[1-9]|1[0-2])([-_][0-3]\d)?(?![^-
 """Matches a month or a day within a name, such as `2025-04`."""
 DATES_AFTER_NUMBER = re.compile(r"(?<=\d)([-_ ]20[1-4]\d(0[1-9]|1[0-2])([0-3]\d)?)+$")
 """Matches months or days without hyphens after a meter's number. Elsewhere, `202504` may be that number."""
-TIME_KEY = re.compile(r"\b(year|quarter|month|week|day|date|dt|hour|jahr|monat|tag|datum)\b")
-"""Matches the key of a partition, such as the folder `year=2025`, that divides a table by time."""
 NUMBERED_PART = re.compile(r"(part|data)[-_.]\d.*|[0-9a-f-]{32,}.*|\d+_\d+")
 """Matches the names that Spark, pyarrow, DuckDB and Hive give to the files of a table."""
+NULLS = ("__HIVE_DEFAULT_PARTITION__", "NULL")
+"""The names that Spark and DuckDB give to the partition of rows without a value."""
 FULL_METER_ID = 16
 """Minimum length at which an unlabelled ID is taken for a meter ID rather than a customer number."""
 
@@ -98,21 +98,22 @@ def read_part_name(member: str, sheet: str, *, beside_use: bool) -> PartName:
     return found._replace(home=_home_in(member))
 
 
+def partitions_of(path: str) -> dict[str, str]:
+    """Return the column and the cell that each folder such as `meter=ann` in a path stands for."""
+    folders = (folder.partition("=") for folder in path.split("/")[:-1])
+    return {unquote(key): "" if cell in NULLS else unquote(cell) for key, sign, cell in folders if sign}
+
+
+def is_numbered_part(path: str) -> bool:
+    """Tell whether a file's name only numbers it among the files of a table."""
+    folders, _, file = path.rpartition("/")
+    is_of_table = "=" in folders or file.endswith(".parquet") or file.startswith("part-")
+    return is_of_table and NUMBERED_PART.fullmatch(file) is not None
+
+
 def _home_in(path: str) -> str:
-    """Return the home that a path names: by a partition such as `meter=ID`, or else by its innermost name."""
-    *folders, file = [piece for piece in path.split("/") if piece] or [""]
-    partitions = [folder.split("=", 1) for folder in reversed(folders) if "=" in folder]
-    for key, value in partitions:
-        if home_rank(key) is not None:
-            return unquote(value)
-    is_numbered = NUMBERED_PART.fullmatch(file) and (partitions or file.endswith(".parquet"))
-    names = [] if is_numbered else [ENDINGS.sub("", file)]
-    for folder in reversed(folders):
-        key, is_partition, value = folder.partition("=")
-        if not is_partition:
-            names.append(ENDINGS.sub("", folder))
-        elif not TIME_KEY.search(fold(key)):
-            names.append(unquote(value))
+    """Return the home that a path names by its innermost name."""
+    names = _pieces(path)[1:] if is_numbered_part(path) else _pieces(path)
     homes = [home for name in names if (home := _read(name, beside_use=False).home)]
     # A year alone may be a meter's number, unless a folder has the whole meter ID.
     if any(len(read_name(home).meter_id) >= FULL_METER_ID for home in homes):
@@ -136,7 +137,10 @@ def _words(text: str) -> list[str]:
 
 
 def _pieces(path: str) -> list[str]:
-    return [ENDINGS.sub("", piece) for piece in reversed(path.split("/")) if piece]
+    """Return a path's names from the innermost on. A folder such as `meter=ann` is a column instead."""
+    *folders, file = path.rstrip("/").split("/")
+    names = [file, *(folder for folder in reversed(folders) if "=" not in folder)]
+    return [ENDINGS.sub("", name) for name in names if name]
 
 
 def _read(text: str, *, beside_use: bool) -> PartName:

@@ -20,6 +20,7 @@ from market.data.meter_table.table_rows import RowReader
 from market.data.meter_table.time_columns import find_time_columns, time_candidates
 from market.data.meter_table.titles import Titles
 from market.data.meter_table.words import METER_ID
+from market.data.tables import table
 from market.data.tables.numbers import Notation, shown_mark
 from market.data.tables.table import LOOK_AT_LINES, Block, NoReadings, clean, lines_of
 
@@ -40,13 +41,13 @@ def record_table(
     NoReadings : no header with times and values
     DataError : a cell is not what its column holds
     """
-    first = list(islice(blocks, LOOK_AT_BLOCKS))
+    first = _first_blocks(blocks)
     header = find_header(recording, list(islice(lines_of(first), LOOK_AT_LINES)))
     names = header.names
     if starts := _repeated_header_starts(names):
         _side_by_side(recording, [*first, *blocks], starts, sheet, named)
         return
-    first = [_from_line(block, header.first_line) for block in first]
+    first = [from_line(block, header.first_line) for block in first]
     cells = [list(chain(*each)) for each in zip(*(block.columns(len(names)) for block in first), strict=True)]
     samples = [_distinct_values(column, name) for name, column in zip(names, cells, strict=True)]
     recording.follow(header.layout)
@@ -85,6 +86,17 @@ def record_table(
     meanings.ask_open_questions()
     if not all(column.name.counter or column.fixed for column in roles.values):
         times.doubt_midnight()
+
+
+def _first_blocks(blocks: Iterator[Block]) -> list[Block]:
+    """Take the blocks of the sample. It needs more of them if a table comes in many short files."""
+    first = list(islice(blocks, LOOK_AT_BLOCKS))
+    width = max((len(block.rows[-1]) for block in first if block.lines), default=1)
+    missing_rows = table.BLOCK_CELLS // max(width, 1) - sum(len(block.lines) for block in first)
+    while missing_rows > 0 and (block := next(blocks, None)) is not None:
+        first.append(block)
+        missing_rows -= len(block.lines)
+    return first
 
 
 def _repeated_header_starts(names: Sequence[str]) -> list[int]:
@@ -138,7 +150,8 @@ def _taken(blocks: list[Block]) -> Iterator[Block]:
         yield blocks.pop(0)
 
 
-def _from_line(block: Block, line: int) -> Block:
+def from_line(block: Block, line: int) -> Block:
+    """Return the rows of a block from a line on."""
     before = sum(number < line for number in block.lines[: 50 * LOOK_AT_LINES])
     return Block(block.lines[before:], list(block.rows)[before:] if before else block.rows)
 

@@ -12,6 +12,7 @@ from market.data.findings import WarningKind
 from market.data.meter_table.factors_and_zones import names_factor, warn_of_factors
 from market.data.meter_table.header import Header
 from market.data.meter_table.layouts import ColumnRole, Meaning
+from market.data.meter_table.part_names import partitions_of
 from market.data.meter_table.row_times import RowTimes
 from market.data.meter_table.titles import Titles
 from market.data.meter_table.words import (
@@ -301,7 +302,8 @@ class Columns:
                 self._roles.possible_kinds.append(self._labels[at])
             return Meaning(ColumnRole.IGNORE, remark="text")
         is_row_id = words.endswith(" id") and not name.unit  # as in reading_id
-        if is_row_id or (cells and all(map(UUID.fullmatch, cells))):
+        is_partition = not is_energy and sample.text in partitions_of(self._recording.part)
+        if is_row_id or is_partition or (cells and all(map(UUID.fullmatch, cells))):
             return Meaning(ColumnRole.IGNORE, remark="an identifier")
         if not is_energy and cells and all(map(LONG_ID.fullmatch, cells)):
             return Meaning(ColumnRole.IGNORE, remark="an identifier")

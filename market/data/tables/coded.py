@@ -50,6 +50,14 @@ class CodedRows(FlatRows):
     def __iter__(self) -> Iterator[list[str]]:
         return map(list, zip(*self._columns, strict=True))
 
+    def beside(self, columns: Sequence[Coded[str]]) -> "CodedRows":
+        """Return the rows with further columns."""
+        return CodedRows([*self._columns, *columns])
+
+    def in_order(self, places: Sequence[int]) -> "CodedRows":
+        """Return the rows with the columns of these places."""
+        return CodedRows([self._columns[at] for at in places])
+
     def columns(self) -> list[Sequence[str]]:
         """Return the cells column by column."""
         return list(self._columns)

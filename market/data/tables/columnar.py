@@ -54,14 +54,14 @@ def split_rows(text: str, sign: str) -> CodedRows | None:
     return CodedRows(columns)
 
 
-def parquet_blocks(file: Path, content: Opener) -> Iterator[Block]:
+def parquet_blocks(file: Path, content: Opener, block_rows: int | None = None) -> Iterator[Block]:
     """Yield a Parquet file's header and rows, numbered as the lines of a CSV file. May raise `DataError`."""
     try:
         with content() as stream:
             source, names = _open_parquet(file, stream)
             yield Block([1], [names])
             before = 1
-            size = max(PARQUET_CELLS // max(len(names), 1), BLOCK_CELLS // 100)
+            size = block_rows or max(PARQUET_CELLS // max(len(names), 1), BLOCK_CELLS // 100)
             for batch in source.iter_batches(size, columns=names, use_threads=False) if names else ():
                 rows = CodedRows([_as_text(column) for column in batch.columns])
                 yield Block(range(before + 1, before + 1 + len(rows)), rows)
@@ -93,6 +93,7 @@ def _open_parquet(file: Path, stream: IO[bytes]) -> tuple[parquet.ParquetFile, l
         pre_buffer=False,
         read_dictionary=as_dictionary,
         arrow_extensions_enabled=False,
+        page_checksum_verification=True,
     )
     return source, names
 

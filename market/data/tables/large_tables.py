@@ -4,7 +4,9 @@ import bz2
 import gzip
 import io
 import lzma
+import zlib
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from importlib.util import find_spec
 from itertools import chain, islice
 from pathlib import Path
@@ -12,6 +14,8 @@ from typing import IO, Final, cast
 
 from market.data.tables.table import (
     LOOK_AT_LINES,
+    MAX_LINE,
+    READ_BYTES,
     Block,
     DataError,
     Opener,
@@ -22,12 +26,16 @@ from market.data.tables.table import (
 
 PARQUET: Final = b"PAR1"
 ZSTANDARD: Final = b"\x28\xb5\x2f\xfd"
+HADOOP_SUMS: Final = b"crc\0"
+"""Begins a file of Hadoop's ChecksumFileSystem: the size of a chunk follows, and then each one's CRC-32."""
 UNPACKERS: Final[dict[bytes, Callable[[IO[bytes]], object]]] = {
     b"\x1f\x8b": gzip.open,
     b"BZh": bz2.open,
     b"\xfd7zXZ": lzma.open,
 }
 INSTALL_PYARROW: Final = "install the extra `assess` of Wattloom, or run `pip install pyarrow`"
+
+GLANCE_BYTES: Final = 1 << 14
 
 PLAIN_BLOCKS: Final = 2
 """A table's first blocks show its layout, and are split as those of a small file are."""
@@ -64,6 +72,18 @@ class LargeFile:
         unpack = next((each for magic, each in UNPACKERS.items() if start.startswith(magic)), None)
         return stream if unpack is None else cast("IO[bytes]", unpack(stream))
 
+    def open_start(self) -> IO[bytes]:
+        """Return the first whole lines of a text. A Parquet file is opened whole."""
+        with self.open() as stream:
+            start = stream.read(GLANCE_BYTES)
+            if start.startswith(PARQUET):
+                return self.open()
+            for _ in range(3):  # a wide table needs its header and a whole row
+                start += stream.readline(MAX_LINE)
+            if b"\0" in start:  # UTF-16 has pairs of bytes
+                start += stream.read(len(start) % 2)
+        return io.BytesIO(start)
+
     def share_read(self) -> float:
         """Return the share of the file that has been read, from 0 to 1."""
         positions = [stream.tell() for stream in self._streams if not stream.closed]
@@ -75,12 +95,27 @@ class LargeFile:
             stream.close()
 
 
-def read_parquet(file: Path, content: Opener) -> Iterator[Block]:
-    """Yield the rows of a Parquet file as texts. May raise `DataError`."""
+def require_hadoop_checksums(file: Path) -> None:
+    """Raise `DataError` if a file fails the checksums in the hidden file that Spark has written beside it."""
+    hidden = file.with_name(f".{file.name}.crc")
+    if not hidden.is_file():
+        return
+    with hidden.open("rb") as sums, file.open("rb") as stream:
+        if sums.read(len(HADOOP_SUMS)) != HADOOP_SUMS:
+            return
+        chunk_bytes = min(int.from_bytes(sums.read(4)), READ_BYTES) or 1
+        chunks = iter(partial(stream.read, chunk_bytes), b"")
+        if any(zlib.crc32(chunk).to_bytes(4) != sums.read(4) for chunk in chunks) or sums.read(1):
+            remedy = f"copy it again, or delete {hidden.name} if you have changed the file on purpose"
+            raise DataError(file=file, problem="does not match its checksums", remedy=remedy)
+
+
+def read_parquet(file: Path, content: Opener, *, is_glance: bool) -> Iterator[Block]:
+    """Yield the rows of a Parquet file as texts; in short blocks for a glance. May raise `DataError`."""
     _require_pyarrow(file, "is a Parquet file")
     from market.data.tables.columnar import parquet_blocks
 
-    return parquet_blocks(file, content)
+    return parquet_blocks(file, content, LOOK_AT_LINES if is_glance else None)
 
 
 def read_large_blocks(file: Path, head: Sequence[str], text: IO[str]) -> Iterator[Block]:

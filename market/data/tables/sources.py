@@ -12,7 +12,16 @@ from typing import IO, NamedTuple
 from market.data.meter_table.part_names import paired
 from market.data.tables import table
 from market.data.tables.large_tables import PARQUET, read_large_blocks, read_parquet
-from market.data.tables.table import Block, DataError, NoReadings, Opener, open_text, read_blocks, too_long
+from market.data.tables.table import (
+    Block,
+    DataError,
+    NoReadings,
+    Opener,
+    open_text,
+    read_blocks,
+    reading,
+    too_long,
+)
 from market.data.tables.wide_sheets import Streaming, streamed_book
 from market.data.tables.workbooks import sheets_of
 
@@ -36,6 +45,7 @@ class FilePart(NamedTuple):
     content : its rows, its XML or JSON, or why it has neither
     source : opens its bytes, for formats that are neither; None for a sheet
     created_s : when a streamed workbook says that it was made; else 0
+    file, folder : if it is a file of a folder, or a sheet of that file, the file and the folder's name
     """
 
     name: str
@@ -45,6 +55,8 @@ class FilePart(NamedTuple):
     beside_use: bool = False
     source: Opener | None = None
     created_s: int = 0
+    file: Path | None = None
+    folder: str = ""
 
 
 class Member(NamedTuple):
@@ -71,6 +83,7 @@ class Intake(NamedTuple):
     as_shown : whether the cells of sheets that hold no text are `TypedCell`s
     streaming : sheets that may be of any size; a workbook that has one is read for these alone
     large : whether Parquet files are read, and text files that are not XML may be of any length
+    is_glance : whether only the first rows will be read
     """
 
     most_bytes: int | None = None
@@ -78,6 +91,7 @@ class Intake(NamedTuple):
     as_shown: bool = False
     streaming: Streaming | None = None
     large: bool = False
+    is_glance: bool = False
 
 
 def parts_of(file: Path, intake: Intake | None = None, content: Opener | None = None) -> Iterator[FilePart]:
@@ -90,8 +104,18 @@ def parts_of(file: Path, intake: Intake | None = None, content: Opener | None = 
 def member_parts(file: Path, member: Member, intake: Intake, content: Opener) -> Iterator[FilePart]:
     """Yield the parts of a folder's file under their paths in the folder. A zip file has paths of its own."""
     home = file.name.split(".")[0]
-    for part in _parts(file, content, member.path, home, intake, is_in_zip=False):
-        yield part._replace(beside_use=part.beside_use or member.beside_use)
+    with reading(file):
+        for part in _parts(file, content, member.path, home, intake, is_in_zip=False):
+            is_own = part.name.removesuffix(part.sheet).rstrip("/") == member.path
+            rows = part.content if isinstance(part.content, str | NoReadings) else _read(file, part.content)
+            beside_use = part.beside_use or member.beside_use
+            yield part._replace(content=rows, beside_use=beside_use, file=file, folder=member.folder * is_own)
+
+
+def _read(file: Path, blocks: Iterator[Block]) -> Iterator[Block]:
+    """Yield a file's blocks, so that an error names this file and not the first one of its table."""
+    with reading(file):
+        yield from blocks
 
 
 def is_left_by_program(name: str) -> bool:
@@ -124,6 +148,8 @@ def _parts(
             if is_limited and sum(member.file_size for member in archive.infolist()) > most_bytes:
                 raise too_long(file, most_bytes)
             if is_workbook:
+                for member in archive.infolist():
+                    _verify_checksum(partial(_open, file, archive, member))
                 yield from _sheets(file, content, name, home, as_shown=intake.as_shown)
             elif is_in_zip:
                 raise DataError(
@@ -132,9 +158,18 @@ def _parts(
             else:
                 yield from _members(file, archive, intake)
     elif start == PARQUET and intake.large:
-        yield FilePart(name, home, read_parquet(file, content))
+        if is_in_zip:
+            _verify_checksum(content)
+        yield FilePart(name, home, read_parquet(file, content, is_glance=intake.is_glance))
     else:
         yield from _text(file, content, name, home, intake)
+
+
+def _verify_checksum(member: Opener) -> None:
+    """Read a zip file's member to its end, where `zipfile` compares its CRC. Other readers stop early."""
+    with member() as stream:
+        while stream.read(table.READ_BYTES):
+            pass
 
 
 def _text(file: Path, content: Opener, name: str, home: str, intake: Intake) -> Iterator[FilePart]:

@@ -133,6 +133,8 @@ def _row_texts(archive: zipfile.ZipFile, name: str) -> Iterator[str]:
             if not is_whole and (len(text) > MAX_ROW_BYTES or not (more := stream.read(READ_BYTES))):
                 raise DamagedSheet("a sheet is cut off, or has a row without end")
             text += "" if is_whole else more
+        while stream.read(READ_BYTES):  # `zipfile` compares the CRC only at the end
+            pass
 
 
 def _rows(archive: zipfile.ZipFile, name: str, strings: dict[str, str]) -> Iterator[tuple[int, list[str]]]:

@@ -289,7 +289,8 @@ def test_a_new_meter_with_shorter_intervals_costs_at_most_its_first_day(read):
         row.import_kwh for row in rows if row.meter == "C" and hour <= row.start < hour + timedelta(hours=1)
     ]
     assert found.selection.days_by_home["C"] == 9
-    assert net_wh_of(found)["C", hour.timestamp()] == round(1_000 * sum(quarters))
+    found_wh = [net_wh_of(found)["C", hour.timestamp() + 900 * quarter] for quarter in range(4)]
+    assert found_wh == [round(1_000 * kwh) for kwh in quarters]
 
 
 def test_a_counter_that_starts_again_costs_one_day(read):

@@ -148,7 +148,7 @@ def checked(path, capsys):
         "{meter}_{month}.csv",
         "{meter}/{month}.csv",
         "{month}/{meter}.csv",
-        "site={meter}/month={month}/part-0.csv",
+        "meter={meter}/month={month}/part-0.csv",
     ],
 )
 def test_a_folder_is_read_as_a_zip_file_is(tmp_path, pattern, capsys):

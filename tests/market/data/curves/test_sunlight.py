@@ -125,10 +125,10 @@ def test_the_answer_for_one_of_several_large_files_leaves_the_others_alone(tmp_p
     ]
     reader = Reader(ReadingScope(Answers()), {}, tmp_path, Shelf(tmp_path), buckets=1)
     with pytest.raises(Unclear, match=r"22=generation, or --direction use; add it to your command$"):
-        reader.read(files[1], None, lambda _: None)
+        reader.read({files[1]: None}, lambda _: None)
     reader = replace(reader, scope=ReadingScope(Answers(meanings=("22=generation",))))
     summary = Summary()
     for file in files:
-        summary.add(reader.read(file, None, lambda _: None))
+        summary.add(reader.read({file: None}, lambda _: None))
     assert summary.usable_meters == {"11", "22"}
     assert summary.warnings == {}

@@ -61,7 +61,7 @@ def read_as_small(file):
 def read_as_large(file):
     shelf = Shelf(file.with_name("pieces"))
     shelf.folder.mkdir()
-    Reader(ReadingScope(ANSWERS), {}, file.parent, shelf, buckets=1).read(file, None, lambda _: None)
+    Reader(ReadingScope(ANSWERS), {}, file.parent, shelf, buckets=1).read({file: None}, lambda _: None)
     return [home for piece in load_bucket(shelf.buckets()[0], delete=True) for home in piece.readings]
 
 

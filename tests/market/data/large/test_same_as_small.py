@@ -96,7 +96,7 @@ def read_as_large(file, answers):
     shelf = Shelf(file.with_name("pieces"))
     shelf.folder.mkdir()
     summary = Reader(parsing.ReadingScope(answers), {}, file.parent, shelf, buckets=3).read(
-        file, None, lambda _: None
+        {file: None}, lambda _: None
     )
     pieces = [piece for files in shelf.buckets().values() for piece in load_bucket(files, delete=True)]
     if fault := next((piece.fault for piece in pieces if piece.fault), None):
