@@ -1,6 +1,6 @@
 """Join the files of one table, because its intervals, gaps and columns can be judged only as a whole.
 
-Files belong together if they have the same columns and titles, and their names say the same about them.
+Files belong together if they have the same columns, and their titles and names say the same about them.
 """
 
 import re
@@ -9,6 +9,7 @@ from itertools import chain, groupby, islice
 from typing import NamedTuple
 
 from market.data.curves.recording import JoinedPart, Recording
+from market.data.findings import FileFindings
 from market.data.meter_table.header import Header, find_header
 from market.data.meter_table.layouts import ColumnRole
 from market.data.meter_table.meanings import said_of
@@ -16,6 +17,7 @@ from market.data.meter_table.part_names import PartName, is_numbered_part
 from market.data.meter_table.partitions import HEAD_BLOCKS, with_partition_columns
 from market.data.meter_table.reader import WITH_OFFSET, from_line
 from market.data.meter_table.roles import OWN_FORM
+from market.data.meter_table.titles import Titles
 from market.data.meter_table.words import home_rank, read_name
 from market.data.splits.eda_report import is_eda_report
 from market.data.standards.nem12 import is_nem12
@@ -23,6 +25,7 @@ from market.data.tables.coded import CodedRows
 from market.data.tables.moments import is_moment
 from market.data.tables.sources import FilePart
 from market.data.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReadings, lines_of
+from market.data.tables.zones import zone_titles
 
 HEAD_LINES = HEADER_WITHIN_LINES + 10
 MIDNIGHT = re.compile(r"[^:]*|[^:]*(?<!\d)0?0:00(:00)?(\.0+)? ?(Z|[-+]\d\d(:?\d\d)?)?")
@@ -80,11 +83,19 @@ def inspect_part(recording: Recording, part: FilePart, describe: Describe) -> Ta
         return TablePart(part)
     if home_column is not None or _has_home_columns(recording, header):
         named = named._replace(home="")
-    titles = tuple(tuple(cells) for _, cells in header.titles)
     has_offsets = any(map(WITH_OFFSET.search, rows[0][1]))
-    may_reorder = not titles and len(set(header.names)) == len(header.names)
+    may_reorder = not header.titles and len(set(header.names)) == len(header.names)
     columns = frozenset(header.names) if may_reorder else tuple(header.names)
-    return TablePart(part, (columns, titles, has_offsets, named), header)
+    return TablePart(part, (columns, _meaning_of_titles(header), has_offsets, named), header)
+
+
+def _meaning_of_titles(header: Header) -> Hashable:
+    """Return all that a table's titles say about its values. The day of the export says nothing."""
+    findings = FileFindings()
+    titles = Titles(header, findings, sheet="", named=PartName(), zones={})
+    zones = (text for _, text in zone_titles(header.titles))
+    of_whole = header.layout.name, titles.whole, titles.home, titles.unclear, frozenset(titles.hints)
+    return *of_whole, *titles.above, *titles.homes, *zones, *(warning.text for warning in findings.warnings)
 
 
 def _home_column(recording: Recording, header: Header) -> int | None:

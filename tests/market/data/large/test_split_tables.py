@@ -102,7 +102,7 @@ def test_rows_between_those_of_a_different_table_are_not_lost_without_a_word(tmp
     write(tmp_path / "in" / "whole.csv", HEADER, *rows_of({name: meters[name] for name in ("M0", "M1")}))
     for part in set(parts):
         rows = [row for number, row in enumerate(rows_of({"M2": meters["M2"]})) if parts[number % 4] == part]
-        write(tmp_path / "in" / f"{part}.csv", f"Export {part}", HEADER, *rows)
+        write(tmp_path / "in" / f"{part}.csv", f"{HEADER},note{part}", *(f"{row},none" for row in rows))
     report = assessed(tmp_path, tmp_path / "in")
     assert list(report["homes_left_out"]) == ["M2"]
     assert report["readings_used_percent"] < 70
@@ -132,8 +132,15 @@ def test_one_file_may_show_the_order_of_the_dates_in_all(tmp_path):
 
 def test_each_file_may_have_titles_and_a_remark_below_its_rows(tmp_path):
     for file in spread(tmp_path, ROWS, map("{}.csv".format, SPREADS["by turns"])).iterdir():
-        write(file, "Readings of Smalltown", "", file.read_text(), "All values without guarantee")
+        write(file, f"Smalltown, page {file.stem}", "", file.read_text(), "All values without guarantee")
     assert totals(tmp_path) == (TOTALS, [])
+
+
+def test_files_whose_titles_state_different_units_are_not_one_table(tmp_path):
+    for unit, times in (("Wh", TIMES[:96]), ("kWh", TIMES[96:192])):
+        rows = (f"M0,{local(at)},{500 if unit == 'Wh' else 0.5}" for at in times)
+        write(tmp_path / f"part-{len(unit)}.csv", f"Unit: {unit}", "meter,start,import", *rows)
+    assert totals(tmp_path)[0] == {"M0": [96, None]}
 
 
 @pytest.mark.parametrize("how", ["folder", "zip"])
