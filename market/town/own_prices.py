@@ -18,6 +18,7 @@ from market.tariffs.mistakes import no_prices
 from market.tariffs.price_lines import extended
 from market.tariffs.tariff import Tariff, TariffError
 from market.tariffs.unit_slips import doubtful_cents, is_below_one_cent, listed_cents, unit_message
+from market.town.countries import EXAMPLE_KEY
 from market.town.folder import Town
 from wattloom.messages import Message, Remedy
 
@@ -53,9 +54,20 @@ def is_example(town: Town, tariff: Tariff) -> bool:
 
 def unconfirmed_example(town: Town, tariff: Tariff, since: date) -> list[Decimal]:
     """Return the example's energy prices that a tariff has from a day on, unless they are confirmed."""
+    if town.is_simulated:
+        return []
     later = [date.fromordinal(day) for day in tariff.changes() if day > since.toordinal()]
     found = {cents for day in (since, *later) for cents in example_cents(town, tariff, day)}
     return sorted(found - _confirmed(town, tariff)) if found else []
+
+
+def unconfirmed_example_key(town: Town, tariff: Tariff, key: SharingKey) -> list[Decimal]:
+    """Return the price of shared energy if it comes from a new market's file that nobody has edited."""
+    cents = key.inside_cents_per_kwh
+    if cents is None or not town.settings.sharing or key != town.sharing_key():
+        return []
+    is_unedited = (town.path / town.settings.sharing).read_bytes() == EXAMPLE_KEY.encode()
+    return [cents] if is_unedited and cents not in _confirmed(town, tariff) else []
 
 
 def unconfirmed_slips(town: Town, tariff: Tariff, key: SharingKey, since: date) -> list[Decimal]:
@@ -79,7 +91,18 @@ def require_own_prices(town: Town, tariff: Tariff, since: date, key: SharingKey 
             remedy=_enter_prices(town),
         )
         raise PricesUnconfirmed(message)
-    if slips := unconfirmed_slips(town, tariff, key or town.sharing_key(), since):
+    key = key or town.sharing_key()
+    if example := unconfirmed_example_key(town, tariff, key):
+        message = Message(
+            "%(key)s: the price of shared energy is still an example, so no day is billed. If it is really "
+            "yours, add the line `confirmed_cents: [%(all)s]` to %(file)s",
+            key=town.settings.sharing,
+            all=listed_cents(example),
+            file=town.settings.tariff,
+            remedy=_enter_prices(town),
+        )
+        raise PricesUnconfirmed(message)
+    if slips := unconfirmed_slips(town, tariff, key, since):
         raise PricesUnconfirmed(unit_message(town.settings.tariff, slips))
 
 

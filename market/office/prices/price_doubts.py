@@ -10,7 +10,7 @@ from market.billing.bills.key import SharingKey
 from market.office.cells import BadCells, CellProblem
 from market.tariffs.tariff import Tariff
 from market.town.folder import Town
-from market.town.own_prices import is_example, unconfirmed_example, unconfirmed_slips
+from market.town.own_prices import is_example, unconfirmed_example, unconfirmed_example_key, unconfirmed_slips
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
 
@@ -23,7 +23,7 @@ def with_confirmed(
     ------
     BadCells : a cell has such a price without its unit
     """
-    example = [] if town.is_simulated else unconfirmed_example(town, tariff, since)
+    example = [*unconfirmed_example(town, tariff, since), *unconfirmed_example_key(town, tariff, key)]
     doubtful = [*example, *unconfirmed_slips(town, tariff, key, since)]
     confirmed = dict.fromkeys(tariff.confirmed_cents or ())
     problems = []

@@ -355,7 +355,16 @@ def test_a_community_that_has_billed_keeps_its_currency(portal, staff):
 
 
 def test_the_preview_of_prices_warns_of_a_tariff_that_has_ended(staff):
-    text = staff.get("/office/prices.json").json["text"].replace("kwh: 28", "kwh: 27")
+    text = staff.get("/office/prices.json").json["text"] + "confirmed_cents: [28, 18]\n"
     ended = re.sub("(?m)^valid_from: .*", "valid_from: 2024-01-01\nvalid_until: 2024-12-31", text)
     pages = [staff.post("/office/prices", data={"text": each, "preview": "1"}).text for each in (text, ended)]
     assert ["the tariff ended on 2024-12-31" in each for each in pages] == [False, True]
+
+
+def test_own_grid_prices_do_not_make_the_examples_price_of_shared_energy_count(portal, staff):
+    file = portal.town.path / "tariff.yaml"
+    file.write_text(file.read_text().replace("kwh: 28", "kwh: 27"))
+    assert "shared energy is still an example" in staff.post("/office/invoices", data={"bill": "yes"}).text
+    assert staff.post("/office/prices", data=PRICES | {"inside_cents": "18"}).status_code == 422
+    assert staff.post("/office/prices", data=PRICES | {"inside_cents": "18 Rp."}).status_code == 303
+    assert "still an example" not in staff.post("/office/invoices", data={"bill": "yes"}).text

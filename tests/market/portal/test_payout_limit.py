@@ -48,7 +48,6 @@ from tests.market.portal.price_forms import confirm, portal_of, preview_correcti
 from tests.market.portal.support import PASSWORD, signed_in
 from tests.market.service.on_demand_town import town  # noqa: F401 - fixture
 from tests.market.service.town import start_s
-from tests.releases.shell import run
 from wattloom.health import State
 
 pytestmark = pytest.mark.long
@@ -374,7 +373,7 @@ def test_a_payout_above_the_usual_limit_waits_until_the_operator_lifts_the_rule(
     assert building.carl.post("/office/users/remove", data=removal).status_code == 409
     building.post("bank-files")
     assert building.paid() == {TOM: 50_000}
-    run("market remove-user", building.town.path, "dora")
+    assert run(building, "remove-user", "dora").exit_code == 0
     building.post("bank-files")
     assert (building.paid(), building.requests()) == ({TOM: 50_001}, [])
 

@@ -48,7 +48,8 @@ def town(tmp_path):
     )
     town = Town.create(tmp_path, settings, now_s=start_s(APRIL))
     (tmp_path / "tariff.yaml").write_text(
-        ON_DEMAND_TARIFF.substitute(time_zone='"+01:00"', valid_from="2023-01-01") + "confirmed_cents: [28]\n"
+        ON_DEMAND_TARIFF.substitute(time_zone='"+01:00"', valid_from="2023-01-01")
+        + "confirmed_cents: [28, 18]\n"
     )
     (tmp_path / "sharing.yaml").write_text(EXAMPLE_KEY)
     (tmp_path / "customers.yaml").write_text(f"{UTILITY}homes:\n  ann: {{name: Ann}}\n  bob: {{name: Bob}}\n")
