@@ -83,14 +83,8 @@ def require_own_prices(town: Town, tariff: Tariff, since: date, key: SharingKey 
         return
     if example := unconfirmed_example(town, tariff, since):
         raise _still_example(town, example)
-    if town.mode.supplies_grid_energy and no_prices(tariff) and 0 not in _confirmed(town, tariff):
-        message = Message(
-            "%(file)s: energy and feed-in cost nothing, so no day is opened or billed. If that is meant, add "
-            "the line `confirmed_cents: [0]`",
-            file=town.settings.tariff,
-            remedy=_enter_prices(town),
-        )
-        raise PricesUnconfirmed(message)
+    if town.mode.supplies_grid_energy and (missing := _missing_price(town, tariff)):
+        raise PricesUnconfirmed(missing)
     key = key or town.sharing_key()
     if example := unconfirmed_example_key(town, tariff, key):
         message = Message(
@@ -141,6 +135,27 @@ def tariff_without_example(town: Town, first: date, *, before: date) -> Tariff |
         if opened is not None and (own := in_place_of_example(town, opened, start)) is not opened:
             replaced[start] = own
     return history.joined(before=before, replaced=replaced) if replaced else None
+
+
+def _missing_price(town: Town, tariff: Tariff) -> Message | None:
+    """Say which price a tariff lacks, unless it confirms that prices of 0 are meant."""
+    if no_prices(tariff):
+        missing = Message(
+            "%(file)s: energy and feed-in cost nothing, so no day is opened or billed. If that is meant, add "
+            "the line `confirmed_cents: [0]`",
+            file=town.settings.tariff,
+            remedy=_enter_prices(town),
+        )
+    elif not tariff.feed_in and not town.tariffs.first_days():  # price sheets often say nothing about it
+        missing = Message(
+            "%(file)s: has no feed-in price, so no day is opened or billed. Add the line "
+            "`feed_in: [{cents_per_kwh: PRICE}]`, with 0 if producers earn nothing",
+            file=town.settings.tariff,
+            remedy=_enter_prices(town),
+        )
+    else:
+        return None
+    return None if 0 in _confirmed(town, tariff) else missing
 
 
 def _confirmed(town: Town, tariff: Tariff) -> set[Decimal]:

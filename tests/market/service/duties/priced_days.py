@@ -9,7 +9,7 @@ SPOT = "spot: {prices: prices.csv, fallback_cents_per_kwh: 10, if_missing: fallb
 
 
 def fixed(cents, valid_from="2024-01-01"):
-    return f"""
+    return f"""confirmed_cents: [0]
 name: {cents} cents
 source: made up for tests
 currency: EUR

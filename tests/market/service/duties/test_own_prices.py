@@ -67,6 +67,17 @@ def test_usual_prices_need_no_confirmation_whatever_their_source_says(tmp_path, 
         )
 
 
+def test_a_new_market_pays_producers_nothing_only_if_its_tariff_says_so(tmp_path):
+    town = town_of(tmp_path, tariff=TARIFF.partition("feed_in:")[0])
+    unstated = town.stated_tariff()
+    with pytest.raises(PricesUnconfirmed, match="has no feed-in price"):
+        require_own_prices(town, unstated, FIRST)
+    state(town, TARIFF.replace(": 6}", ": 0}"))
+    require_own_prices(town, town.stated_tariff(), FIRST)
+    town.tariffs.add(unstated, FIRST)  # a market that has run by it goes on
+    require_own_prices(town, unstated, FIRST)
+
+
 def test_no_published_tariff_looks_like_euros():
     assert [doubtful_cents(read_tariff(name), date.min) for name in published_names()] == [[]] * 4
 
