@@ -62,6 +62,7 @@ def inspect_part(recording: Recording, part: FilePart, describe: Describe) -> Ta
     """Look at a part's first lines to find the table that it belongs to."""
     if isinstance(part.content, str | NoReadings) or (named := describe(part)) is None:
         return TablePart(part)
+    recording = recording.with_same_settings()  # the part before may still be being read
     first = list(islice(part.content, 1))
     blocks: Iterator[Block] = chain(iter(first), part.content)
     if is_eda_report(first) or is_nem12(list(islice(lines_of(first), HEADER_WITHIN_LINES))):
@@ -141,7 +142,7 @@ def _rows_of(recording: Recording, first: TablePart, others: Iterator[TablePart]
         before = last_line
         parts.append(JoinedPart(before, part.file or recording.file, part.name))
         for block in part.content:
-            has_head = before and block.lines[0] < header.first_line
+            has_head = before and block.lines and block.lines[0] < header.first_line
             lines, rows = from_line(block, header.first_line) if has_head else block
             if header.names != first.header.names:
                 rows = _reordered(rows, [header.names.index(name) for name in first.header.names])
