@@ -15,7 +15,7 @@ from market.assessment.workers import Workers
 from market.data.curves.recording import Answers
 from market.data.findings import WarningKind
 from market.data.large.checking import Reader, Summary, buckets_for
-from market.data.large.folders import Files, group_into_tables
+from market.data.large.folders import Files, first_clock_s, group_into_tables
 from market.data.large.parsing import MAX_DAYS, MAX_HOMES, TOO_MANY_DAYS, TOO_MANY_HOMES, ReadingScope
 from market.data.large.shelf import Shelf
 from market.data.meter_file import NO_ANSWERS
@@ -127,6 +127,8 @@ def _read_files(given: MeterFiles, reader: Reader, workers: Workers) -> Summary:
     """Read all files onto the reader's shelf. Raises `DataError` as soon as they exceed a limit."""
     summary = Summary()
     first = next(iter(given.files))
+    if not given.customers and not given.answers.meanings:  # otherwise the first rows may not count
+        _require_near_beginnings(given)
     for more in _summaries(given.files, reader, workers):
         summary.add(more)
         _require_limits(summary, next(iter(more.zones), first), has_list=bool(given.customers))
@@ -156,6 +158,15 @@ def _summaries(files: Files, reader: Reader, workers: Workers) -> Iterator[Summa
         groups = [batches[at : at + BATCHES_PER_TASK] for at in range(0, len(batches), BATCHES_PER_TASK)]
         checks += [partial(reader.check, group, summary.main_zone()) for group in groups]
     yield from workers.run("checking the readings (step 1 of 3)", checks, is_small=is_small)
+
+
+def _require_near_beginnings(given: MeterFiles) -> None:
+    """Refuse too long a period at once, which the first file and the last show if their names are dates."""
+    first, last = min(given.files), max(given.files)
+    first_s, last_s = (first_clock_s(file, given.files[file], given.answers) for file in (first, last))
+    if first_s is not None and last_s is not None and last_s - first_s > (MAX_DAYS + 1) * DAY_S:
+        problem = f"begins more than {MAX_DAYS} days after {first}"
+        raise DataError(file=last, problem=problem, remedy=TOO_MANY_DAYS)
 
 
 def _require_limits(summary: Summary, newest: Path, *, has_list: bool) -> None:

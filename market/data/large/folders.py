@@ -2,13 +2,16 @@
 
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
+from statistics import median_low
 
 from market.data.curves.recording import Answers
 from market.data.file_formats import glance_at
 from market.data.meter_table.part_names import paired
+from market.data.meter_table.split_tables import TablePart
 from market.data.tables.large_tables import LargeFile
+from market.data.tables.moments import NotAMoment, is_moment, read_moment
 from market.data.tables.sources import Member, is_left_by_program
 from market.data.tables.table import DataError, reading
 
@@ -49,13 +52,27 @@ def group_into_tables(files: Files, answers: Answers) -> list[Files]:
         return [files]
     tables: dict[object, dict[Path, Member | None]] = {}
     for file, member in files.items():
-        found = None
-        if member is not None and file.is_file():
-            with closing(LargeFile(file)) as content:
-                found = glance_at(file, member, content.open_start, answers)
+        found = _glance(file, member, answers)
         if found is None or not found.is_needless:
             tables.setdefault((found and found.key) or file, {})[file] = member
     return list(tables.values()) or [files]
+
+
+def first_clock_s(file: Path, member: Member | None, answers: Answers) -> int | None:
+    """Return the median time of the first rows of a folder's file; None if a glance does not show it."""
+    found = _glance(file, member, answers)
+    clocks_s = []
+    for _, cells in found.first_rows if found else ():
+        with suppress(NotAMoment):
+            clocks_s.append(read_moment(next(filter(is_moment, cells), ""), answers.dates).clock_s)
+    return median_low(clocks_s) if len(clocks_s) > 2 else None
+
+
+def _glance(file: Path, member: Member | None, answers: Answers) -> TablePart | None:
+    if member is None or not file.is_file():
+        return None
+    with closing(LargeFile(file)) as content:
+        return glance_at(file, member, content.open_start, answers)
 
 
 def _names(paths: Sequence[Path]) -> list[Path]:

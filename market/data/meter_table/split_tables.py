@@ -41,6 +41,7 @@ class TablePart(NamedTuple):
     part: FilePart
     key: Hashable = None
     header: Header | None = None
+    first_rows: Sequence[Line] = ()
     is_needless: bool = False
     """Whether it is an empty file, such as Spark writes for a task without rows."""
 
@@ -87,7 +88,7 @@ def inspect_part(recording: Recording, part: FilePart, describe: Describe) -> Ta
     has_offsets = any(map(WITH_OFFSET.search, rows[0][1]))
     may_reorder = not header.titles and len(set(header.names)) == len(header.names)
     columns = frozenset(header.names) if may_reorder else tuple(header.names)
-    return TablePart(part, (columns, _meaning_of_titles(header), has_offsets, named), header)
+    return TablePart(part, (columns, _meaning_of_titles(header), has_offsets, named), header, rows)
 
 
 def _meaning_of_titles(header: Header) -> Hashable:
@@ -136,7 +137,7 @@ def _rows_of(recording: Recording, first: TablePart, others: Iterator[TablePart]
     assert first.header is not None  # noqa: S101 - only tables are joined
     parts = recording.joined[first.part.name] = []
     last_line = 0
-    for part, _, header, _ in chain([first], others):
+    for part, _, header, *_ in chain([first], others):
         assert header is not None  # noqa: S101
         assert not isinstance(part.content, str | NoReadings)  # noqa: S101
         before = last_line

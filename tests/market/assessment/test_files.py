@@ -367,11 +367,17 @@ def test_a_folder_is_listed_without_hidden_files_repeats_and_the_report(tmp_path
 def test_too_many_homes_or_days_are_refused_before_the_rest_is_read(read, monkeypatch):
     damaged = gzip.compress(WHOLE)[:-200]
     later = text_of(row._replace(start=row.start.replace(year=2028)) for row in APRIL)
-    with pytest.raises(DataError, match="ends on 2028-04-05, more than 740 days after"):
+    with pytest.raises(DataError, match=r"part2\.csv: begins more than 740 days after .*part0\.csv"):
         read(WHOLE, damaged, later)
+    with pytest.raises(DataError, match="ends on 2028-04-05, more than 740 days after"):
+        read(later, WHOLE)
     monkeypatch.setattr(files, "MAX_HOMES", 2)
     with pytest.raises(DataError, match="more than 2 homes"):
-        read(damaged, WHOLE)
+        read(gzip.compress(WHOLE)[:200], WHOLE)
+    with monkeypatch.context() as limits:
+        limits.setattr(parsing, "MAX_HOMES", 2)
+        with pytest.raises(DataError, match="more than 2 homes"):
+            read(WHOLE, damaged)
     monkeypatch.setattr(parsing, "MAX_DAYS", 5)
     with pytest.raises(DataError, match="more than 5 days"):
         read(text_of([*ROWS, "another header", *ROWS]))
