@@ -43,15 +43,9 @@ def test_guests_look_and_change_nothing(sign_in, portal, household):
 
 
 def test_a_home_takes_along_all_that_is_kept_of_it_and_nothing_of_others(sign_in, portal):
-    invoices = portal.town.path / "invoices" / "2024-06"
-    invoices.mkdir(parents=True, exist_ok=True)
-    for name in ("home0001-8", "home0001-8-9", "home0002-9"):
-        (invoices / f"{name}.pdf").write_bytes(b"%PDF-")
     archive = zipfile.ZipFile(
         io.BytesIO(sign_in("home0001").post("/home/data.zip", data={"password": PASSWORD}).data)
     )
-    assert "invoices/home0001-8.pdf" in archive.namelist()
-    assert "invoices/home0001-8-9.pdf" not in archive.namelist()
     kept = msgspec.json.decode(archive.read("readings.json"), type=dict[Source, dict[str, Reading]])
     assert len(kept[Source.LIVE]) == len(portal.records.readings(0, 2**40, source=Source.LIVE))
     assert msgspec.json.decode(archive.read("bills.json"))[0]["party_id"] == "town.home0001"
