@@ -78,11 +78,10 @@ def check_books(folder):
     assert paid == Counter(owed)
     assert growth_cents == sum(owed.values())
 
-    # Ledger: April's payments have evened its bills out; what is left is May, and the small differences.
-    billed = recount.ledger_cents(prices, measured, APRIL + MAY_PAID)
-    repaid = recount.ledger_cents(prices, estimated, APRIL)
-    repaid[SILENT] = recount.ledger_cents(prices, measured, APRIL)[SILENT]
-    left = {home: repaid[home] - billed[home] for home in owed}
+    # Ledger: April's payments have evened its bills out, and May is left. The late meter's neighbours have
+    # kept their bills there, so their small differences are only on invoices.
+    billed = recount.ledger_cents(prices, measured, MAY_PAID)
+    left = {home: -billed[home] for home in owed}
     assert balances_in_cents(Town(town), owed) == pytest.approx(left, abs=0.001)
     assert left[MOVED_OUT] == 0
 
