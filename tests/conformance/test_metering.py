@@ -124,7 +124,7 @@ def test_bills_and_periods_are_read_page_by_page_by_those_concerned(town, period
     assert home.query("metering:read_sums", sums, Sums).surplus_wh.values == (7,)
     assert home.query("metering:read_trades", of(home, period), Trades).energy_wh.values == (0,)
     ref = PeriodRef(organisation="north", slot_start_s=period.slot_start_s)
-    assert home.query("metering:read_missed", ref, Missed).sales_wh.values == (0,)
+    assert desk.query("metering:read_missed", ref, Missed).sales_wh.values == (0,)
 
 
 def test_prices_are_stated_in_time_without_overlap_and_within_the_market(town):
