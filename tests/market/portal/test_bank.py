@@ -110,7 +110,7 @@ def test_a_clerk_books_statements_and_collects_again_and_the_family_sees_it(offi
     with zipfile.ZipFile(io.BytesIO(ann.post("/home/data.zip", data={"password": PASSWORD}).data)) as export:
         assert [each["cents"] for each in json.loads(export.read("bank.json"))] == [2_600, -2_900, 500]
         invoices = [name for name in export.namelist() if name.startswith("invoices/")]
-        assert invoices == ["invoices/ann-1.pdf", "invoices/ann-1.csv"]
+        assert invoices == ["invoices/ann-1.pdf"]
 
     auditor = signed_in(office, Role.AUDITOR)
     for browser, status in ((auditor, 403), (ann, 404)):
