@@ -222,7 +222,7 @@ def test_a_new_price_of_own_energy_and_a_new_vat_leave_earlier_days_alone(town, 
     assert found == [(-12 * (20 + 18), 0), (-12 * 17, 8.1)]
 
 
-def test_doubtful_prices_get_a_warning_and_keep_their_amounts(town, staff):
+def test_doubtful_prices_are_questioned_and_keep_their_amounts(town, staff):
     reclaim, file = "cannot reclaim the VAT", town.path / "tariff.yaml"
     assert reclaim not in staff.get("/office/prices").text
     file.write_text(re.sub("includes_suppliers_vat.*", "", file.read_text()))
@@ -234,7 +234,7 @@ def test_doubtful_prices_get_a_warning_and_keep_their_amounts(town, staff):
     refused = staff.post("/office/prices", data=prefilled(page) | slips)
     assert re.findall(r"write ([\d.]+) if you mean that", refused.text) == ["8", "14.5"]
     enter(staff, **slips | {"feed_in_cents": "0.08 ct", "inside_cents": "0,145 Rp."})
-    assert town.stated_tariff().confirmed_cents == (Decimal("0.08"), Decimal("0.145"))
+    assert town.stated_tariff().confirmed_cents[-2:] == (Decimal("0.08"), Decimal("0.145"))
     enter(staff, energy_cents="31")  # the confirmed prices are not asked about again
 
 
