@@ -109,8 +109,11 @@ def check_interrupt() -> None:
 def cleaning_up_when_stopped() -> Iterator[None]:
     """Turn SIGTERM and SIGHUP into `SystemExit` within the block, so that its clean-up code runs.
 
-    A signal that is already ignored, as under `nohup`, stays ignored.
+    A signal that is already ignored, as under `nohup`, stays ignored. Only the main thread gets signals.
     """
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
 
     def end(number: int, _frame: object) -> None:
         for each in before:  # a second signal would cut the clean-up short
