@@ -14,7 +14,9 @@ def test_no_two_files_import_each_other():
         (one, other) for one in graph.modules for other in graph.find_modules_directly_imported_by(one)
     }
     assert len(imports) > 1_000
-    assert {(one, other) for one, other in imports if one < other and (other, one) in imports} == set()
+    pairs = {(one, other) for one, other in imports if one < other and (other, one) in imports}
+    # Installed plug-ins may import `SlotBill` from its former module, which loads it only when they do.
+    assert pairs == {("chaincode.metering.by_meter", "chaincode.metering.slot_bill")}
 
 
 def test_only_commands_import_the_command_line_library():

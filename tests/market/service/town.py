@@ -5,6 +5,8 @@ from contextlib import asynccontextmanager
 from datetime import date, timedelta
 
 from chaincode.metering.records import HomeBill, HomePeriod
+from market.billing.bills.billed import read_billed
+from market.billing.bills.itemised import itemised_bills
 from market.households.household import Household
 from market.local_time import day_start_s, time_zone
 from market.service.duties.morning import run_morning
@@ -107,6 +109,17 @@ async def bill_of(market, home, day=FIRST):
     """Return a home's bill of a day."""
     ref = HomePeriod(party_id=market.town.party(home), slot_start_s=start_s(day))
     return await market.utility.evaluate("metering:read_bill", ref, HomeBill)
+
+
+async def final_amount_nano(market, home, day=FIRST):
+    """Return what a home's invoice takes for a day: its bill, plus what newer sums than the bill's add."""
+    party_id = market.town.party(home)
+    statements = market.records.statements(start_s(day), start_s(day) + 1)
+    [billed] = await read_billed(market.utility, [each for each in statements if each.party_id == party_id])
+    if billed.older_sums is None:
+        return billed.bill.amount_nano
+    slots = itemised_bills(billed.period, billed.sums, billed.statement.energy(billed.trades))
+    return int(slots.cost_nano.sum())
 
 
 def open_days_without_cap(monkeypatch):

@@ -27,7 +27,17 @@ from tests.market.backup.towns import connected, town_on_a_network
 from tests.market.earlier_rules import opening_days_under_any_rules
 from tests.market.service.by_hand import Hour, invoice_cents
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
-from tests.market.service.town import FIRST, OPENS, ZONE, bill_of, make_town, morning_after, opened, start_s
+from tests.market.service.town import (
+    FIRST,
+    OPENS,
+    ZONE,
+    bill_of,
+    final_amount_nano,
+    make_town,
+    morning_after,
+    opened,
+    start_s,
+)
 
 DAYS = [FIRST + timedelta(days=number) for number in range(9)]
 HOMES = [
@@ -92,7 +102,7 @@ async def check(market, day, **homes):
         home: counted_wh(each, day) if isinstance(each, str) else each for home, each in homes.items() if each
     }
     expected = dict.fromkeys(homes, 0) | by_hand_nano(hours)
-    billed = {home: (await bill_of(market, home, day)).amount_nano for home in homes}
+    billed = {home: await final_amount_nano(market, home, day) for home in homes}
     assert billed == pytest.approx(expected, abs=10_000)  # prices are whole nano a Wh
     assert all(billed[home] == 0 for home in homes.keys() - hours)
     statements = market.records.statements(start_s(day), start_s(day) + 1)
