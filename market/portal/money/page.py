@@ -259,7 +259,14 @@ def month(month: str) -> PageResponse[MonthWithRebate]:
         each for each in _tariff_days(own_household().home) if each.day.replace(day=1) == figures.month
     ]
     gain = _gain_in(figures.month)
-    return show("month.html", figures, gain=gain, has_invoice=has_invoice, by_tariff=by_tariff)
+    return show(
+        "month.html",
+        figures,
+        gain=gain,
+        has_invoice=has_invoice,
+        by_tariff=by_tariff,
+        late_sums_nano=_late_sums_nano(figures.month),
+    )
 
 
 @bp.get("/money/month/<month>.csv")
@@ -514,6 +521,12 @@ def _as_invoiced(month: MonthWithRebate) -> MonthWithRebate:
     if standing := standing_of(invoices_of(_folder(), own_household().home), month.month):
         return replace(month, on_invoice_nano=standing.total_cents * NANO_PER_CENT, is_invoiced=True)
     return month
+
+
+def _late_sums_nano(month: date) -> int:
+    """Return what other meters' late readings add to a month's invoice, beyond its daily bills."""
+    standing = standing_of(invoices_of(_folder(), own_household().home), month)
+    return sum(day.late_sums_nano or 0 for day in standing.days) if standing else 0
 
 
 def _with_total(month: MonthBill, sent: Sequence[IssuedInvoice]) -> MonthBill:

@@ -6,6 +6,7 @@ import pytest
 from flask import render_template_string
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from chaincode.api.records import decode
 from market.billing.bills.statement import Statement
@@ -314,6 +315,27 @@ def test_an_earlier_month_has_its_invoices_total_or_else_what_it_adds(sign_in, d
     monkeypatch.setattr("market.portal.money.page._invoices", lambda _: [])
     listed = browser.get("/money").text.partition("as invoiced")[2]
     assert cents_in(listed)[0] == issued.invoice.total_cents
+
+
+@pytest.mark.parametrize(
+    ("late_nano", "words"),
+    [
+        ((-570_000_000, 230_000_000), "change your invoice by €0.34 in your favour"),
+        ((80_000_000, 150_000_000), "add €0.23 to your invoice"),
+        ((1_000_000, 2_000_000), None),
+    ],
+)
+def test_an_invoiced_month_names_what_late_readings_of_other_meters_add(
+    sign_in, day, monkeypatch, tmp_path, late_nano, words
+):
+    issued = sample(tmp_path, first=day.replace(day=1), last=day)
+    late_days = [replace(issued.days[0], late_sums_nano=nano) for nano in late_nano]
+    issued = replace(issued, days=(*issued.days, *late_days))
+    monkeypatch.setattr("market.portal.money.page.invoices_of", lambda *_: [issued])
+    monkeypatch.setattr("market.portal.money.page._invoices", lambda _: [])
+    page = sign_in("home0002").get(f"/money/month/{day:%Y-%m}").text
+    assert "Rounding and other items" in page
+    assert words in page if words else "Late readings" not in page
 
 
 @given(st.lists(st.integers(-(10**10), 10**10), min_size=1, max_size=6))
