@@ -91,7 +91,7 @@ def _keep_invoiced_substitutes(document: Any, folder: Path) -> list[str]:  # noq
     except (FileNotFoundError, ValueError, KeyError, TypeError):  # an invoice run reports a damaged file
         return []
     first = months_later(last_month, 1)
-    document.setdefault("day", {})["late_spot_prices_from"] = first
+    _add(document, "day", "late_spot_prices_from", first)
     return [f"day.late_spot_prices_from = {first} is added, so that issued invoices keep their spot prices"]
 
 
@@ -107,12 +107,29 @@ def _remove_retired(document: Any) -> list[str]:  # noqa: ANN401 - tomlkit's tab
 def _state_choices(document: Any) -> list[str]:  # noqa: ANN401 - as above
     changes = []
     for section, name in CHOICES:
-        if section not in document:
-            document[section] = {}
-        if name not in document[section]:
-            document[section][name] = False
+        if name not in document.get(section, {}):
+            _add(document, section, name, value=False)
             changes.append(f"{section}.{name} = false is added, so that the market keeps its choice")
     return changes
+
+
+def _add(document: Any, section: str, name: str, value: object) -> None:  # noqa: ANN401 - as above
+    """Add a setting below its section's last one.
+
+    The comments that end a section hold further sections, such as `# [mail]`. A line below them would become
+    part of such a section as soon as the operator turns it on.
+    """
+    from tomlkit.items import Table
+
+    if section not in document:
+        document[section] = {}
+    table = document[section]
+    lines = table.value.body if isinstance(table, Table) else []
+    end = max((number for number, (key, _) in enumerate(lines, 1) if key is not None), default=0)
+    comments = lines[end:]
+    del lines[end:]
+    table[name] = value
+    lines.extend(comments)
 
 
 def _write(path: Path, content: bytes, *, like: Path) -> None:

@@ -51,6 +51,17 @@ def test_a_market_keeps_its_choices_and_loses_the_retired_lines(tmp_path, text, 
     assert json.loads((tmp_path / "FORMAT").read_text())["format"] == 2
 
 
+@pytest.mark.parametrize("last_setting", ["estimate = true\n", ""])
+def test_a_section_can_be_turned_on_after_the_migration(tmp_path, last_setting):
+    legal = '\n# [legal]\n# imprint = "https://example.org/imprint"\n'
+    trading = "[trading]\nstand_ins = true\nold_switch = true\n\n# [staff]\n"
+    Town(old_folder(tmp_path, f"{trading}[readings]\n{last_setting}{legal}"))
+    (tmp_path / SETTINGS).write_text((tmp_path / SETTINGS).read_text().replace("\n# ", "\n"))
+    town = Town(tmp_path)
+    assert town.settings.legal.imprint == "https://example.org/imprint"
+    assert choices_of(town) == {name: name == "stand_ins" for _, name in CHOICES}
+
+
 def test_each_change_is_logged_once(tmp_path):
     old_folder(tmp_path, "[trading]\nold_switch = true\nstand_ins = false\n")
     with capture_logs() as logs:
