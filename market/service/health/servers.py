@@ -21,7 +21,7 @@ LONGEST_REPORT: Final = 1 << 20
 SERVICE: Final = CheckDefinition(
     Part.MARKET,
     "service",
-    "All homes: nothing is planned or billed. After a week, days can no longer be billed by the market.",
+    "All homes: nothing is planned or billed.",
     "Start `wattloom market serve`. It makes up for what it has missed.",
 )
 PORTAL: Final = CheckDefinition(
