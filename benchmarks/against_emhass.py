@@ -36,9 +36,6 @@ from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH, to_wh
 from wattloom import DAY_S
 
-Alone = StandaloneLedger
-"""The earlier name, for scripts that build their own cases from this module."""
-
 BATTERY: Final = HomeBattery(capacity_kwh=10, power_kw=5, reserve_share=0.1)
 HOME: Final = Household(home="home", meter="home", battery=BATTERY, connection_kw=20)
 CAPACITY_WH: Final = BATTERY.capacity_kwh * WH_PER_KWH
