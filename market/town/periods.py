@@ -16,7 +16,7 @@ from market.billing.bills.correction_deadline import CORRECTION_DAYS
 from market.data.curves.quality import Quality
 from market.data.meter_ids import ByMeter
 from market.households.household import Household, MeterPeriod
-from market.households.readings import Reading, Source
+from market.households.readings import Reading, Source, whole_day
 from market.local_time import SlotCalendar, local_time
 from market.town.high_readings import held_row, hold_if_too_high
 from market.town.records.changes import DayRows, Owner, Transaction
@@ -328,6 +328,19 @@ def keep_readings(
             _give(rows, household, period, own, slots, replaces=replaces, is_homes_own=is_homes_own)
         if not is_homes_own:
             _improve(rows, Owner(Source.METER, meter=meter, is_aside=True), rest, replaces=replaces)
+    return found
+
+
+def stored_reading(rows: DayRows, meter: str, homes: Iterable[Household], day: date, slots: range) -> Reading:
+    """Return what is stored or held of a meter's day, for whichever home; nothing for a feed-in meter."""
+    found = whole_day(rows.get(Owner(Source.METER, meter=meter, is_aside=True)), len(slots))
+    for home in homes:
+        for period in (each for each in _on_day(home, day, slots) if each.meter == meter):
+            if period.feed_in:
+                return whole_day(None, len(slots))
+            for owner in (Owner(Source.METER, home.home), held_row(home.home, meter)):
+                own, _ = _split(whole_day(rows.get(owner), len(slots)), period, slots)
+                found = found.improved_by(own)
     return found
 
 

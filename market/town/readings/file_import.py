@@ -38,6 +38,13 @@ from market.town.periods import (
     keep_readings,
     own_meters,
 )
+from market.town.readings.directions import (
+    Direction,
+    has_direction,
+    joined,
+    only_direction,
+    stored_other_direction,
+)
 from market.town.readings.held import note_unread
 from market.town.readings.messages import KeptMessages, keep_messages
 from market.town.readings.split_import import take_split_file
@@ -193,6 +200,7 @@ def take_file(
         records,
         by_day,
         _one_way_meters(read),
+        _one_way_tables(read),
         imported.late_days,
         uploaded_by=uploaded_by,
         replaces=replaces,
@@ -324,6 +332,17 @@ def _one_way_meters(read: _ReadFile) -> dict[str, int]:
         read.by_meter.spelling(home.home_id): 1 if home.pv is None else -1
         for home in read.ours
         if (home.home_id in found.corrected_s or home.home_id in found.messages) and len(home.series) == 1
+    }
+
+
+def _one_way_tables(read: _ReadFile) -> dict[str, Direction]:
+    """Return the direction of each meter that has only one in a grid operator's table."""
+    found = read.found
+    return {
+        read.by_meter.spelling(home.home_id): direction
+        for home in (() if read.uploaded_by else read.ours)
+        if home.home_id not in found.corrected_s and home.home_id not in found.messages
+        if (direction := only_direction(home)) is not None
     }
 
 
@@ -503,6 +522,7 @@ def _keep(
     records: Records,
     by_day: Mapping[int, Mapping[str, Reading]],
     one_way: Mapping[str, int],
+    one_way_tables: Mapping[str, Direction],
     late_days: dict[str, set[date]],
     *,
     uploaded_by: str,
@@ -511,7 +531,8 @@ def _keep(
     """Store readings, given by day and meter ID; return their homes, changed days, and meters left out.
 
     `one_way` has the sign of each meter that may lack its other direction. A reading replaces both, so
-    such a meter is left out of a day on which the other direction shows.
+    such a meter is left out of a day on which the other direction shows. The meters of `one_way_tables` are
+    joined with that direction instead, if they can be.
     """
     found = set[str]()
     halves = set[str]()
@@ -541,6 +562,20 @@ def _keep(
                     for meter, reading in meters.items()
                     if meter not in lacking and day >= first_stored_day(by_meter.get(meter, ()))
                 }
+                for meter in whole.keys() & one_way_tables.keys():
+                    sign, can_join = one_way_tables[meter]
+                    own_homes = by_meter.get(meter, ())
+                    stored = stored_other_direction(rows, meter, own_homes, day, slots, whole[meter], sign)
+                    if stored is None:
+                        continue
+                    reading = whole.pop(meter)
+                    if not can_join:
+                        lacking.add(meter)
+                        continue
+                    both = {meter: joined(stored, reading, sign)}
+                    # An old file undoes no correction if it adds a direction that the day lacks.
+                    adds = replaces or not has_direction(stored, sign)
+                    found |= keep_readings(rows, both, own_homes, day, slots, replaces=adds)
                 halves |= lacking
                 found |= keep_readings(
                     rows, whole, homes.values(), day, slots, is_homes_own=bool(uploaded_by), replaces=replaces
