@@ -66,9 +66,7 @@ def note_opened(town: Town, last_opened: date, rules_version: int) -> None:
         known = read_next(town)
         noted = NextDays(last_opened=last_opened, rules_version=rules_version)
         if known is not None:
-            # A start that was followed by a long pause was only a trial.
-            has_paused = (last_opened - known.last_opened).days > AHEAD
-            since = msgspec.UNSET if has_paused else known.unpriced_since
+            since = _unpriced_since(known, last_opened)
             noted = replace(noted, waiting=known.waiting, unpriced_since=since)
         if known != noted:
             _write(town, noted)
@@ -85,7 +83,14 @@ def note_unpriced(town: Town, day: date) -> None:
 def start_of_first_tariff(town: Town, tariff: Tariff, day: date) -> date:
     """Return the day from which a market's first tariff holds, if it opens `day` with it."""
     noted = read_next(town)
-    return min(day, max((noted and noted.unpriced_since) or day, tariff.valid_from))
+    since = noted and _unpriced_since(noted, day - DAY)
+    return min(day, max(since or day, tariff.valid_from))
+
+
+def _unpriced_since(noted: NextDays, today: date) -> date | msgspec.UnsetType:
+    # A start that was followed by a long pause was only a trial.
+    has_paused = (today - noted.last_opened).days > AHEAD
+    return msgspec.UNSET if has_paused else noted.unpriced_since
 
 
 def follow_tariff_file(town: Town, today: date) -> list[str]:

@@ -18,7 +18,12 @@ from market.households.readings import metered
 from market.local_time import Ints
 from market.office.changes.change_log import changing_tariff, command_user, line_label
 from market.office.invoice_runs.months import MorePrices
-from market.office.invoice_runs.tariff_entry import first_day, follow_tariff_file, read_next
+from market.office.invoice_runs.tariff_entry import (
+    first_day,
+    follow_tariff_file,
+    read_next,
+    start_of_first_tariff,
+)
 from market.office.prices.tariff_text import parse_tariff
 from market.office.today import market_today
 from market.tariffs.cautions import coarse_peak_caution
@@ -135,7 +140,7 @@ def enter_tariff(
     require_marketable(tariff)
     require_openable(town, tariff, today=today)
     if kept is None:
-        first = max(tariff.valid_from, today + timedelta(days=1))
+        first = start_of_first_tariff(town, tariff, max(tariff.valid_from, today + timedelta(days=1)))
     elif noted and waiting and waiting.tariff == tariff:  # it counts from the day of its entry
         first = max(waiting.first, noted.last_opened + timedelta(days=1))
     else:

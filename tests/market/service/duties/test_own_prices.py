@@ -8,6 +8,7 @@ import pytest
 from market.billing.bills.key import SharingKey
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
+from market.office.prices.tariff_preview import enter_tariff
 from market.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.sealed import seal
@@ -125,8 +126,12 @@ async def test_days_that_waited_for_the_first_prices_are_billed_unless_the_start
     tmp_path, entered_on, billed_days
 ):
     async with opened(town_of(tmp_path, last=june(3), tariff=EXAMPLE)) as market:
+        preview = enter_tariff(
+            market.town, market.records, TARIFF.encode(), shown_as="own.yaml", today=june(entered_on)
+        )
         state(market.town, TARIFF)
         await open_on(market, entered_on)
+        assert market.town.tariffs.first_days() == [preview.first]
         for day in map(june, (2, 3)):
             write_readings(market.town.inbox / f"{day}.csv", day)
         await morning_after(market, june(entered_on))
