@@ -268,6 +268,9 @@ HASHES_SALTED: Final = 9
 HOMES_READ_OWN_SUMS: Final = 9
 """`read_sums` shows a home only the version that its bill names, so that it cannot subtract two versions."""
 
+OLDER_SUMS_COPIED: Final = 9
+"""`state_sums` can store copies of older sums, which only bills use, and which change no debt or match."""
+
 UNBILLED_PERIODS_REOPEN: Final = 9
 """A period that has closed without any bill, as in a long stop of its utility, can be opened again."""
 

@@ -26,7 +26,7 @@ from chaincode.metering.prices import prices_of as prices_of
 from chaincode.metering.records import GainCap, Missed, Period, Sums, Trades
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 from chaincode.metering.slot_bill import SlotBill, SlotTerms, itemise
-from chaincode.metering.stand_ins import floor_nano, pooled_trade, pools_of
+from chaincode.metering.stand_ins import Position, floor_nano, pooled_position, pooled_trade, pools_of
 
 
 class HomeEnergy(NamedTuple):
@@ -156,6 +156,11 @@ class Billing:
         """Return what a home shares with other utilities' homes in each slot, beyond its `shares`."""
         untraded_wh = map(HomeSlot.untraded_wh, _home_slots(home, self.prices), self.prices)
         return list(map(joint_share_of, untraded_wh, self.shares(home), (each.joint for each in self.terms)))
+
+    def pooled_positions(self, home: HomeEnergy) -> list[Position]:
+        """Compare a home's trade in a pool with its meter, in each slot."""
+        slots = zip(_home_slots(home, self.prices), self.prices, strict=True)
+        return [pooled_position(own, pooled_trade(own, price), price) for own, price in slots]
 
     def is_cut_by(self, cap: GainCap, home: HomeEnergy) -> bool:
         """Tell whether a cap on gains changes a home's bill."""

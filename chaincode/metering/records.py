@@ -15,6 +15,7 @@ from chaincode.api.records import MAX_INT, HexDigest, Name, PartyId, TimeS
 from chaincode.api.versions import (
     JOINT_COMMUNITIES,
     NEIGHBOURS_STAND_IN,
+    OLDER_SUMS_COPIED,
     POOLS_AT_USUAL_PRICE,
     SUMS_WITHIN_TRADES,
     since,
@@ -28,6 +29,9 @@ MAX_HOMES = 1_000
 """Maximum number of homes that have fixed parts, and of homes billed in one transaction."""
 
 MAX_ROUNDS = 3
+
+MAX_COPIES = 4
+"""Maximum copies of older sums that are stated together with new sums."""
 
 MAX_STAND_IN_SLOTS = 1_000
 """Maximum slots in a period in which neighbours stand in, so that its sums fit into one transaction."""
@@ -530,6 +534,9 @@ class WithdrawReadings(Record, frozen=True, kw_only=True):
     homes: Annotated[list[PartyId], Meta(min_length=1, max_length=200)]
 
 
+Copies = Annotated[list[Sums], Meta(min_length=1, max_length=MAX_COPIES)]
+
+
 class StateSums(Record, frozen=True, kw_only=True):
     """The sums of a period of the caller's organisation.
 
@@ -537,11 +544,14 @@ class StateSums(Record, frozen=True, kw_only=True):
     ------
     private_wh : one or T; the homes' net private purchases. Without it, all of the sums' net trade that the
         ledger has not recorded counts as private, even if it is only due to a missing reading
+    copies : older sums, adapted for homes that must not learn the new ones. They get the versions just before
+        that of `sums`. Bills can name them, but they count for nothing between utilities
     """
 
     slot_start_s: TimeS
     sums: Sums
     private_wh: Annotated[Int64Array | UnsetType, since(SUMS_WITHIN_TRADES)] = UNSET
+    copies: Annotated[Copies | UnsetType, since(OLDER_SUMS_COPIED)] = UNSET
 
 
 class SumsRef(Record, frozen=True, kw_only=True):

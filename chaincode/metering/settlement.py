@@ -84,22 +84,33 @@ def state_sums(ctx: Context, request: StateSums) -> Summed:
     period = own_period(ctx, request.slot_start_s)
     key = keys.versions(period.organisation, period.slot_start_s)
     before = ctx.state.find(key, Versions) or Versions()
+    copies = request.copies or []
     # CHECK
     check_time(ctx, period)
     _check_sums(period, request.sums)
     if request.private_wh is not UNSET:
         require_per_slot("private_wh", request.private_wh, period.slots)
     matching.check_joint(ctx, period, request.sums)
+    for copy in copies:
+        _check_sums(period, copy)
+        matching.check_joint(ctx, period, copy)
     # WRITE
-    version = before.sums + 1
+    for number, copy in enumerate(copies, start=before.sums + 1):
+        ctx.state.put(keys.sums(period.organisation, period.slot_start_s, number), copy)
+        ctx.emit("summed", _summed(period, number))
+    version = before.sums + len(copies) + 1
     ctx.state.put(key, Versions(sums=version))
     ctx.state.put(keys.sums(period.organisation, period.slot_start_s, version), request.sums)
     if period.by_meter:
         across.record_missed(ctx, period, request)
         matching.correct_flows(ctx, period, request.sums)
-    stated = Summed(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
+    stated = _summed(period, version)
     ctx.emit("summed", stated)
     return stated
+
+
+def _summed(period: Period, version: int) -> Summed:
+    return Summed(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
 
 
 def bill_homes(ctx: Context, request: BillHomes) -> BilledTogether:

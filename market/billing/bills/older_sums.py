@@ -16,7 +16,8 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.metering.billing import Billing, HomeEnergy, leave_out
-from chaincode.metering.records import HomeBill, Period, Sums
+from chaincode.metering.records import HomeBill, Period, PoolSums, Sums
+from chaincode.metering.stand_ins import BUYERS, SELLERS, Position
 from market.billing.bills.statement import Statement, find_sums
 from market.endpoint import LedgerClient
 from market.local_time import Ints
@@ -88,8 +89,7 @@ async def choose_older_sums(
         billing = Billing(period, stated[version])
         unfit = [row for row in rows if _is_unfit(billing, statements[row], energy[row], earlier)]
         chosen.append(OlderSums(version, billing.sums, sorted(set(rows) - set(unfit))))
-        if not (new.stand_ins or new.across or new.joint):  # the ledger and partners act on these parts
-            chosen += [OlderSums(None, _with_surplus(billing.sums, energy[row]), [row]) for row in unfit]
+        chosen += [OlderSums(None, _with_room(billing, energy[row]), [row]) for row in unfit]
     return chosen
 
 
@@ -139,10 +139,29 @@ def _is_unfit(billing: Billing, statement: Statement, home: HomeEnergy, earlier:
     stored = earlier.statements.get(statement.party_id)
     if bill and stored and (bill.digest, stored.private_wh) == (statement.digest, statement.private_wh):
         return False
-    return leave_out(billing.sums, home, billing.period) or bool(billing.slots_below_floor(home))
+    return leave_out(billing.sums, home, billing.period)
 
 
-def _with_surplus(sums: Sums, home: HomeEnergy) -> Sums:
-    """Return sums that have room for a home's feed-in, and that tell it nothing new about other homes."""
+def _with_room(billing: Billing, home: HomeEnergy) -> Sums:
+    """Return a copy of sums that has room for a home's energy, and tells it nothing new about other homes.
+
+    The copy lacks the energy shared with other utilities, which would no longer follow from it.
+    """
+    sums = billing.sums
+    if pools := sums.stand_ins:
+        positions = billing.pooled_positions(home)
+        buyers = _with_spare(pools.buyers, positions, BUYERS)
+        sellers = _with_spare(pools.sellers, positions, SELLERS)
+        return replace(sums, stand_ins=replace(pools, buyers=buyers, sellers=sellers))
     slots = zip(sums.surplus_wh, home.metered_wh, strict=True)
-    return replace(sums, surplus_wh=Int64Array(max(surplus_wh, -own_wh) for surplus_wh, own_wh in slots))
+    surplus_wh = Int64Array(max(all_wh, -own_wh) for all_wh, own_wh in slots)
+    return replace(sums, surplus_wh=surplus_wh, joint=UNSET)
+
+
+def _with_spare(pool: PoolSums, positions: Sequence[Position], side: int) -> PoolSums:
+    """Return a pool's sums with room for a home's spare energy, in the slots in which somebody stood in."""
+    spare_wh = [
+        max(all_wh, own.spare_wh) if all_wh and own.side == side else all_wh
+        for all_wh, own in zip(pool.spare_wh, positions, strict=True)
+    ]
+    return replace(pool, spare_wh=Int64Array(spare_wh))

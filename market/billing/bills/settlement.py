@@ -13,6 +13,7 @@ from chaincode.api.versions import HOMES_READ_OWN_SUMS, SUMS_WITHIN_TRADES
 from chaincode.metering.billing import leave_out
 from chaincode.metering.errors import AmountTooLarge
 from chaincode.metering.records import (
+    MAX_COPIES,
     BilledTogether,
     BillHomes,
     GainCap,
@@ -158,16 +159,17 @@ async def _state_sums(
     client: LedgerClient, request: StateSums, older: Sequence[OlderSums]
 ) -> tuple[int, dict[int, int]]:
     """State the new sums; return their version, and by row the versions of the homes that get older ones."""
-    older_versions: dict[int, int] = {}
-    for version, sums, rows in older:
-        if version is None:
-            stated = await client.submit("metering:state_sums", replace(request, sums=sums), whole(Summed))
-            older_versions |= dict.fromkeys(rows, stated.result.version)
-        else:
-            older_versions |= dict.fromkeys(rows, version)
-    # The new sums come last, because the ledger settles with other utilities by the last version.
-    stated = await client.submit("metering:state_sums", request, whole(Summed))
-    return stated.result.version, older_versions
+    older_versions = {row: each.version for each in older if each.version is not None for row in each.rows}
+    copies = [each for each in older if each.version is None]
+    while True:
+        # Each transaction ends with the new sums, because the ledger settles by the last version.
+        batch, copies = copies[:MAX_COPIES], copies[MAX_COPIES:]
+        with_copies = replace(request, copies=[each.sums for each in batch] or UNSET)
+        stated = (await client.submit("metering:state_sums", with_copies, whole(Summed))).result
+        for version, copy in enumerate(batch, start=stated.version - len(batch)):
+            older_versions |= dict.fromkeys(copy.rows, version)
+        if not copies:
+            return stated.version, older_versions
 
 
 def _note_final_sums(

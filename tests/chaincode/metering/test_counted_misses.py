@@ -7,7 +7,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Amount, Debt, Party
-from chaincode.api import Int64Array, Page
+from chaincode.api import ChaincodeError, Int64Array, InvalidArgument, Page
 from chaincode.api.records import encode
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, PlaceOrder, SetTariff
@@ -17,7 +17,16 @@ from chaincode.installed import CONTRACTS
 from chaincode.metering.archive import FINAL_S, KEPT_S
 from chaincode.metering.archive_records import ArchivePeriod, PageOfRows, Row
 from chaincode.metering.billing import Billing, HomeEnergy, sums_of
-from chaincode.metering.records import AcrossSums, HomePeriod, Missed, PeriodRef, StateSums, Trades
+from chaincode.metering.records import (
+    AcrossSums,
+    HomePeriod,
+    Missed,
+    PeriodRef,
+    StateSums,
+    Sums,
+    SumsRef,
+    Trades,
+)
 from chaincode.registry.records import Home
 from chaincode.testing import caller
 from network.chain import merkle
@@ -277,3 +286,36 @@ def test_under_rules_7_one_utilitys_missed_sales_do_not_cancel_anothers_missed_p
     missed = valley.missed_by_others("south")
     assert list(missed.purchases_wh) == [4_000]
     assert list(missed.sales_wh) == [10_000]
+
+
+def with_copy(valley):
+    """Return north's statement that its seller has failed, with a copy of sums in which it has delivered."""
+    copy, sums = (sums_of(valley.periods["north"], valley.homes_of("north", each)) for each in (PAIR, FAILED))
+    return StateSums(slot_start_s=DELIVERY_S, sums=sums, copies=[copy])
+
+
+def test_a_copy_of_older_sums_gets_the_version_before_the_new_ones_and_changes_no_debt():
+    valley = Valley(PAIR, rules_version=9)
+    valley.bill(FAILED, ("north", "south"))
+    request = with_copy(valley)
+    valley.submit(utility("north"), "metering:state_sums", request)
+
+    refs = (SumsRef(organisation="north", slot_start_s=DELIVERY_S, version=each) for each in (2, 3))
+    stored = [valley.evaluate(utility("north"), "metering:read_sums", ref, Sums) for ref in refs]
+    assert stored == [*request.copies, request.sums]
+    assert valley.claims_wh() == {"north": -10_000, "south": 10_000}
+    assert list(valley.missed_by_others("south").sales_wh) == [10_000]
+
+
+def test_a_copy_is_checked_like_other_sums():
+    valley = Valley(PAIR, rules_version=9)
+    request = with_copy(valley)
+    negative = replace(request.sums, surplus_wh=Int64Array([-1]))
+    with pytest.raises(InvalidArgument, match="none of them negative"):
+        valley.submit(utility("north"), "metering:state_sums", replace(request, copies=[negative]))
+
+
+def test_rules_8_take_no_copies():
+    valley = Valley(PAIR)
+    with pytest.raises(ChaincodeError, match="copies"):
+        valley.submit(utility("north"), "metering:state_sums", with_copy(valley))
