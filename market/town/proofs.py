@@ -15,7 +15,7 @@ from chaincode.metering.records import Period
 from chaincode.metering.split_records import SplitBill, SplitBillRef
 from identity import files
 from market.billing.bills.proof import ATTEMPTS, NEXT_BLOCK_S, BillProof, Invoiced, make_proof
-from market.billing.bills.split_proof import SplitProof, split_keys
+from market.billing.bills.split_proof import SplitProof, split_bill_key
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.off_ledger_days import OUTSIDE
@@ -109,7 +109,7 @@ def prove_split(town: Town, endpoint: Endpoint, home: str, month: date) -> Split
                 if refusal.code != NotFound.code:
                     raise
                 return None
-            state = client.prove_state(split_keys(party_id, start_s), read_lineage(town))
+            state = client.prove_state([split_bill_key(party_id, start_s)], read_lineage(town))
             if any(each.value.encode() == encode(bill) for each in state.values):
                 statement = records.split_statement(home, start_s, bill.digest)
                 return None if statement is None else SplitProof(statement=statement, state=state)

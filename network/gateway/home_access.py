@@ -29,7 +29,7 @@ PUBLIC_RECORDS: Final[Mapping[str, tuple[str, ...]]] = {
     "auction": ("market", "tariff", "rates"),
     "escrow": ("term", "series", "hold_node", "hold_root", "offer", "offer_key"),
     "existence": ("epoch", "tally", "tree"),
-    "metering": ("period", "gain_cap", "archive", "split", "charter"),
+    "metering": ("period", "gain_cap", "archive", "charter"),
     "registry": ("organisation", "manufacturer"),
     "services": ("programme", "event"),
     "transactive": ("session", "progress", "roster", "masking", "circling", "circle"),
@@ -99,12 +99,18 @@ OWN_EVENTS: Final[Mapping[str, tuple[str, ...]]] = {
 """The events that a home gets if it is one of their `_Parties`, by contract."""
 
 WITHHELD_QUERIES: Final = frozenset(
-    {"ledger:history", "auction:read_batch", "metering:read_match", "metering:read_missed"}
+    {
+        "ledger:history",
+        "auction:read_batch",
+        "metering:read_match",
+        "metering:read_missed",
+        "metering:read_split",
+    }
 )
 """The queries whose own check of roles would show a home its neighbours' records.
 
-A batch names no homes, but a home's orders have about the same place in every batch. A match and the missed
-trades follow the newest sums, so they would show what a late meter has changed.
+A batch names no homes, but a home's orders have about the same place in every batch. A match, the missed
+trades and an official split follow the newest sums, so they would show what a late meter has changed.
 """
 
 

@@ -1,12 +1,13 @@
 """The proof of a member's monthly bill under the official split, checkable offline with the genesis hash.
 
-It has the member's statement, with each metering point's price, and the ledger's bill and sums.
+It has the member's statement, with each metering point's price, and the ledger's bill. It lacks the
+community's sums, because two versions of them would show what another member's late values have changed.
 """
 
 from typing import Literal
 
 import msgspec
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, organisation_of
@@ -43,7 +44,8 @@ class SplitVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    received_milli_wh, given_milli_wh : of the whole community, by the sums of its slots
+    received_milli_wh, given_milli_wh : of the whole community, by the sums of its slots. Only proofs that
+        were made up to release 0.10.0 have these sums
     billed_received_milli_wh, billed_given_milli_wh : the same by the bills of all members
     wrong : sentences, each about something that does not hold
     """
@@ -52,17 +54,16 @@ class SplitVerdict(msgspec.Struct, frozen=True, kw_only=True):
     height: int
     bill: SplitBill
     points: list[ProvenPoint]
-    received_milli_wh: int
-    given_milli_wh: int
-    billed_received_milli_wh: int
-    billed_given_milli_wh: int
+    received_milli_wh: int | None = None
+    given_milli_wh: int | None = None
+    billed_received_milli_wh: int | None = None
+    billed_given_milli_wh: int | None = None
     wrong: list[str]
 
 
-def split_keys(party_id: str, slot_start_s: int) -> list[tuple[str, str]]:
-    """Return contract and key of a member's bill, and of its period."""
-    period = keys.split(organisation_of(party_id), slot_start_s)
-    return [(METERING, keys.split_bill(party_id, slot_start_s)), (METERING, period)]
+def split_bill_key(party_id: str, slot_start_s: int) -> tuple[str, str]:
+    """Return contract and key of a member's bill."""
+    return METERING, keys.split_bill(party_id, slot_start_s)
 
 
 def check_split_proof(proof: SplitProof, genesis_hash: bytes) -> SplitVerdict:
@@ -72,9 +73,9 @@ def check_split_proof(proof: SplitProof, genesis_hash: bytes) -> SplitVerdict:
     try:
         header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
         state = {(each.contract, each.key): each.value.encode() for each in proof.state.values}
-        own, period = (state[each] for each in split_keys(statement.party_id, statement.slot_start_s))
-        bill = decode(own, SplitBill)
-        split = decode(period, OfficialSplit)
+        bill = decode(state[split_bill_key(statement.party_id, statement.slot_start_s)], SplitBill)
+        sums = state.get((METERING, keys.split(organisation_of(statement.party_id), statement.slot_start_s)))
+        split = None if sums is None else decode(sums, OfficialSplit)
     except (ChainError, MalformedRecord) as error:
         raise ProofInvalid(str(error)) from error
     except KeyError as error:
@@ -86,14 +87,7 @@ def check_split_proof(proof: SplitProof, genesis_hash: bytes) -> SplitVerdict:
         for name, value in asdict(stated).items()
         if name != "corrects" and getattr(bill, name) != value
     ]
-    for each in statement.points:  # (4) the community's sums have the member's energy
-        row = split.received_milli_wh if each.sign > 0 else split.given_milli_wh
-        sums = dict(zip(range(split.slot_start_s, split.end_s, split.slot_s), row, strict=True))
-        if any(
-            wh > sums.get(start_s, -1) for start_s, wh in zip(each.slots, each.shared_milli_wh, strict=True)
-        ):
-            wrong.append(f"{each.point} has more energy in some quarter hour than the whole community")
-    return SplitVerdict(
+    verdict = SplitVerdict(
         chain_id=header.chain_id,
         height=header.height - 1,
         bill=bill,
@@ -102,6 +96,23 @@ def check_split_proof(proof: SplitProof, genesis_hash: bytes) -> SplitVerdict:
             for point in statement.points
             for each in point.by_price()
         ],
+        wrong=wrong,
+    )
+    return verdict if split is None else _with_sums(verdict, statement, split)
+
+
+def _with_sums(verdict: SplitVerdict, statement: SplitStatement, split: OfficialSplit) -> SplitVerdict:
+    """Add the community's totals, and check that its sums have the member's energy."""
+    wrong = list(verdict.wrong)
+    for each in statement.points:
+        row = split.received_milli_wh if each.sign > 0 else split.given_milli_wh
+        sums = dict(zip(range(split.slot_start_s, split.end_s, split.slot_s), row, strict=True))
+        if any(
+            wh > sums.get(start_s, -1) for start_s, wh in zip(each.slots, each.shared_milli_wh, strict=True)
+        ):
+            wrong.append(f"{each.point} has more energy in some quarter hour than the whole community")
+    return replace(
+        verdict,
         received_milli_wh=sum(split.received_milli_wh),
         given_milli_wh=sum(split.given_milli_wh),
         billed_received_milli_wh=split.billed_received_milli_wh,

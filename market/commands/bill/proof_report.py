@@ -60,8 +60,12 @@ def _checked(proof: BillProof | SplitProof, genesis_hash: bytes) -> ProofResult 
 
 
 def _split_lines(verdict: SplitVerdict) -> list[tuple[str, str]]:
-    def both(received_milli_wh: int, given_milli_wh: int) -> str:
-        return f"{received_milli_wh / 10**6:.3f} kWh received, {given_milli_wh / 10**6:.3f} kWh given"
+    def totals(name: str, received_milli_wh: int | None, given_milli_wh: int | None) -> list[tuple[str, str]]:
+        if received_milli_wh is None or given_milli_wh is None:
+            return []
+        return [
+            (name, f"{received_milli_wh / 10**6:.3f} kWh received, {given_milli_wh / 10**6:.3f} kWh given")
+        ]
 
     bill = verdict.bill
     return [
@@ -77,8 +81,8 @@ def _split_lines(verdict: SplitVerdict) -> list[tuple[str, str]]:
             for each in verdict.points
         ),
         ("energy", f"{_amount(to_cents(bill.amount_nano), '')}without VAT"),
-        ("community", both(verdict.received_milli_wh, verdict.given_milli_wh)),
-        ("all bills", both(verdict.billed_received_milli_wh, verdict.billed_given_milli_wh)),
+        *totals("community", verdict.received_milli_wh, verdict.given_milli_wh),
+        *totals("all bills", verdict.billed_received_milli_wh, verdict.billed_given_milli_wh),
         (
             "not proven",
             "VAT and fixed fees; and that the energy is the grid operator's: compare it in its portal",

@@ -30,21 +30,13 @@ bp = Blueprint("shared", __name__)
 bp.add_app_template_global(price_label)
 
 
-class CommunitySums(msgspec.Struct, frozen=True, kw_only=True):
-    """The energy that all members received and gave in a billed month, summed over slots and over bills."""
-
-    received_milli_wh: int
-    given_milli_wh: int
-    billed_received_milli_wh: int
-    billed_given_milli_wh: int
-
-
 class SharedPage(msgspec.Struct, frozen=True, kw_only=True):
     """A member's metering points and months, the newest first.
 
     Fields
     ------
-    month : the one that `?month=2026-03` names, or else the newest; `sums` and `surplus` are of it
+    month : the one that `?month=2026-03` names, or else the newest; the next two fields are of it
+    awaits_members : whether some members are still to be billed
     surplus : for each local hour from midnight on; None with less than a week of values
     prices : the member's own; None for staff and auditors
     grid_fees : the reductions that the treasurer has stated
@@ -53,7 +45,7 @@ class SharedPage(msgspec.Struct, frozen=True, kw_only=True):
     points: list[MeteringPoint]
     months: list[SharedMonth]
     month: date | None
-    sums: CommunitySums | None
+    awaits_members: bool
     surplus: list[SurplusLevel] | None
     prices: list[StatedPrices] | None
     grid_fees: list[StatedPrices]
@@ -111,7 +103,7 @@ def _figures() -> SharedPage:
         points=portal.records.points_of(home),
         months=months,
         month=chosen.month if chosen else None,
-        sums=_sums(chosen.month) if chosen and chosen.bill else None,
+        awaits_members=_awaits_members(chosen.month) if chosen and chosen.bill else False,
         surplus=surplus_by_hour(portal, chosen.month) if chosen else None,
         prices=prices,
         grid_fees=book.of(COMMUNITY),
@@ -140,17 +132,14 @@ def _bill(client: Client, home: str, start_s: int) -> SplitBill | None:
         return None
 
 
-def _sums(month: date) -> CommunitySums | None:
+def _awaits_members(month: date) -> bool:
+    """Tell whether a month's bills lack some energy. The totals would show what a late member adds."""
     portal = the_portal()
     period = PeriodRef(
         organisation=portal.town.settings.organisation, slot_start_s=portal.slots_of(month).start
     )
     with suppress(ClientError), read_ledger() as reader:
         split = reader.client.evaluate("metering:read_split", period, OfficialSplit)
-        return CommunitySums(
-            received_milli_wh=sum(split.received_milli_wh),
-            given_milli_wh=sum(split.given_milli_wh),
-            billed_received_milli_wh=split.billed_received_milli_wh,
-            billed_given_milli_wh=split.billed_given_milli_wh,
-        )
-    return None
+        billed_milli_wh = split.billed_received_milli_wh, split.billed_given_milli_wh
+        return billed_milli_wh != (sum(split.received_milli_wh), sum(split.given_milli_wh))
+    return False

@@ -117,6 +117,10 @@ def test_a_treasurer_bills_in_the_browser_and_a_member_checks_it(portal, sign_in
     )[1]
     checked = CliRunner().invoke(bill_commands, ["check", str(proof), "--genesis", genesis])
     assert checked.exit_code == 0
+    # The community's sums would show her the values of the member who is billed later.
+    [proven] = msgspec.json.decode(proof.read_bytes())["state"]["values"]
+    assert proven["key"].startswith("split_bill/")
+    assert "sums" not in anna.get("/money/shared.json").json
     assert f"{point_id(4)}: {sum(points[3].shared) / 1e6:.3f} kWh at 8 cents" in checked.output
     with zipfile.ZipFile(io.BytesIO(anna.post("/home/data.zip", data={"password": PASSWORD}).data)) as export:
         assert [

@@ -9,6 +9,7 @@ from chaincode.api.versions import HASHES_SALTED
 from chaincode.auction.batch_records import BatchRef
 from chaincode.installed import CONTRACTS
 from chaincode.metering import keys as metering_keys
+from chaincode.metering.records import PeriodRef
 from chaincode.registry.records import Client as KnownClient
 from chaincode.services import keys as services_keys
 from chaincode.transactive import keys as session_keys
@@ -145,6 +146,15 @@ def test_a_home_gets_no_batch_of_its_neighbours_orders(clients):
             clients[name].evaluate("auction:read_batch", asked, dict)
         codes[name] = refusal.value.code
     assert codes == {"anna": "WITHHELD", "clerk": "NOT_FOUND"}
+
+
+def test_a_member_gets_no_sums_of_an_official_split_which_would_show_a_corrected_value(clients):
+    month = PeriodRef(organisation="hills", slot_start_s=0)
+    for name, code in (("anna", "WITHHELD"), ("clerk", "NOT_FOUND")):
+        with pytest.raises(Refused, match=code):
+            clients[name].evaluate("metering:read_split", month, dict)
+    with pytest.raises(Refused, match="WITHHELD"):
+        clients["anna"].prove_state([("metering", metering_keys.split("hills", 0))])
 
 
 def test_a_vote_makes_the_ledger_public_and_another_closes_it_again(engine, clients):

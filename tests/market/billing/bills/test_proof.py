@@ -20,7 +20,7 @@ from market.billing.bills import proof, split_proof
 from market.billing.bills.proof import Invoiced, ProofInvalid, check_proof, make_proof
 from market.billing.bills.proven_day import ProvenDay
 from market.billing.bills.settlement import settle
-from market.billing.bills.split_proof import SplitProof, check_split_proof, split_keys
+from market.billing.bills.split_proof import SplitProof, check_split_proof, split_bill_key
 from market.billing.bills.split_statement import PointStatement, SplitStatement
 from market.data.splits.points import PointDirection
 from network.client import Refused
@@ -172,12 +172,29 @@ def test_the_proof_of_an_official_split_is_invalid_with_another_statement(pair):
     pair.end_days()
     pair.ledger.submit(GRID, "metering:state_split", sums)
     pair.ledger.submit(GRID, "metering:bill_split", BillSplit(slot_start_s=START_S, bills=[statement.bill()]))
-    state = Client(pair.ledger).prove_state(split_keys(HOMES[0], START_S))
+    state = Client(pair.ledger).prove_state([split_bill_key(HOMES[0], START_S)])
     assert check_split_proof(SplitProof(statement=statement, state=state), b"").bill.amount_nano == 300_000
 
     cheaper = replace(statement, points=(point(50_000),))
     with pytest.raises(ProofInvalid, match="not the one that the ledger's bill names"):
         check_split_proof(SplitProof(statement=cheaper, state=state), b"")
+
+
+def test_an_earlier_releases_proof_of_an_official_split_is_checked_against_its_sums(pair):
+    statement = SplitStatement(party_id=HOMES[0], slot_start_s=START_S, salt="00", points=(point(100_000),))
+    shared = statement.points[0].shared_milli_wh
+    all_at_once = Int64Array([sum(shared), *[0] * (len(shared) - 1)])
+    sums = StateSplit(slot_start_s=START_S, slot_s=900, received_milli_wh=all_at_once, given_milli_wh=shared)
+    pair.end_days()
+    pair.ledger.submit(GRID, "metering:state_split", sums)
+    pair.ledger.submit(GRID, "metering:bill_split", BillSplit(slot_start_s=START_S, bills=[statement.bill()]))
+    proven = [split_bill_key(HOMES[0], START_S), ("metering", keys.split(GRID.organisation, START_S))]
+    state = Client(pair.ledger).prove_state(proven)
+
+    verdict = check_split_proof(SplitProof(statement=statement, state=state), b"")
+    assert (verdict.received_milli_wh, verdict.billed_received_milli_wh) == (sum(shared), sum(shared))
+    [wrong] = verdict.wrong
+    assert "more energy in some quarter hour than the whole community" in wrong
 
 
 async def test_a_proof_of_two_days_does_not_pass_for_the_proof_of_one(pair):

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.api.records import encode
-from chaincode.metering.split_records import SplitBill, SplitBillRef
+from chaincode.metering.records import PeriodRef
+from chaincode.metering.split_records import OfficialSplit, SplitBill, SplitBillRef
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.proof import ProofInvalid
 from market.billing.bills.split_proof import check_split_proof
@@ -117,9 +118,11 @@ def test_a_community_installed_in_april_bills_its_first_quarter_and_corrects_a_d
                 await office.utility.evaluate("metering:read_split_bill", each, SplitBill) for each in asked
             ]
             proof = await asyncio.to_thread(prove_split, town, ledger, "home0001", date(2025, 3, 1))
-            return report, bills, proof, await read_accounts(office.bank, ["eeg.home0005"])
+            march = PeriodRef(organisation="eeg", slot_start_s=ref.slot_start_s)
+            split = await office.utility.evaluate("metering:read_split", march, OfficialSplit)
+            return report, bills, proof, split, await read_accounts(office.bank, ["eeg.home0005"])
 
-    report, (first, second), proof, accounts = asyncio.run(correct())
+    report, (first, second), proof, split, accounts = asyncio.run(correct())
     assert asked_cents(town) == cents_by_member(points)[0] != cents
     assert {(each.month, each.is_correction) for each in report.invoices} == {(date(2025, 3, 1), True)}
     assert any("2025-03: keeps the tariff" in each for each in report.warnings)
@@ -132,12 +135,10 @@ def test_a_community_installed_in_april_bills_its_first_quarter_and_corrects_a_d
     assert verdict.wrong == []
     assert verdict.bill == second
     assert [each.nano_per_wh for each in verdict.points] == [102_500, 80_000]
-    assert verdict.billed_received_milli_wh == verdict.received_milli_wh
-    assert (
-        verdict.billed_given_milli_wh
-        == verdict.given_milli_wh
-        == pytest.approx(verdict.received_milli_wh, rel=1e-4)
-    )
+    assert [each.value.encode() for each in proof.state.values] == [encode(second)]  # and no sums
+    assert split.billed_received_milli_wh == sum(split.received_milli_wh)
+    assert split.billed_given_milli_wh == sum(split.given_milli_wh)
+    assert split.billed_given_milli_wh == pytest.approx(split.billed_received_milli_wh, rel=1e-4)
     cheaper = replace(proof.statement.points[0], nano_per_wh=Int64Array([1]))
     with pytest.raises(ProofInvalid, match="not the one"):
         check_split_proof(replace(proof, statement=replace(proof.statement, points=(cheaper,))), genesis)
