@@ -51,11 +51,11 @@ def test_every_method_and_message_of_the_gateway_stands_on_the_page():
     assert all(f"### {name}\n" in GATEWAY_PAGE for name in gateway_pb2.DESCRIPTOR.message_types_by_name)
 
 
-def test_the_settings_page_has_each_setting_with_its_default_and_its_value_in_new_markets():
+def test_the_settings_page_has_each_setting_with_its_default():
     for field in (*msgspec.structs.fields(MarketSettings), *msgspec.structs.fields(TradingSettings)):
         assert f"| `{field.name}` |" in SETTINGS_PAGE or f"## `[{field.name}]`" in SETTINGS_PAGE
-    assert "| `set_off` | boolean | `false` | `true` |" in SETTINGS_PAGE
-    assert "| `invoices_on` | integer, 2 to 28 | `5` |  |" in SETTINGS_PAGE
+    assert "| `set_off` | boolean | `true` | Whether" in SETTINGS_PAGE
+    assert "| `invoices_on` | integer, 2 to 28 | `5` | The day" in SETTINGS_PAGE
 
 
 @pytest.mark.parametrize(

@@ -281,7 +281,9 @@ def tariff_standing(town: Town) -> tuple[str, date | None]:
     stated = town.stated_tariff()
     kept = town.tariffs.newest() or stated
     since = max(town.tariffs.first_days(), default=stated.valid_from)
-    summary = f"{kept.name} from {since}" + ("" if stated == kept else f"; a change waits: {stated.name}")
+    # The copies of releases up to 0.10.0 lack a default that the unchanged file now gets.
+    is_changed = stated != kept.with_registers_stated()
+    summary = f"{kept.name} from {since}" + (f"; a change waits: {stated.name}" if is_changed else "")
     last = kept.valid_until if kept.end < stated.first else stated.valid_until
     return summary if last is None else f"{summary}; without new prices the market closes after {last}", last
 
