@@ -76,7 +76,8 @@ async def serve(market, until_s):
 
 
 def journal_of(market):
-    return market.records.last_of(Duty.INVOICES)[-2:]
+    entry = market.records.last_of(Duty.INVOICES)
+    return entry.outcome, entry.note
 
 
 async def test_slots_and_the_session_go_on_while_invoices_are_written_and_only_bills_wait(tmp_path):
