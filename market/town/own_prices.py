@@ -4,6 +4,7 @@ A tariff's `confirmed_cents` lists the prices that look like that, but are meant
 days at the example's prices, so invoices price such days by the market's first own tariff.
 """
 
+from collections.abc import Iterable
 from contextlib import suppress
 from datetime import date
 from decimal import Decimal
@@ -107,8 +108,7 @@ def in_place_of_example(town: Town, tariff: Tariff, day: date) -> Tariff:
     ------
     PricesUnconfirmed : it is the example, and the market still has no prices of its own
     """
-    # Before prices could be confirmed, a treasurer did that by saving the form. Those invoices must stay.
-    if not is_example(town, tariff) or (town.mode.has_treasurer and tariff.source == FORM_SOURCE):
+    if not _gives_way(town, tariff):
         return tariff
     history = town.tariffs
     for later in (history.of_day(first) for first in history.first_days() if first > day):
@@ -135,6 +135,26 @@ def tariff_without_example(town: Town, first: date, *, before: date) -> Tariff |
         if opened is not None and (own := in_place_of_example(town, opened, start)) is not opened:
             replaced[start] = own
     return history.joined(before=before, replaced=replaced) if replaced else None
+
+
+def example_days(town: Town, days: Iterable[date]) -> dict[date, SharingKey]:
+    """Return the days that have the example, each with the key as it held when the own prices began."""
+    history = town.tariffs
+    starts = history.first_days()
+    own = [start for start in starts if (opened := history.of_day(start)) and not _gives_way(town, opened)]
+    key = town.sharing_key()
+    found = {}
+    for day in days:
+        start = max((each for each in starts if each <= day), default=starts[0])
+        if start not in own:
+            found[day] = key.on(min((each for each in own if each > start), default=date.max))
+    return found
+
+
+def _gives_way(town: Town, tariff: Tariff) -> bool:
+    """Tell whether invoices price the days of a stored tariff by the market's first own one."""
+    # Before prices could be confirmed, a treasurer did that by saving the form. Those invoices must stay.
+    return is_example(town, tariff) and not (town.mode.has_treasurer and tariff.source == FORM_SOURCE)
 
 
 def _missing_price(town: Town, tariff: Tariff) -> Message | None:

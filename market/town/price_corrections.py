@@ -10,16 +10,16 @@ import msgspec
 
 from identity import files
 from market import inventory
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, SharingKey
 from market.billing.invoicing.corrected_prices import CorrectedPrices, PriceCorrection
-from market.billing.invoicing.months import Month, months_later
+from market.billing.invoicing.months import Month, days_of, months_later
 from market.tariffs.sealed import FixedPrices
 from market.tariffs.spot import SpotPrices
 from market.tariffs.tariff import Tariff
 from market.town.exchange_prices import ExchangeQuery
 from market.town.folder import Town
 from market.town.modes import MONTHS
-from market.town.own_prices import require_own_prices, tariff_without_example
+from market.town.own_prices import example_days, require_own_prices, tariff_without_example
 
 CORRECTIONS: Final = "tariffs/corrections.json"
 
@@ -52,16 +52,18 @@ def with_corrections(town: Town, month: Month, corrections: Sequence[PriceCorrec
     """
     own = [each for each in corrections if each.touches(month.first)]
     tariff = month.tariff
+    at_example = dict[date, SharingKey]()
     if month.billed or month.by_tariff:
         if not town.tariffs.first_days():  # `bill_closed_days_from` has days invoiced by the tariff file
             require_own_prices(town, tariff, month.first)
         if real := tariff_without_example(town, month.first, before=months_later(month.first, 1)):
             tariff = real.with_spot(_spot_prices(town, month, real))
+            at_example = example_days(town, days_of(month.first))
     for correction in own:
         tariff = correction.applied_to(tariff)
     if not own and tariff is month.tariff:
         return month
-    return replace(month, tariff=tariff, corrected=CorrectedPrices(month.tariff, own))
+    return replace(month, tariff=tariff, corrected=CorrectedPrices(month.tariff, own, at_example))
 
 
 def _spot_prices(town: Town, month: Month, real: Tariff) -> SpotPrices | None:

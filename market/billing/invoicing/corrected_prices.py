@@ -2,11 +2,12 @@
 
 The ledger's bills are final, so the invoice prices the same energy anew, as it does for late spot prices.
 Neighbours keep the price at which they shared, unless that is the corrected price or follows it as a
-percentage. It gives way where a home would otherwise do worse than by the corrected tariff.
+percentage. It gives way where a home would otherwise do worse than by the corrected tariff. On days that were
+opened at the example's prices nobody has meant that price, so it follows the real tariff.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import date
 from decimal import Decimal
 
@@ -18,9 +19,10 @@ from market.billing.bills.inside_prices import with_inside_price
 from market.billing.bills.itemised import itemised_bills
 from market.billing.bills.key import SharingKey
 from market.billing.bills.services import lines_of
+from market.billing.invoicing.example_sharing import real_inside_prices
 from market.billing.invoicing.home_month import HomeMonth, with_changed_invoice
 from market.billing.invoicing.off_ledger_days import OUTSIDE
-from market.local_time import Ints
+from market.local_time import Ints, local_time
 from market.tariffs.charges import percent_of
 from market.tariffs.invoice_lines import make_invoice
 from market.tariffs.price_lines import INSIDE, Price, PriceKey, repriced, with_lists
@@ -58,10 +60,14 @@ class PriceCorrection(Validity, frozen=True, kw_only=True, forbid_unknown_fields
 
 @dataclass(frozen=True, slots=True)
 class CorrectedPrices:
-    """A month's tariff before its corrections, and those in the order of their entry."""
+    """A month's tariff before its corrections, and those in the order of their entry.
+
+    `example_days` has the days that were opened at the example's prices, each with the real sharing key.
+    """
 
     before: Tariff
     corrections: Sequence[PriceCorrection]
+    example_days: Mapping[date, SharingKey] = field(default_factory=dict)
 
     def apply(self, tariff: Tariff, month: HomeMonth, billed: Sequence[BilledPeriod]) -> HomeMonth:
         """Return a home's month by the corrected `tariff`; `month` is what `billed` makes by `before`."""
@@ -75,10 +81,10 @@ class CorrectedPrices:
             shared_wh, old_gain = _shared(month, billed, is_joint=is_joint)
             buys = shared_wh > 0
             old_inside = np.where(buys, old.utility - old.neighbours - old_gain, old.feed_in + old_gain)
-            # One utility's sharing key does not set the price between the homes of two.
-            inside = (
-                old_inside if is_joint else self._inside_prices(old_inside, old.utility, new.utility, days)
-            )
+            inside = old_inside
+            if not is_joint:  # one utility's sharing key does not set the price between the homes of two
+                inside = self._without_example(inside, tariff, starts_s, billed)
+                inside = self._inside_prices(inside, old_inside, old.utility, new.utility, days)
             worth = np.where(buys, new.utility - new.neighbours, new.feed_in)
             gain = np.maximum(np.where(buys, worth - inside, inside - worth), 0)
             inside = np.where(buys, worth - gain, worth + gain)
@@ -98,8 +104,22 @@ class CorrectedPrices:
         )
         return with_changed_invoice(month, invoice, "corrected_nano")
 
-    def _inside_prices(self, billed: Ints, old_utility: Ints, new_utility: Ints, days: Ints) -> Ints:
-        inside = billed
+    def _without_example(
+        self, inside: Ints, tariff: Tariff, starts_s: Ints, billed: Sequence[BilledPeriod]
+    ) -> Ints:
+        """Return the prices of shared energy, with the real ones on the days of the example."""
+        inside = inside.copy()
+        for each in billed if self.example_days else ():
+            period = each.period
+            key = self.example_days.get(local_time(period.slot_start_s, tariff.zone).date())
+            own = (period.slot_start_s <= starts_s) & (starts_s < period.end_s)
+            if key is not None and own.sum() == period.slots:  # otherwise the day is not the home's
+                inside[own] = real_inside_prices(period, each.sums, tariff.prices(starts_s[own]), key)
+        return inside
+
+    def _inside_prices(
+        self, inside: Ints, billed: Ints, old_utility: Ints, new_utility: Ints, days: Ints
+    ) -> Ints:
         for correction in sorted(self.corrections, key=lambda each: each.key == INSIDE):
             due = (correction.first <= days) & (days < correction.end)
             if correction.key == INSIDE:

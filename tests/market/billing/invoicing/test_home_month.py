@@ -1,6 +1,7 @@
 """Whatever homes trade, use and deliver, the ledger's amounts lead to the invoice's total."""
 
 import csv
+from datetime import date
 from decimal import Decimal
 
 import numpy as np
@@ -20,6 +21,7 @@ from market.billing.invoicing.neighbour_energy import NeighbourEnergy, VatRates
 from market.billing.invoicing.slot_table import _month_table
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import NANO_PER_CENT
+from market.town.countries import ON_DEMAND_TARIFF
 from tests.market.billing import metered_day
 from tests.market.billing.hamlet import FIRST, write_terms
 from tests.market.billing.metered_day import EVENING, NOON, billed_day
@@ -130,3 +132,15 @@ def test_shared_energy_earns_no_less_than_a_corrected_feed_in_price(tariff, tmp_
     month = CorrectedPrices(tariff, []).apply(read_tariff(file), bill_month(tariff, [seller]), [seller])
     assert month.invoice.income_cents == -25
     assert month.days[0].rebate_nano == 0
+
+
+@pytest.mark.parametrize(("key", "cents"), [({}, 21), ({"inside_cents_per_kwh": Decimal(15)}, 15)])
+def test_the_example_keys_18_cents_give_way_to_the_real_key(tmp_path, key, cents):
+    text = ON_DEMAND_TARIFF.substitute(time_zone="Europe/Zurich", valid_from="2026-01-01")
+    (tmp_path / "example.yaml").write_text(text)
+    (tmp_path / "real.yaml").write_text(text.replace(": 28}", ": 32}").replace(": 8}", ": 10}"))
+    example, real = (read_tariff(tmp_path / name) for name in ("example.yaml", "real.yaml"))
+    corrected = CorrectedPrices(example, [], {date(2026, 3, 2): SharingKey(**key)})
+    homes = billed_day(example, {NOON: (-1_000,)}, {NOON: (1_000,)})
+    months = [corrected.apply(real, bill_month(example, [home]), [home]) for home in homes]
+    assert [month.invoice.total_cents for month in months] == [-cents, cents]

@@ -16,8 +16,8 @@ from market.tariffs.unit_slips import doubtful_cents
 from market.town.folder import Town
 from market.town.own_prices import PricesUnconfirmed, require_own_prices
 from tests.market.replay.days import TARIFF
-from tests.market.service.duties.support import bill, june, open_on, state, town_of
-from tests.market.service.town import FIRST, morning_after, opened, start_s, write_readings
+from tests.market.service.duties.support import PLAIN_PRICES, bill, changed, june, open_on, state, town_of
+from tests.market.service.town import FIRST, morning_after, opened, start_s, write_readings, write_registers
 from tests.releases.shell import attempt
 
 EXAMPLE = EXAMPLE_TARIFF.read_text().replace("+02:00", "+01:00").replace("2026-01-01", "2024-01-01")
@@ -173,3 +173,34 @@ async def test_days_that_were_opened_at_the_examples_prices_are_invoiced_by_the_
         later = await invoiced_cents(market)
         assert earlier["ann"] + later.get("ann", 0) == int(cents + 0.5)
         assert await invoiced_cents(market) == {}
+
+
+@pytest.mark.parametrize(
+    ("key", "coordination", "feed_in", "buyer_cents", "seller_cents"),
+    [
+        # The real tariff has 30 cents, and a fee of 4. Halfway between 26 and 7 is 16.5.
+        ("rounds: [use]", "none", 7, 16.5, 16.5),
+        # Half of the demand is met, so a kWh is worth (16.5 + 26) / 2. That counts for three quarters.
+        ("rounds: [use]", "second-order", 7, 20.0625, 20.0625),
+        ("inside_percent: 50", "none", 7, 15, 15),
+        ("inside_cents_per_kwh: 10", "none", 7, 10, 10),
+        ("inside_cents_per_kwh: 10", "none", 12, 10, 12),
+        ("rounds: [use]", "none", 28, 26, 28),
+    ],
+)
+async def test_shared_energy_on_the_examples_days_is_priced_by_the_real_tariff_and_the_key(
+    tmp_path, monkeypatch, key, coordination, feed_in, buyer_cents, seller_cents
+):
+    town = town_of(tmp_path, last=FIRST, tariff=EXAMPLE)
+    town = changed(town, 'coordination = "second-order"', f'coordination = "{coordination}"')
+    town = changed(town, 'tariff = "tariff.yaml"', 'tariff = "tariff.yaml"\nsharing = "sharing.yaml"')
+    (town.path / "sharing.yaml").write_text(key)
+    monkeypatch.setattr(Town, "is_simulated", True)  # an earlier release took any prices
+    async with opened(town) as market:
+        write_registers(town.inbox / "grid.csv", FIRST, AT1=(20, 0), AT2=(0, 10))
+        await morning_after(market, FIRST)
+        monkeypatch.undo()
+        state(town, PLAIN_PRICES.replace(": 6}", f": {feed_in}}}"))
+        cents = await invoiced_cents(market)
+    assert cents["ann"] == pytest.approx(1.2 * (10 * 30 + 10 * (buyer_cents + 4)), abs=1)
+    assert cents["bob"] == pytest.approx(-10 * seller_cents, abs=0.5)
