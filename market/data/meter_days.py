@@ -81,8 +81,12 @@ def read_days(
     return replace(found, homes=tuple(homes)), days
 
 
-def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iterator[MeterDay]:
+def days_of(
+    file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int, spreads: bool = False
+) -> Iterator[MeterDay]:
     """Yield each local day in `zone` for which a home has at least one value.
+
+    If `spreads` is set, intervals need only fit into hours, and are spread evenly over the slots.
 
     Raises
     ------
@@ -96,7 +100,7 @@ def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iter
         day_start_s(first + timedelta(days=number), zone) for number in range((last - first).days + 2)
     ]
     for series in home.series:
-        require_fit(file, series, midnights[0], slot_s)
+        require_fit(file, series, midnights[0], 3_600 if spreads else slot_s)
     net_wh, quality, smaller_wh = slots_of(home, midnights[0], midnights[-1], slot_s)
     has_registers = home.has_registers
     if has_registers and not quality.all():

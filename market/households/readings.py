@@ -28,6 +28,8 @@ class Source(StrEnum):
     """A meter's values that its home's connection cannot have carried, while they wait for a clerk."""
     REFUSED = "refused"
     """Held values that a clerk has refused. They are kept so that a repeated delivery is not held again."""
+    SPREAD = "spread"
+    """A meter's longer intervals, spread evenly over the market's slots, until a clerk accepts them."""
 
 
 class Reading(msgspec.Struct, frozen=True, kw_only=True):

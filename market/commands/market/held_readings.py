@@ -12,6 +12,7 @@ from market.office.changes.change_log import command_user
 from market.office.homes import held_readings as held
 from market.town.folder import Town
 from market.town.readings.inbox import take_again
+from market.town.records import Records
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell
 
 
@@ -25,7 +26,11 @@ def held_readings(
         typer.Option(formats=["%Y-%m-%d"], help="Only this day, such as 2026-03-14. Default: all days."),
     ] = None,
     accept: Annotated[
-        bool, typer.Option("--accept", help="Bill the high readings, and raise their connection limits.")
+        bool,
+        typer.Option(
+            "--accept",
+            help="Bill the readings. This raises connection limits, and spreads longer intervals evenly.",
+        ),
     ] = False,
     refuse: Annotated[
         bool, typer.Option("--refuse", help="Treat the readings as missing, so that they are estimated.")
@@ -48,9 +53,9 @@ def held_readings(
             show_json(found)
         else:
             _list(found)
-        if accept and found.too_high:
-            held.accept(town, records, found.too_high, command_user())
-            tell(f"{len(found.too_high)} days accepted; they are billed with the next bills")
+        spread = [each for each in found.unread if each.spread_kwh is not None]
+        if accept and (found.too_high or spread):
+            _accept(town, records, found.too_high, spread)
         elif refuse and (found.too_high or found.unread):
             held.refuse(town, records, found, command_user())
             tell(f"{len(found.too_high)} days and {len(found.unread)} files refused")
@@ -60,8 +65,21 @@ def held_readings(
             tell("nothing is decided without --accept or --refuse")
 
 
+def _accept(
+    town: Town, records: Records, too_high: list[held.HighDay], spread: list[held.UnreadReadings]
+) -> None:
+    if too_high:
+        held.accept(town, records, too_high, command_user())
+        tell(f"{len(too_high)} days accepted; they are billed with the next bills")
+    if spread:
+        held.accept_spread(town, records, spread, command_user())
+        tell(
+            f"{len(spread)} files accepted; their readings are spread evenly, and billed with the next bills"
+        )
+
+
 def _matching(found: held.HeldReadings, homes: list[str], day: datetime | None) -> held.HeldReadings:
-    """Return the readings of some homes and of a day. A file is refused as a whole, so no day chooses it."""
+    """Return the readings of some homes and of a day. A file is decided as a whole, so no day chooses it."""
     too_high = [each for each in found.too_high if day is None or each.day == day.date()]
     return held.HeldReadings(
         too_high=[each for each in too_high if not homes or each.home in homes],
@@ -77,7 +95,14 @@ def _list(found: held.HeldReadings) -> None:
         ]
         show_table(("home", "day", "net kWh", "peak kW", "connection kW"), rows)
     if found.unread:
-        files = [(each.home or "any", each.file, ", ".join(name_days(each.days))) for each in found.unread]
-        show_table(("home", "file that could not be read", "days"), files)
+        files = [
+            (each.home or "any", each.file, ", ".join(name_days(each.days)), _kwh(each.spread_kwh))
+            for each in found.unread
+        ]
+        show_table(("home", "file that could not be read", "days", "net kWh in longer intervals"), files)
     if not (found.too_high or found.unread):
         typer.echo("no reading waits for a clerk")
+
+
+def _kwh(energy_kwh: float | None) -> str:
+    return "" if energy_kwh is None else f"{energy_kwh:.1f}"

@@ -1,7 +1,8 @@
 """List the readings that wait for a clerk, and accept or refuse them."""
 
 import math
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from datetime import date
 from typing import Final
 
@@ -9,17 +10,26 @@ import msgspec
 from msgspec.structs import replace
 
 from market.data.curves.plausibility import LARGEST_CONNECTION_KW, OVER_CONNECTION
+from market.households.readings import Source
 from market.office.changes.change_log import log_action, log_home
 from market.office.today import market_today
 from market.town.folder import Town
 from market.town.high_readings import larger_flow_wh
 from market.town.periods import earliest_day
 from market.town.readings.estimates import estimate_day
-from market.town.readings.held import awaited_days, awaited_files, end_hold, release_held, unread_files
+from market.town.readings.held import (
+    awaited_days,
+    awaited_files,
+    end_hold,
+    forget_unawaited_spread,
+    release_held,
+    unread_files,
+)
 from market.town.readings.inbox import dismiss_note
+from market.town.readings.long_intervals import end_spread
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
-from market.town.records.held import HeldDay, UnreadFile
+from market.town.records.held import HeldDay
 from market.units import WH_PER_KWH
 from wattloom.errors import WattloomError
 from wattloom.messages import Message
@@ -51,11 +61,17 @@ class HighDay(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class UnreadReadings(msgspec.Struct, frozen=True, kw_only=True):
-    """A file whose readings could not be read. Without a `home` and `days`, the whole file was refused."""
+    """A file whose readings could not be read. Without a `home` and `days`, the whole file was refused.
+
+    Fields
+    ------
+    spread_kwh : import less export of those days, if they came in longer intervals and so can be accepted
+    """
 
     home: str
     file: str
     days: list[date]
+    spread_kwh: float | None = None
 
 
 class HeldReadings(msgspec.Struct, frozen=True, kw_only=True):
@@ -67,7 +83,7 @@ class HeldReadings(msgspec.Struct, frozen=True, kw_only=True):
 
 def list_held(town: Town, records: Records) -> HeldReadings:
     """Return the readings that wait for a clerk."""
-    unread = [_listed(town, records, each) for each in awaited_files(town, records)]
+    unread = [listed for listed, _ in _unread(town, records)]
     return HeldReadings(too_high=list(_high_days(town, records)), unread=unread)
 
 
@@ -95,6 +111,19 @@ def accept(town: Town, records: Records, chosen: Sequence[HighDay], by: ChangeAu
     release_held(town, records)
 
 
+def accept_spread(town: Town, records: Records, chosen: Sequence[UnreadReadings], by: ChangeAuthor) -> None:
+    """Bill readings with longer intervals, spread evenly over the slots. May raise `DecisionRefused`."""
+    records.require_writable()
+    current = [(listed, spread) for listed, spread in _unread(town, records) if spread and listed in chosen]
+    if any(each not in [listed for listed, _ in current] for each in chosen):
+        raise changed_meanwhile()
+    for listed, spread in current:
+        _log(records, by, listed.home, "accepted", {"meter_file": listed.file})
+        for day in spread:
+            end_spread(town, records, day, is_accepted=True)
+    release_held(town, records)
+
+
 def refuse(town: Town, records: Records, chosen: HeldReadings, by: ChangeAuthor) -> None:
     """Treat readings as missing, so that they are estimated. May raise `DecisionRefused`."""
     high = _require_unchanged(town, records, chosen.too_high)
@@ -111,6 +140,7 @@ def refuse(town: Town, records: Records, chosen: HeldReadings, by: ChangeAuthor)
             _estimate_if_old(town, records, unread.home, list(awaited_days(town, records, unread)))
         else:
             dismiss_note(town, unread.file, is_refused=True)
+    forget_unawaited_spread(town, records)
 
 
 def _estimate_if_old(town: Town, records: Records, home: str, days: Sequence[date]) -> None:
@@ -163,6 +193,13 @@ def _high_days(town: Town, records: Records) -> dict[HighDay, HeldDay]:
     return found
 
 
-def _listed(town: Town, records: Records, unread: UnreadFile) -> UnreadReadings:
-    days = list(awaited_days(town, records, unread)) if unread.home else []
-    return UnreadReadings(home=unread.home, file=unread.file, days=days)
+def _unread(town: Town, records: Records) -> Iterator[tuple[UnreadReadings, list[HeldDay]]]:
+    """Yield each file that is awaited, with the spread days that accepting it would bill."""
+    by_day = defaultdict[tuple[str, date], list[HeldDay]](list)
+    for each in records.held_days(source=Source.SPREAD):
+        by_day[each.home, town.settings.calendar.day(each.start_s)].append(each)
+    for unread in awaited_files(town, records):
+        days = list(awaited_days(town, records, unread)) if unread.home else []
+        spread = [each for day in days for each in by_day[unread.home, day]]
+        spread_kwh = sum(sum(each.reading.net_wh) for each in spread) / WH_PER_KWH if spread else None
+        yield UnreadReadings(home=unread.home, file=unread.file, days=days, spread_kwh=spread_kwh), spread

@@ -7,6 +7,7 @@ from market.office.homes.held_readings import (
     HeldReadings,
     HighDay,
     accept,
+    accept_spread,
     changed_meanwhile,
     list_held,
     refuse,
@@ -38,8 +39,12 @@ def decide() -> ResponseReturnValue:
     home = form.get("home", "")
     days = [each for each in held.too_high if each.home == home and _key_of(each) == form.get("day")]
     files = [each for each in held.unread if each.home == home and each.file == form.get("file")]
+    seen_kwh = form.get("spread_kwh", type=float)
+    spread = [each for each in files if seen_kwh is not None and each.spread_kwh == seen_kwh]
     if decision == "accepted" and days:
         accept(portal.town, portal.records, days, the_author())
+    elif decision == "accepted" and spread:
+        accept_spread(portal.town, portal.records, spread, the_author())
     elif decision == "refused" and (days or files):
         refuse(portal.town, portal.records, HeldReadings(too_high=days, unread=files), the_author())
     else:

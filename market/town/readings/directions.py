@@ -49,10 +49,15 @@ def stored_other_direction(
 ) -> Reading | None:
     """Return a meter's stored day if it has energy of the direction that `new` lacks, and else None."""
     stored = stored_reading(rows, meter, homes, day, slots)
+    return stored if has_other_direction(stored, new, sign) else None
+
+
+def has_other_direction(stored: Reading, new: Reading, sign: int) -> bool:
+    """Tell whether a stored day has energy of the direction that `new` lacks."""
     other_wh = _energy_wh(stored.only([mark != Quality.MISSING for mark in new.quality]), -sign)
     # Equal values come from the same table, which was first read with the wrong direction.
     is_read_again = np.array_equal(other_wh, _energy_wh(new, sign))
-    return stored if other_wh.any() and not is_read_again else None
+    return bool(other_wh.any()) and not is_read_again
 
 
 def has_direction(reading: Reading, sign: int) -> bool:

@@ -18,7 +18,7 @@ from market.billing.invoicing.months import name_days
 from market.data.curves.coverage import missing_intervals
 from market.data.curves.quality import Quality
 from market.data.curves.series import MAX_BRIDGED_S
-from market.data.meter_days import MeterDay, read_days
+from market.data.meter_days import MeterDay, days_of, read_days
 from market.data.meter_file import NO_REGISTERS, MeteredHome, MeterFile
 from market.data.meter_ids import ByMeter
 from market.data.reader_process import ReaderAway, read_apart
@@ -46,6 +46,7 @@ from market.town.readings.directions import (
     stored_other_direction,
 )
 from market.town.readings.held import note_unread
+from market.town.readings.long_intervals import keep_spread
 from market.town.readings.messages import KeptMessages, keep_messages
 from market.town.readings.split_import import take_split_file
 from market.town.records import Records
@@ -208,6 +209,7 @@ def take_file(
     _store_messages(town, records, read, wanted_s, imported)
     if not uploaded_by:
         _hold_unread(town, records, read)
+        _hold_long_intervals(town, records, read, wanted_s, replaces=replaces)
         _find_held(records, read, imported)
     if town.mode.has_agents and not uploaded_by:
         _report_history(town, read, wanted_s, imported)
@@ -280,7 +282,6 @@ def _match_meters(
     """Return the undated readings by day and stored meter ID, and report meters whose days are unusable."""
     by_day = dict[int, dict[str, Reading]]()
     spelling = read.by_meter.spelling
-    best = Quality.ESTIMATED if read.uploaded_by else Quality.MEASURED
     # The exact spelling of a meter ID comes last, so that it wins.
     for home in sorted(read.ours, key=lambda each: each.home_id == spelling(each.home_id)):
         check_stop()
@@ -290,15 +291,19 @@ def _match_meters(
         for day in () if read.is_dated(home.home_id) else own_days:
             if day.day_start_s not in wanted_s:
                 continue
-            marks = np.minimum(day.quality, best)
-            if corrected_s := read.found.corrected_s.get(home.home_id):
-                marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
-            # Feed-in may earn more than energy costs, so a home must not state its own two-way energy.
-            two_way_wh = [] if day.two_way_wh is None or read.uploaded_by else day.two_way_wh.tolist()
-            imported.two_way_wh[day.day_start_s] += sum(two_way_wh)
-            reading = Reading.of_meter(day.net_wh.tolist(), marks.tolist(), two_way_wh)
+            reading = _reading_of(town, read, home.home_id, day)
+            imported.two_way_wh[day.day_start_s] += sum(reading.two_way_or_zero_wh)
             by_day.setdefault(day.day_start_s, {})[spelling(home.home_id)] = reading
     return by_day
+
+
+def _reading_of(town: Town, read: _ReadFile, meter: str, day: MeterDay) -> Reading:
+    marks = np.minimum(day.quality, Quality.ESTIMATED if read.uploaded_by else Quality.MEASURED)
+    if corrected_s := read.found.corrected_s.get(meter):
+        marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
+    # Feed-in may earn more than energy costs, so a home must not state its own two-way energy.
+    two_way_wh = [] if day.two_way_wh is None or read.uploaded_by else day.two_way_wh.tolist()
+    return Reading.of_meter(day.net_wh.tolist(), marks.tolist(), two_way_wh)
 
 
 def _report_unused_meters(town: Town, read: _ReadFile, imported: ImportedFile) -> None:
@@ -381,6 +386,28 @@ def _hold_unread(town: Town, records: Records, read: _ReadFile) -> None:
     ]
     homes = {each.home for meter in faulty for each in read.by_meter.get(meter, ())}
     note_unread(town, records, read.path.name.encode(errors="replace").decode(), homes, read.span_s)
+
+
+def _hold_long_intervals(
+    town: Town, records: Records, read: _ReadFile, wanted_s: range, *, replaces: bool
+) -> None:
+    """Set aside the values of meters that were left out only because their intervals exceed the slots."""
+    settings = town.settings
+    if not town.mode.estimates_readings:  # such a market holds no file
+        return
+    for meter in read.ours:
+        if not isinstance(read.days[meter.home_id], DataError) or read.is_dated(meter.home_id):
+            continue
+        check_stop()
+        try:
+            spread = days_of(read.path, meter, settings.zone, slot_s=settings.slot_s, spreads=True)
+            wanted = [day for day in spread if day.day_start_s in wanted_s][-MAX_DAYS:]
+        except DataError:  # its intervals do not fit into hours either
+            continue
+        days = {day.day_start_s: _reading_of(town, read, meter.home_id, day) for day in wanted}
+        stored = read.by_meter.spelling(meter.home_id)
+        homes = read.by_meter[meter.home_id]
+        keep_spread(town, records, stored, homes, days, only_direction(meter), replaces=replaces)
 
 
 def _find_held(records: Records, read: _ReadFile, imported: ImportedFile) -> None:

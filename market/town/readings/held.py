@@ -16,6 +16,7 @@ from market.town.high_readings import held_row, too_high, without_refused
 from market.town.late_marking import importing
 from market.town.periods import METERS, keep_readings
 from market.town.readings.day_readings import readings_of
+from market.town.readings.long_intervals import end_spread
 from market.town.records import Records
 from market.town.records.held import HeldDay, UnreadFile
 
@@ -93,6 +94,18 @@ def release_held(town: Town, records: Records) -> None:
             end_hold(town, records, held, is_refused=False)
     for unread in set(records.unread_files()).difference(awaited_files(town, records)):
         records.delete_unread_file(unread)
+    forget_unawaited_spread(town, records)
+
+
+def forget_unawaited_spread(town: Town, records: Records) -> None:
+    """Delete the spread days whose file was refused, or for which other readings have arrived."""
+    spread = records.held_days(source=Source.SPREAD)
+    homes = {each.home for each in spread}
+    files = [each for each in records.unread_files() if each.home in homes]
+    awaited = {(each.home, day) for each in files for day in awaited_days(town, records, each)}
+    for each in spread:
+        if (each.home, town.settings.calendar.day(each.start_s)) not in awaited:
+            end_spread(town, records, each, is_accepted=False)
 
 
 def end_hold(town: Town, records: Records, held: HeldDay, *, is_refused: bool) -> None:

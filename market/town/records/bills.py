@@ -129,7 +129,8 @@ class BillRecords(RecordsPart):
         """Delete the readings of no home, for days that begin before `before_s` and not at one of `but_s`."""
         with self._database.writing() as connection:
             start_s = set_aside.c.day_start_s
-            is_unneeded = start_s.not_in(sorted(but_s)) & (set_aside.c.source != Source.HELD.value)
+            waiting = Source.HELD.value, Source.SPREAD.value
+            is_unneeded = start_s.not_in(sorted(but_s)) & set_aside.c.source.not_in(waiting)
             connection.execute(delete(set_aside).where(start_s < before_s, is_unneeded))
             old = delivered_days.c.day_start_s < before_s
             connection.execute(delete(delivered_days).where(old, delivered_days.c.home == ""))

@@ -15,7 +15,7 @@ _NOTES_CHECKED: Final = {"subject": "notes-checked", "home": ""}
 
 
 class HeldDay(NamedTuple):
-    """A meter's day that its home's connection cannot have carried."""
+    """A meter's day that its home's connection cannot have carried, or that has too long intervals."""
 
     home: str
     start_s: int
@@ -38,10 +38,10 @@ class UnreadFile(NamedTuple):
 class HeldRecords(RecordsPart):
     """The part of `Records` with the readings that wait for a clerk."""
 
-    def held_days(self, start_s: int = 0, end_s: int = 2**40) -> list[HeldDay]:
+    def held_days(self, start_s: int = 0, end_s: int = 2**40, source: Source = Source.HELD) -> list[HeldDay]:
         """Return the held days that begin in a time span, by home and day."""
         day_s = set_aside.c.day_start_s
-        asked = select(set_aside).filter_by(source=Source.HELD.value).where(day_s >= start_s, day_s < end_s)
+        asked = select(set_aside).filter_by(source=source.value).where(day_s >= start_s, day_s < end_s)
         rows = self._database.rows(asked.order_by(set_aside.c.home, day_s, set_aside.c.meter))
         return [
             HeldDay(row.home, row.day_start_s, row.meter, msgspec.json.decode(row.reading, type=Reading))

@@ -11,8 +11,9 @@ from typer.testing import CliRunner
 from market.billing.invoicing.documents import read_issued
 from market.commands.market.main import app
 from market.households.household import Household
+from market.households.readings import Source
 from market.office.changes.change_log import command_user
-from market.office.homes.held_readings import DecisionRefused, accept, list_held, refuse
+from market.office.homes.held_readings import DecisionRefused, accept, accept_spread, list_held, refuse
 from market.office.homes.moves import Move, move
 from market.office.invoice_runs.months import HELD_FOR_CLERK
 from market.office.invoice_runs.run import write_run
@@ -269,3 +270,57 @@ async def test_an_estimate_that_an_earlier_release_has_billed_gives_way_to_the_r
         await morning_after(market, june(37))
         await write_run(office_of(market))
         assert totals(market)["ann"] == SHARED["ann"]
+
+
+def quarter_hour_town(tmp_path):
+    return changed(sharing_town(tmp_path), "slot_minutes = 60", "slot_minutes = 15")
+
+
+@pytest.fixture
+def quarter_clerk(tmp_path):
+    town = quarter_hour_town(tmp_path)
+    town.tariffs.add(town.stated_tariff(), FIRST)
+    with closing(town.records()) as records:
+        yield Clerk(town, records)
+
+
+async def test_hourly_readings_are_billed_in_quarter_hours_once_a_clerk_accepts_them(tmp_path):
+    async with opened(quarter_hour_town(tmp_path)) as market:
+        write_registers(market.town.inbox / "grid.csv", FIRST, AT1=(12, 0), AT2=(0, 10))
+        await morning_after(market, JULY_5)
+        run = await write_run(office_of(market))
+        assert [each.reasons for each in run.held] == [[HELD_FOR_CLERK]] * 2
+
+        result = CliRunner().invoke(app, ["held-readings", str(market.town.path), "--accept", "--json"])
+        assert [each["spread_kwh"] for each in json.loads(result.stdout)["unread"]] == [12, -10]
+        await morning_after(market, june(36))
+        await write_run(office_of(market))
+        assert totals(market) == {"ann": (10 * 20 + 2 * 30) * 1.2, "bob": -10 * 16}
+
+
+def test_longer_intervals_are_accepted_only_as_the_clerk_has_seen_them(quarter_clerk):
+    clerk = quarter_clerk
+    clerk.deliver(1)
+    seen = clerk.held().unread[:1]
+    clerk.deliver(2)
+    clerk.records.forget_set_aside(before_s=2**40)
+    with pytest.raises(DecisionRefused, match="have changed"):
+        accept_spread(clerk.town, clerk.records, seen, command_user())
+    assert clerk.billed_wh() is None
+    accept_spread(clerk.town, clerk.records, clerk.held().unread[:1], command_user())
+    assert (clerk.billed_wh(), clerk.billed_wh("bob")) == ([500] * 96, None)
+    clerk.refuse()
+    assert clerk.billed_wh("bob") == [75] * 96
+    assert clerk.records.held_days(source=Source.SPREAD) == []
+
+
+def test_hourly_import_and_export_in_separate_tables_are_accepted_together(quarter_clerk):
+    clerk = quarter_clerk
+    for column, kwh in (("import_kwh", 2), ("export_kwh", 0.4)):
+        rows = [f"{FIRST}T{hour:02d}:00+01:00,AT1,{kwh}" for hour in range(24)]
+        (clerk.town.inbox / f"{column}.csv").write_text("\n".join([f"start,meter,{column}", *rows]))
+        import_inbox(clerk.town, clerk.records)
+    accept_spread(clerk.town, clerk.records, clerk.held().unread, command_user())
+    reading = readings_of(clerk.town, clerk.records, FIRST).known["ann"]
+    assert (reading.net_wh, reading.two_way_wh) == ([400] * 96, [100] * 96)
+    assert clerk.held().unread == []
