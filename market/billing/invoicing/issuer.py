@@ -239,7 +239,9 @@ class Issuer:
             self._issue_corrections(home, through=month.first)
             if month.first == span[1]:
                 self._close(home, span)
-        imbalances = find_imbalances(month.tariff, month.billed, self._customers.homes, month.by_tariff)
+        # A held home has its own reason, and may lack bills although its readings have arrived.
+        expected = {home: each for home, each in self._customers.homes.items() if home not in (held or {})}
+        imbalances = find_imbalances(month.tariff, month.billed, expected, month.by_tariff)
         return MonthOfInvoices(self.new[count:], wrong, imbalances, sum_up(days))
 
     def _review(

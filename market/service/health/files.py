@@ -109,7 +109,7 @@ REFUSED_HOMES: Final = CheckDefinition(
 TARIFF: Final = CheckDefinition(
     Part.MARKET,
     "tariff",
-    "All homes: the market is closed on days without prices, and cannot bill them later.",
+    "All homes: the market is closed on days without prices, and their invoices wait.",
     "Put a tariff with the coming prices in place; try it first with `wattloom tariff check --town`.",
 )
 SPOT: Final = CheckDefinition(

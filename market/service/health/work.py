@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from market.billing.bills.correction_deadline import CORRECT_S, CORRECTION_DAYS
 from market.billing.bills.key import BillingError
 from market.households.household import Household
+from market.households.readings import Source
 from market.office.customers.lookup import CUSTOMERS
 from market.office.invoice_runs.late_invoicing import waiting_warnings
 from market.office.invoice_runs.report import LAST_RUN, unfinished_run
@@ -287,7 +288,7 @@ def _readings(
     moment: CheckMoment, records: Records, homes: Sequence[Household], unbilled: Sequence[date]
 ) -> Check:
     """Check the readings of only the newest unbilled days; all days of all homes would take seconds."""
-    missing = {day: readings_of(moment.town, records, day).missing for day in unbilled[-LATE_DAYS:]}
+    missing = {day: _undelivered(moment.town, records, day) for day in unbilled[-LATE_DAYS:]}
     days = [day for day, lacking in missing.items() if lacking]
     estimated = estimated_days(moment.town, records, moment.today)
     estimated_on = sorted({day for each in estimated.values() for day in each})
@@ -298,3 +299,11 @@ def _readings(
     problems = [f"no readings of {some_of(meters)} on {some_of(days)}"] if days else []
     problems += [f"{some_of(silent)} estimated on {some_of(estimated_on)}"] if estimated_on else []
     return READINGS.warning("; ".join(problems), since_s=_due_s(moment, min([*days, *estimated_on])))
+
+
+def _undelivered(town: Town, records: Records, day: date) -> list[Household]:
+    """Return the homes that lack a day's readings, except those whose readings only wait for a clerk."""
+    slots = town.settings.slots_of(day)
+    sources = Source.HELD, Source.SPREAD
+    held = {each.home for source in sources for each in records.held_days(slots.start, slots.stop, source)}
+    return [each for each in readings_of(town, records, day).missing if each.home not in held]

@@ -18,6 +18,7 @@ from market.office.homes.moves import Move, move
 from market.office.invoice_runs.months import HELD_FOR_CLERK
 from market.office.invoice_runs.run import write_run
 from market.service.health.checks import town_checks
+from market.service.health.work import _undelivered
 from market.town.readings.day_readings import readings_of
 from market.town.readings.estimates import estimate_day
 from market.town.readings.file_import import take_file
@@ -140,6 +141,12 @@ def test_held_readings_go_to_the_tenant_who_had_the_meter(clerk):
     assert clerk.billed_wh("cleo") == [30_000] * 24
 
 
+def test_the_checks_ask_only_for_readings_that_have_not_arrived(clerk):
+    write_readings(clerk.town.inbox / "grid.csv", kwh="30", meters=["AT1"])
+    import_inbox(clerk.town, clerk.records)
+    assert [each.home for each in _undelivered(clerk.town, clerk.records, FIRST)] == ["bob"]
+
+
 def test_a_dated_message_is_held_until_a_later_one_cancels_it(tmp_path):
     point = "CH1000000000000000000000000000001"
     town = make_town(tmp_path / "town", [Household(home="ann", meter=point)])
@@ -236,6 +243,7 @@ async def test_held_readings_are_in_no_neighbours_bill_and_hold_only_their_own_i
         run = await write_run(office_of(market))
         assert [(each.home, each.reasons) for each in run.held] == [("ann", [HELD_FOR_CLERK])]
         assert totals(market)["ann"] == 0
+        assert run.notes == [], "nobody is asked to bring readings that have arrived"
 
         Clerk(market.town, market.records).accept()
         await morning_after(market, june(36))
