@@ -198,5 +198,6 @@ def _still_example(town: Town, cents: list[Decimal]) -> PricesUnconfirmed:
 
 
 def _enter_prices(town: Town) -> Remedy:
-    page = "office.prices.show" if town.mode.has_treasurer else "office.tariff.show"
-    return Remedy("enter your own prices", page=page)
+    if town.mode.has_treasurer:
+        return Remedy("enter your own prices", page="office.prices.show")
+    return Remedy("enter your own prices", page="office.tariff.show")

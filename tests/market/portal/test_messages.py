@@ -66,4 +66,5 @@ def test_every_remedy_names_a_page_of_the_portal(app):
         for word in call.keywords
         if word.arg == "page"
     }
+    assert "office.held_readings.show" in pages
     assert pages <= app.view_functions.keys()
