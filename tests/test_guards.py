@@ -172,7 +172,7 @@ def test_a_test_that_needs_an_earlier_one_does_not_count_as_noticing_a_guard(pro
     assert "test_second fails when it runs alone" in run(project, "shop").stdout
 
 
-def test_a_module_that_forwards_moved_names_gets_its_switches_too():
+def test_a_module_of_the_contracts_gets_its_switches():
     script = """
 from tools.guards.switches import Switches, install
 install(["chaincode/metering/by_meter.py"], switches := Switches())

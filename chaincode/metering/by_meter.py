@@ -214,8 +214,8 @@ let_down_wh = missed_by_partners_wh  # installed plug-ins may import this name
 
 def __getattr__(name: str) -> object:
     """Offer `SlotBill` to installed plug-ins. Its module imports this one, so it is imported late."""
-    if name != "SlotBill":
-        raise AttributeError(name)
-    from chaincode.metering.slot_bill import SlotBill
+    if name == "SlotBill":
+        from chaincode.metering.slot_bill import SlotBill
 
-    return SlotBill
+        return SlotBill
+    raise AttributeError(name)
