@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 from http.client import HTTPException
 from types import SimpleNamespace
 from urllib.parse import urlencode
-from urllib.request import ProxyHandler, build_opener
+from urllib.request import ProxyHandler, Request, build_opener
 
 import msgspec
 import pytest
@@ -24,7 +24,7 @@ from market.at_home.addon import sensors
 from market.at_home.alone.saving import DaySaving, OwnSavings
 from market.at_home.alone.tariff import OwnTariff
 from market.at_home.checks.results import CheckReport
-from market.at_home.folder import HomeFolder
+from market.at_home.folder import CODE_FILE, HomeFolder
 from market.at_home.page.settings import PageSettings
 from market.at_home.run import run_until
 from market.at_home.settings import HomeSettings
@@ -225,7 +225,9 @@ def test_an_appliance_starts_once_although_the_agent_is_killed_and_none_is_switc
 
     def page(path, **form):
         url, data = f"http://{address}/{path}", urlencode(form).encode() or None
-        with build_opener(ProxyHandler({})).open(url, data, TIMEOUT_S) as answer:
+        code = (folder.path / CODE_FILE).read_text().strip()
+        asked = Request(url, data, {"Authorization": f"Bearer {code}"})
+        with build_opener(ProxyHandler({})).open(asked, timeout=TIMEOUT_S) as answer:
             return answer.read().decode()
 
     def press(kind, entity_id):
