@@ -136,7 +136,7 @@ def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
         or any(each.late_sums_nano is not UNSET for each in standing.days)
         or bool(last.reconciliation.shared_fees_nano or last.reconciliation.other_meters_nano)
         or bool(last.reconciliation.late_readings_nano or last.reconciliation.settled_nano)
-        or bool(last.reconciliation.corrected_nano)
+        or bool(last.reconciliation.corrected_nano or last.reconciliation.late_sums_nano)
         or any(each.touches(month.replace(day=1)) for each in read_corrections(town.path))
         or any(line.name == OUTSIDE for line in last.invoice.income),
     )

@@ -19,6 +19,7 @@ from chaincode.metering.records import (
     SumsRef,
     Trades,
 )
+from market.billing.bills.itemised import itemised_bills
 from market.billing.bills.services import ServicePayment, read_served
 from market.billing.bills.statement import Statement, find_sums
 from market.endpoint import LedgerClient
@@ -42,6 +43,13 @@ class BilledPeriod:
     bill: HomeBill
     served: Sequence[ServicePayment] = ()
     older_sums: Sums | None = None
+
+    def late_sums_nano(self) -> int:
+        """Return what the invoice adds to the bill, because the bill names older sums."""
+        if self.older_sums is None:
+            return 0
+        final = itemised_bills(self.period, self.sums, self.statement.energy(self.trades))
+        return int(final.cost_nano.sum()) - self.bill.amount_nano
 
     def as_billed(self) -> "BilledPeriod":
         """Return the period by the sums that its bill names, which are all that its home may learn."""

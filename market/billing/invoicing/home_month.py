@@ -209,9 +209,8 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     served = [each for period in billed for each in period.served]
     invoice = make_invoice(tariff, delivered, lines_of(served))
     late_sums_nano = {
-        local_time(each.period.slot_start_s, tariff.zone).date(): int(rows.cost_nano.sum())
-        - each.bill.amount_nano
-        for each, rows in zip(billed, figures, strict=True)
+        local_time(each.period.slot_start_s, tariff.zone).date(): each.late_sums_nano()
+        for each in billed
         if each.older_sums is not None
     }
     reconciliation = reconcile(

@@ -104,7 +104,9 @@ def with_other_days(
         two_way_wh=joined(ledger.billed_two_way_wh, [day.delivered.billed_two_way_wh for day in by_tariff]),
         netted_wh=ledger.netted_wh + sum(day.netted_wh for day in by_tariff),
     )
-    kept_nano = sum(_paid_nano(each) + each.bill.amount_nano for each in outside if is_withdrawn(each))
+    withdrawn = [each for each in outside if is_withdrawn(each)]
+    late_sums_nano = sum(each.late_sums_nano() for each in withdrawn)
+    kept_nano = sum(_paid_nano(each) + each.bill.amount_nano for each in withdrawn) + late_sums_nano
     trades_nano = sum(map(_paid_nano, outside)) + sum(int(each.paid_nano.sum()) for each in by_tariff)
     bills_nano = sum(each.bill.amount_nano for each in outside)
     served = [*month.served, *(event for each in by_tariff for event in each.served)]
@@ -131,9 +133,9 @@ def with_other_days(
             on_trades_nano=month.reconciliation.on_trades_nano,
             two_way_nano=month.reconciliation.two_way_nano,
             by_tariff_nano=sum(int(each.sum()) for each in costs_nano),
-            returned_nano=kept_nano - trades_nano - bills_nano,
+            returned_nano=kept_nano - trades_nano - bills_nano - late_sums_nano,
             late_prices_nano=month.reconciliation.late_prices_nano,
-            late_sums_nano=month.reconciliation.late_sums_nano,
+            late_sums_nano=month.reconciliation.late_sums_nano + late_sums_nano,
         ),
         days=tuple(sorted(days, key=lambda each: each.day)),
         open_nano=month.open_nano + sum(each.bill.due_nano for each in outside),

@@ -6,7 +6,6 @@ from datetime import date, timedelta
 
 from chaincode.metering.records import HomeBill, HomePeriod
 from market.billing.bills.billed import read_billed
-from market.billing.bills.itemised import itemised_bills
 from market.households.household import Household
 from market.local_time import day_start_s, time_zone
 from market.service.duties.morning import run_morning
@@ -116,10 +115,7 @@ async def final_amount_nano(market, home, day=FIRST):
     party_id = market.town.party(home)
     statements = market.records.statements(start_s(day), start_s(day) + 1)
     [billed] = await read_billed(market.utility, [each for each in statements if each.party_id == party_id])
-    if billed.older_sums is None:
-        return billed.bill.amount_nano
-    slots = itemised_bills(billed.period, billed.sums, billed.statement.energy(billed.trades))
-    return int(slots.cost_nano.sum())
+    return billed.bill.amount_nano + billed.late_sums_nano()
 
 
 def open_days_without_cap(monkeypatch):
