@@ -12,7 +12,7 @@ from market.service.health.moment import CheckMoment
 from market.service.run import run
 from market.tariffs.stored_prices import Origin, Stage
 from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, Town
+from market.town.folder import Town
 from market.town.proofs import latest_invoice
 from tests.market.service.duties.priced_days import at, fixed, serve, spot
 from tests.market.service.duties.support import june, state, town_of
@@ -88,8 +88,10 @@ async def test_a_clerks_run_follows_the_file_without_the_service_and_no_later_fi
         await market.clock.wait_until(at(33, 9))
         office = InvoiceRunContext(town, market.records, market.utility, market.member("bank"), at(33, 9))
         await write_run(office)
+        assert net_cents(town) == []  # the invoices wait until the service has opened the missed days
         state(town, fixed(50, june(11)))
         await write_run(office)
+        await serve(market, at(35, 9), {at(2, 9): at(35, 8.5)})
     assert net_cents(town) == [24 * (20 + 30)]
     assert town.tariffs.first_days() == [FIRST, june(10), date(2024, 7, 1)]
 
@@ -120,31 +122,22 @@ async def test_no_day_is_billed_while_its_prices_cannot_be_set(tmp_path):
     assert "2024-06-03: 2 homes billed, 2 by their meters, 14.40 in all" in "".join(notes)
 
 
-@pytest.mark.parametrize(("setting", "cents"), [("true", [960, 1_440]), ("false", [960])])
-async def test_prices_that_come_after_the_invoice_correct_it_where_the_market_says_so(
-    tmp_path, setting, cents
-):
-    path = town_of(tmp_path, june(2), june(3), spot()).path
-    (path / SETTINGS).write_text(
-        (path / SETTINGS).read_text().replace("prices = true", f"prices = {setting}")
-    )
-    publish(town := Town(path), [2])
+async def test_prices_that_come_after_the_invoice_correct_it(tmp_path):
+    town = town_of(tmp_path, june(2), june(3), spot())
+    publish(town, [2])
     async with opened(town) as market:
         deliver(town, (2, 3))
         await serve(market, at(35, 9), {at(4, 8): at(35, 8)})
         publish(town, [2, 3])
         await serve(market, at(36, 9))
-        (path / "prices.csv").unlink()
+        (town.path / "prices.csv").unlink()
         await serve(market, at(37, 9))
-    assert net_cents(town) == cents
+    assert net_cents(town) == [960, 1_440]
     assert town.spot_prices.read(june(3)).origin is Origin.FALLBACK
     last = read_issued(town.invoices)[-1]
-    assert last.late_price_days == [june(3)] * (len(cents) - 1)
-    assert (last.reconciliation.late_prices_nano, last.reconciliation.rounding_nano) == (
-        (cents[-1] - 960) * 10**7,
-        0,
-    )
-    assert latest_invoice(town, "ann", FIRST).off_ledger == (setting == "true")
+    assert last.late_price_days == [june(3)]
+    assert (last.reconciliation.late_prices_nano, last.reconciliation.rounding_nano) == (480 * 10**7, 0)
+    assert latest_invoice(town, "ann", FIRST).off_ledger
 
 
 async def test_late_prices_leave_each_neighbour_its_rebate(tmp_path):
