@@ -171,7 +171,15 @@ async def test_a_late_change_of_meters_waits_for_the_new_meters_readings(tmp_pat
         assert await clerk.invoice() == {"bob": 120}
 
 
+@pytest.fixture
+def closed_missed_days():
+    """Keep the skipped days off the ledger, where a late move would have to return their bills."""
+    with without_late_opening():
+        yield
+
+
 @pytest.mark.parametrize("is_confirmed_first", [False, True])
+@pytest.mark.usefixtures("closed_missed_days")
 async def test_a_yearly_invoice_has_late_readings_only_once_they_are_confirmed(tmp_path, is_confirmed_first):
     async with clerk_on(tmp_path, DECEMBER, is_yearly=True) as clerk:
         clerk.hand_in(FIRST, AT1=7_000)
