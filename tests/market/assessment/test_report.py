@@ -147,13 +147,14 @@ def test_the_first_page_has_the_totals_the_percentage_and_a_typical_home(tmp_pat
     net_kwh = import_kwh - export_kwh
     drawn_kwh, spare_kwh = net_kwh.clip(0).sum(axis=0), (-net_kwh).clip(0).sum(axis=0)
     saving = 0.18 * np.minimum(drawn_kwh, spare_kwh).sum()
-    percent = 100 * saving / (0.27 * drawn_kwh.sum() - 0.06 * spare_kwh.sum())
+    percent = 100 * saving / (0.27 * import_kwh.sum() - 0.06 * export_kwh.sum())
 
     report = assessed(tmp_path)
 
     sharing = report["cases"]["sharing"]
     assert report["solar_homes"] == 1
-    assert (report["import_kwh"], report["export_kwh"]) == pytest.approx((drawn_kwh.sum(), spare_kwh.sum()))
+    assert report["import_kwh"] == pytest.approx(import_kwh.sum())
+    assert report["export_kwh"] == pytest.approx(export_kwh.sum())
     assert sharing["saving_percent"] == pytest.approx(percent, abs=0.05)
     assert sharing["median_saving"] == sorted(home["saving"] for home in sharing["homes"].values())[1]
     assert f"{percent:.1f}&nbsp;%" in first_page(tmp_path)
