@@ -162,7 +162,8 @@ def _summaries(files: Files, reader: Reader, workers: Workers) -> Iterator[Summa
 
 def _require_near_beginnings(given: MeterFiles) -> None:
     """Refuse too long a period at once, which the first file and the last show if their names are dates."""
-    first, last = min(given.files), max(given.files)
+    first = min(given.files)
+    last = max(given.files)
     first_s, last_s = (first_clock_s(file, given.files[file], given.answers) for file in (first, last))
     if first_s is not None and last_s is not None and last_s - first_s > (MAX_DAYS + 1) * DAY_S:
         problem = f"begins more than {MAX_DAYS} days after {first}"

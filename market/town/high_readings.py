@@ -70,5 +70,6 @@ def hold_if_too_high(
 
 def _repeats(reading: Reading, known: Reading, slots: list[bool]) -> bool:
     """Tell whether a reading has the known values in all of some slots."""
-    ours, theirs = reading.only(slots), known.only(slots)
+    ours = reading.only(slots)
+    theirs = known.only(slots)
     return (ours.net_wh, ours.two_way_wh) == (theirs.net_wh, theirs.two_way_wh)

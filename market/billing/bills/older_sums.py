@@ -23,7 +23,7 @@ from market.endpoint import LedgerClient
 from market.local_time import Ints
 
 FEWEST_HOMES: Final = 3
-"""So many other homes must share a change. With no more homes than that, one version reveals them."""
+"""Number of other homes that must share a change. In a market of this size, one version reveals them."""
 
 LEAST_REST: Final = 0.1
 """The part of a slot's change that must come from beyond its two largest homes, so that it hides them."""
