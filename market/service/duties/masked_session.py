@@ -19,7 +19,6 @@ from chaincode.transactive.masked_records import (
     MIN_AGENTS,
     MaskedView,
     OpenMasked,
-    is_of_low_order,
 )
 from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import Terms
@@ -183,9 +182,6 @@ def describe(view: MaskedView, seats: Sequence[CircleSeat] = (), *, shares: bool
     if progress.phase is Phase.VOID:
         missing = sorted(masking.public_keys.keys() - set(view.answered)) if view.round else []
         reason = f"{progress.reason}: {some_of(missing)}" if missing else progress.reason
-        unusable = [party_id for party_id, key in masking.public_keys.items() if is_of_low_order(key)]
-        if missing and unusable:  # rules 2 take such a key, and then the honest rightly send nothing
-            reason = f"an unusable key from {some_of(unusable)}"
         instead = "neighbours share at the middle price" if shares else "agents order without one"
         notes = [f"no joint plan ({reason}): {instead}"]
     else:

@@ -126,18 +126,6 @@ async def test_without_circles_a_key_of_zeros_is_refused_and_the_others_plan():
     assert {each.standing for each in await asyncio.gather(*honest)} == {Standing.PLANNED}
 
 
-async def test_rules_2_take_a_key_of_zeros_and_the_journal_names_its_sender_alone():
-    day, zeros = Day(agents=4, rules_version=2), caller("town.dan", "home")
-    honest = list(map(day.start, ("ann", "bob", "cleo", "host")))
-    day.submit(zeros, "transactive:join_masked", JoinMasked(session_id=day.session_id, public_key=bytes(32)))
-    while not day.view().round:
-        await asyncio.sleep(0)
-    for _ in range(4):
-        await day.pass_deadline(present=0)
-    assert {each.standing for each in await asyncio.gather(*honest)} == {Standing.BROKEN_OFF}
-    assert describe(day.view())[0].note.startswith("no joint plan (an unusable key from town.dan):")
-
-
 @pytest.mark.long
 def test_the_benchmark_of_faulty_agents_counts_its_sessions():
     [found] = faulty_agents.run(sessions=2, agents=24)

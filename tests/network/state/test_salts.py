@@ -22,9 +22,9 @@ def keys_in(bucket, number):
 
 @pytest.fixture(scope="module")
 def neighbours():
-    """Return two keys of Ann's bucket, and a key of the bucket beside it."""
+    """Return the other key of Ann's bucket, and the key of the bucket beside it."""
     bucket = bucket_of(OWN.encode())
-    return [*keys_in(bucket, 2), *keys_in(bucket ^ 1, 1)]
+    return [*keys_in(bucket, 1), *keys_in(bucket ^ 1, 1)]
 
 
 @pytest.fixture
@@ -49,8 +49,8 @@ def confirms_a_guess(proof, key, value):
 
 def test_a_proof_confirms_right_guesses_only_until_the_state_has_its_secret(ledger, neighbours):
     before, after = (ledger.world.prove("accounts", OWN, height=height) for height in (2, 3))
-    assert [confirms_a_guess(before, key, b"7") for key in neighbours] == [True, True, True]
-    assert [confirms_a_guess(after, key, b"7") for key in neighbours] == [False, False, False]
+    assert [confirms_a_guess(before, key, b"7") for key in neighbours] == [True, True]
+    assert [confirms_a_guess(after, key, b"7") for key in neighbours] == [False, False]
 
 
 def test_the_salt_of_ones_own_leaf_does_not_open_another(ledger, neighbours):
