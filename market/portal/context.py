@@ -41,7 +41,7 @@ class Portal:
     now_s : the market's time, Unix seconds; in a replay it is not the real time
     ledger : tells how to reach the ledger, for people's own orders
     tasks : supervises the portal's background tasks; their checks stand in the town's list
-    by_size : what the console's first page has computed from all homes
+    by_size : what the console's pages have computed from all homes
     guesses : wrong passwords or codes for a name from one source, such as a network
     by_name, by_address : attempts of unknown browsers for a name from anywhere, and for any name by a network
     """

@@ -251,8 +251,7 @@ class AsyncClient:
                 if message is grpc.aio.EOF:
                     return
                 route.note_message()
-                found = cursor.accept(message)
-                if found is not None:
+                for found in cursor.accept(message):
                     yield found
         finally:
             if call is not None:

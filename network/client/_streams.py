@@ -46,8 +46,8 @@ class Cursor(Protocol[T_co]):
         """Return the request that resumes the stream; `reader` is the signed read request."""
         ...
 
-    def accept(self, message: Any, /) -> T_co | None:  # noqa: ANN401 - of the method's type
-        """Advance past a message and return its content, or None if it is a duplicate or only a part."""
+    def accept(self, message: Any, /) -> Sequence[T_co]:  # noqa: ANN401 - of the method's type
+        """Advance past a message and return its content; nothing if it is a duplicate or only a part."""
         ...
 
 
@@ -73,15 +73,15 @@ class EventCursor:
             name=self._name,
             block_hash=self._block_hash,
             reader=reader,
+            accepts_bundles=True,
         )
 
-    def accept(self, message: wire.EventsResponse) -> Event | None:
-        at = (message.height, message.sequence)
-        if at <= self._last:
-            return None
-        self._last = at
-        self._block_hash = message.block_hash
-        return records.read_event(message)
+    def accept(self, message: wire.EventsResponse) -> list[Event]:
+        new = [each for each in (message, *message.more) if (each.height, each.sequence) > self._last]
+        if new:
+            self._last = (new[-1].height, new[-1].sequence)
+            self._block_hash = message.block_hash
+        return [records.read_event(each) for each in new]
 
 
 class BlockCursor:
@@ -108,20 +108,20 @@ class BlockCursor:
             accepts_parts=True,
         )
 
-    def accept(self, message: wire.BlocksResponse) -> LedgerBlock | None:
+    def accept(self, message: wire.BlocksResponse) -> list[LedgerBlock]:
         if message.continues:
             self._earlier_results += message.results
-            return None
+            return []
         block = records.read_block(message, self._earlier_results)
         self._earlier_results = []
         if block.height < self._next:
-            return None
+            return []
         if self._is_resumed and self._last is not None:
             _require_child(self._last, block)
         self._is_resumed = False
         self._last = block
         self._next = block.height + 1
-        return block
+        return [block]
 
 
 def _require_child(parent: LedgerBlock, block: LedgerBlock) -> None:

@@ -307,9 +307,7 @@ class Client:
                     self._closed.wait(route.pause_after(gateway, failure))
                     continue
                 route.note_message()
-                found = cursor.accept(message)
-                if found is not None:
-                    yield found
+                yield from cursor.accept(message)
         finally:
             if call is not None:
                 call.cancel()

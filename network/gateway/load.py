@@ -18,6 +18,9 @@ from wattloom.rpc.server import BUCKETS_S
 MAX_REQUEST_BYTES: Final = 2 * MAX_TRANSACTION_BYTES
 """Twice the transaction limit, so that a slightly oversized one gets the ledger's own error message."""
 
+BUNDLE_BYTES: Final = 1 << 16
+"""The size of a bundle of events. It fits gRPC's smallest window, so a slow follower still makes progress."""
+
 MESSAGE_BYTES: Final = 2 << 20
 """A message of a stream takes no further results once they have this size. Clients accept 64 MB."""
 

@@ -38,7 +38,7 @@ from network.gateway.home_access import (
     may_prove,
     may_see,
 )
-from network.gateway.load import MAX_WAIT_MS, MESSAGE_BYTES, Limits, Metrics, TimerMetrics
+from network.gateway.load import BUNDLE_BYTES, MAX_WAIT_MS, MESSAGE_BYTES, Limits, Metrics, TimerMetrics
 from network.gateway.payloads import answer_with_payloads, payload_status, store_payload
 from network.gateway.programs import Programs
 from network.gateway.submissions import Submissions, SubmissionStream
@@ -339,8 +339,9 @@ class GatewayService:
             reader.check()
             if height == request.from_height and request.block_hash not in (b"", record.hash):
                 raise OtherHistory(height=height)
-            for event in _events(height, record, request, reader.home):
-                await self._send(send, event, height)
+            events = _events(height, record, request, reader.home)
+            for message in _in_bundles(events) if request.accepts_bundles else events:
+                await self._send(send, message, height)
 
     async def Blocks(self, request: wire.BlocksRequest, send: Send) -> None:  # noqa: N802
         """Send every block of a range of heights."""
@@ -541,6 +542,23 @@ def _events(
             is_last=sequence == found[-1],
             block_hash=record.hash,
         )
+
+
+def _in_bundles(events: Iterator[wire.EventsResponse]) -> Iterator[wire.EventsResponse]:
+    """Join a block's events into messages of at most `BUNDLE_BYTES`. A larger event is sent alone."""
+    bundle = next(events, None)
+    if bundle is None:
+        return
+    size_bytes = bundle.ByteSize()
+    for event in events:
+        size_bytes += event.ByteSize()
+        if size_bytes <= BUNDLE_BYTES:
+            bundle.more.append(event)
+        else:
+            yield bundle
+            bundle = event
+            size_bytes = event.ByteSize()
+    yield bundle
 
 
 def _block_messages(height: int, record: BlockRecord, *, in_parts: bool) -> Iterator[wire.BlocksResponse]:

@@ -356,6 +356,7 @@ class EventsRequest(_message.Message):
     TO_HEIGHT_FIELD_NUMBER: _builtins.int
     UNLESS_STALLED_FIELD_NUMBER: _builtins.int
     BLOCK_HASH_FIELD_NUMBER: _builtins.int
+    ACCEPTS_BUNDLES_FIELD_NUMBER: _builtins.int
     from_height: _builtins.int
     """0: from the next block on"""
     contract: _builtins.str
@@ -370,6 +371,8 @@ class EventsRequest(_message.Message):
     """see the service"""
     block_hash: _builtins.bytes
     """if set, the stream is refused unless the block at from_height has this hash"""
+    accepts_bundles: _builtins.bool
+    """whether several events of a block may come in one message; see `more`"""
     def __init__(
         self,
         *,
@@ -380,10 +383,11 @@ class EventsRequest(_message.Message):
         to_height: _builtins.int = ...,
         unless_stalled: _builtins.bool = ...,
         block_hash: _builtins.bytes = ...,
+        accepts_bundles: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_hash", b"block_hash", "contract", b"contract", "from_height", b"from_height", "name", b"name", "reader", b"reader", "to_height", b"to_height", "unless_stalled", b"unless_stalled"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepts_bundles", b"accepts_bundles", "block_hash", b"block_hash", "contract", b"contract", "from_height", b"from_height", "name", b"name", "reader", b"reader", "to_height", b"to_height", "unless_stalled", b"unless_stalled"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -402,6 +406,7 @@ class EventsResponse(_message.Message):
     SEQUENCE_FIELD_NUMBER: _builtins.int
     IS_LAST_FIELD_NUMBER: _builtins.int
     BLOCK_HASH_FIELD_NUMBER: _builtins.int
+    MORE_FIELD_NUMBER: _builtins.int
     height: _builtins.int
     block_time_s: _builtins.int
     tx_id: _builtins.bytes
@@ -416,6 +421,10 @@ class EventsResponse(_message.Message):
     """no other event that was asked for follows in its block"""
     block_hash: _builtins.bytes
     """save it with a checkpoint, to notice a ledger that was restored from a backup"""
+    @_builtins.property
+    def more(self) -> _containers.RepeatedCompositeFieldContainer[Global___EventsResponse]:
+        """the block's next events, up to 64 kB; only if the request accepts bundles"""
+
     def __init__(
         self,
         *,
@@ -428,10 +437,11 @@ class EventsResponse(_message.Message):
         sequence: _builtins.int = ...,
         is_last: _builtins.bool = ...,
         block_hash: _builtins.bytes = ...,
+        more: _abc.Iterable[Global___EventsResponse] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_hash", b"block_hash", "block_time_s", b"block_time_s", "contract", b"contract", "height", b"height", "is_last", b"is_last", "name", b"name", "payload", b"payload", "sequence", b"sequence", "tx_id", b"tx_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_hash", b"block_hash", "block_time_s", b"block_time_s", "contract", b"contract", "height", b"height", "is_last", b"is_last", "more", b"more", "name", b"name", "payload", b"payload", "sequence", b"sequence", "tx_id", b"tx_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -9,11 +9,12 @@ from flask.typing import ResponseReturnValue
 
 from market.office.changes.change_log import log_action, log_readings, log_upload
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_author, the_portal
+from market.portal.context import Portal, the_author, the_portal
 from market.portal.office.split import import_split
 from market.portal.office.uploads import LARGEST_MB, Upload, uploaded
 from market.portal.people.access import may_open
 from market.town.readings.file_import import ImportedFile
+from market.town.readings.held import unread_files
 from market.town.readings.inbox import (
     dismiss_note,
     file_notes,
@@ -100,8 +101,9 @@ def _figures() -> ReadingsPage:
     notes, noted = file_notes(portal.town, SHOWN_NOTES)
     rules = portal.town.settings.readings
     sees_notes = may_open("office.readings.take")  # a note may quote a home's values
+    silent, provisional = _lacking_readings(portal)
     return ReadingsPage(
-        silent=silent_meters(portal.town, portal.records, portal.today()),
+        silent=silent,
         files=[
             NotedFile(
                 name=each.path.stem,
@@ -112,6 +114,19 @@ def _figures() -> ReadingsPage:
         ],
         files_with_notes=noted,
         estimate_after_days=rules.estimate_after_days if rules.estimate else None,
-        provisional=provisional_days(portal.town, portal.records, portal.today()),
+        provisional=provisional,
         waits_for_final=rules.wait_for_final,
     )
+
+
+def _lacking_readings(portal: Portal) -> tuple[list[SilentMeter], list[ProvisionalDays]]:
+    """Return the silent and the provisional meters. A large market searches again only after a change."""
+    town, records, today = portal.town, portal.records, portal.today()
+
+    def search() -> tuple[list[SilentMeter], list[ProvisionalDays]]:
+        return silent_meters(town, records, today), provisional_days(town, records, today)
+
+    portal.by_size.homes(records)
+    changes = records.reading_changes(before_s=portal.slots_of(today).start)
+    inputs = today, changes, records.held_days(), unread_files(town, records)
+    return portal.by_size.of_homes("lacking readings", inputs, search)

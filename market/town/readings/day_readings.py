@@ -41,11 +41,10 @@ def readings_of(
     for household in records.households() if homes is None else homes:
         if household.takes_part(day):
             home = household.home
-            counted = metered(household, by_source[Source.METER], by_source[Source.FEED_IN_METER], slots)
-            telemetry = whole_day(by_source[Source.LIVE].get(home), len(slots))
+            best = metered(household, by_source[Source.METER], by_source[Source.FEED_IN_METER], slots)
             if home in by_source[Source.LIVE]:  # a family can make its devices report anything
-                telemetry = within_connection(household, slots, telemetry)
-            best = telemetry.improved_by(counted)
+                telemetry = whole_day(by_source[Source.LIVE][home], len(slots))
+                best = within_connection(household, slots, telemetry).improved_by(best)
             if Quality.MISSING in best.quality and home in by_source[Source.ESTIMATE]:
                 drawn, fed_in = (
                     {home: _filled(by_source[real].get(home), by_source[estimated].get(home), len(slots))}
