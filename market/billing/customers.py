@@ -14,6 +14,7 @@ from stdnum.exceptions import InvalidChecksum, ValidationError
 from chaincode.api import Record
 from market.billing.bills.key import BillingError
 from market.billing.choices import Choices, require_order
+from market.billing.home_tariffs import TariffChoices
 from market.billing.vat import require_treatments
 from wattloom.form import FieldError, WrongField
 from wattloom.yaml_form import read_form
@@ -168,7 +169,7 @@ class Customer(Record, frozen=True, kw_only=True):
     owes_vat : whether it owes VAT on the energy that it sells; then the utility bills that in its name
     vat_since : a day of the first month for which `owes_vat` holds; None: all months without an invoice
     vat_treatments : of what a member of an official split sells; they take the place of `owes_vat`
-    tariffs : such a member's tariffs, by their names in the tariff file
+    tariffs : its tariff and its own feed-in price, each from a day on
     joining_fee_paid : set if it is charged no joining fee
     number : its customer or member number; left out: letters show the home's name
     """
@@ -189,7 +190,7 @@ class Customer(Record, frozen=True, kw_only=True):
     owes_vat: bool = False
     vat_since: date | None = None
     vat_treatments: Choices | UnsetType = UNSET
-    tariffs: Choices | UnsetType = UNSET
+    tariffs: TariffChoices | UnsetType = UNSET
     joining_fee_paid: bool | UnsetType = UNSET
     number: Annotated[str, Meta(max_length=30)] | UnsetType = UNSET
 

@@ -6,6 +6,7 @@ price is exact.
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from datetime import date
 from decimal import Decimal
 from enum import StrEnum
 from typing import Annotated, ClassVar, Literal
@@ -222,15 +223,42 @@ JoiningFees = Annotated[tuple[JoiningFee, ...], Meta(max_length=50)]
 
 
 class NamedTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The prices of some members or metering points; each list that it has replaces the tariff's own."""
+    """The prices of some homes or metering points; each list that it has replaces the main tariff's.
+
+    Fields
+    ------
+    name : the name by which homes choose it
+    shares : with `false`, its homes stay outside the market, and its prices do not narrow the market's
+    outside, added_on : set in a market's history, to the days on which it did not share, and to the first day
+        that was opened with it
+    """
 
     name: Name
     charges: Annotated[tuple[Charge, ...], Meta(min_length=1, max_length=500)] | UnsetType = UNSET
     feed_in: Annotated[tuple[Rate, ...], Meta(max_length=500)] | UnsetType = UNSET
+    peak: Annotated[tuple[Peak, ...], Meta(max_length=50)] | UnsetType = UNSET
     fixed: Annotated[tuple[Fixed, ...], Meta(max_length=50)] | UnsetType = UNSET
     meter_fees: MeterFees | UnsetType = UNSET
     joining_fees: JoiningFees | UnsetType = UNSET
     discounts: Discounts | UnsetType = UNSET
+    shares: bool | UnsetType = UNSET
+    outside: tuple[Validity, ...] | UnsetType = UNSET
+    added_on: date | UnsetType = UNSET
+
+    def lists(self) -> dict[str, tuple[Validity, ...]]:
+        """Return the lists of lines that it has, by their field's name."""
+        parts = ("charges", "feed_in", "peak", "fixed", "meter_fees", "joining_fees", "discounts")
+        return {part: lines for part in parts if (lines := getattr(self, part)) is not UNSET}
+
+    def shares_on(self, day: date) -> bool:
+        """Tell whether its homes take part in the market on a day."""
+        return self.shares is not False and not any(
+            span.covers(day.toordinal()) for span in self.outside or ()
+        )
+
+    def narrows(self, day: date) -> bool:
+        """Tell whether its prices count for those with which a day is opened."""
+        return self.shares_on(day) and (self.added_on or day) <= day
 
 
 def whole_units(field: str, value: Decimal, *, per_unit: int, highest: int) -> None:

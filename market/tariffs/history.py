@@ -13,16 +13,19 @@ from typing import Final
 
 import msgspec
 import yaml
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from identity import files
 from market import inventory
 from market.local_time import local_time
+from market.tariffs.charges import NamedTariff
 from market.tariffs.files import read_tariff
 from market.tariffs.tariff import ALL_LINES, LINES, Tariff, TariffError
 from market.tariffs.times import Validity
 from wattloom import DAY_S
 from wattloom.form import MAX_FILE_BYTES
+from wattloom.messages import Message, Remedy
 
 DAY: Final = timedelta(days=1)
 
@@ -57,8 +60,14 @@ class TariffHistory:
         return self._read(max((first for first in days if first <= day), default=days[0])) if days else None
 
     def require_fit(self, tariff: Tariff) -> None:
-        """Raise `TariffError` if the currency changes, or the VAT other than on a later month's first day."""
+        """Raise `TariffError` for a new currency, a missing named tariff, or new VAT within a month."""
         kept = self.newest() or tariff
+        for named in kept.tariffs or ():
+            if tariff.find(named.name) is None:
+                advice = Remedy("keep its name, and give it shares: false if no home has it any more")
+                raise TariffError(
+                    Message("the tariff %(name)s is missing under tariffs", name=named.name, remedy=advice)
+                )
         if tariff.currency != kept.currency:
             raise TariffError(f"{tariff.name}, currency: the accounts are in {kept.currency}; write that")
         names_month = tariff.valid_from > kept.valid_from and tariff.valid_from.day == 1
@@ -86,7 +95,7 @@ class TariffHistory:
             return None
         starts = [days[0], *(first for first in days[1:] if first < before)]
         oldest, *later = [((replaced or {}).get(first) or self._read(first), first) for first in starts]
-        return _joined(oldest[0], later)
+        return joined_tariffs(oldest[0], later)
 
     def _read(self, first: date) -> Tariff:
         inventory.require(file := self._file(first), TariffError)
@@ -119,10 +128,10 @@ def require_small_copy(tariff: Tariff) -> None:
 
 def followed_by(earlier: Tariff, later: Tariff, first: date) -> Tariff:
     """Join two tariffs at the day `first`; if the earlier one ends too soon, its last lines are extended."""
-    return _joined(earlier, [(later, first)])
+    return joined_tariffs(earlier, [(later, first)])
 
 
-def _joined(oldest: Tariff, later: Sequence[tuple[Tariff, date]]) -> Tariff:
+def joined_tariffs(oldest: Tariff, later: Sequence[tuple[Tariff, date]]) -> Tariff:
     """Join a tariff with all later ones as `followed_by` does, but build and check the result only once."""
     if not later:
         return oldest
@@ -134,7 +143,53 @@ def _joined(oldest: Tariff, later: Sequence[tuple[Tariff, date]]) -> Tariff:
         newest = tariff
         spot = tariff.spot or spot
     stated = {part: own for part, own in lines.items() if own or part in LINES}
-    return replace(newest, valid_from=oldest.valid_from, spot=spot, **stated)
+    versions = [(oldest, date.min), *later]
+    names = {each.name.casefold() for tariff, _ in versions for each in tariff.tariffs or ()}
+    named = tuple(_joined_named(name, versions) for name in sorted(names))
+    return replace(newest, valid_from=oldest.valid_from, spot=spot, tariffs=named or UNSET, **stated)
+
+
+def _joined_named(name: str, versions: Sequence[tuple[Tariff, date]]) -> NamedTariff:
+    """Join the versions of one named tariff. Its first prices also hold on the days before it was added."""
+    found = [(tariff, own, first) for tariff, first in versions if (own := tariff.find(name))]
+    newest, oldest, added_on = found[0]
+    parts = {part for _, own, _ in found for part in own.lists()}
+    lines = {part: oldest.lists().get(part, getattr(newest, part) or ()) for part in parts}
+    if added_on > date.min:
+        oldest = replace(oldest, added_on=added_on)
+        lines = {part: _begun_earlier(own, newest) for part, own in lines.items()}
+    outside = _days_outside(oldest)
+    for tariff, own, first in found[1:]:
+        last = min(first.toordinal(), newest.end) - 1
+        for part, earlier in lines.items():
+            lines[part] = _join(earlier, own.lists().get(part, getattr(tariff, part) or ()), last, first)
+        outside = _join(outside, _days_outside(own), last, first)
+        newest = tariff
+    return replace(oldest, name=found[-1][1].name, shares=UNSET, outside=outside or UNSET, **lines)
+
+
+def with_added_tariffs(tariff: Tariff, later: Tariff, first: date) -> Tariff:
+    """Add the named tariffs that are new from the day `first` on, so that they can price earlier days."""
+    added = []
+    for named in later.tariffs or ():
+        if tariff.find(named.name) is None:
+            lines = {part: _begun_earlier(own, later) for part, own in named.lists().items()}
+            added.append(replace(named, added_on=first, **lines))
+    if not added:
+        return tariff
+    return replace(tariff, tariffs=(*(tariff.tariffs or ()), *added)).with_sources_of(tariff)
+
+
+def _begun_earlier(lines: Sequence[Validity], tariff: Tariff) -> tuple[Validity, ...]:
+    """Return the lines of a tariff, where those of its first day also hold on all earlier days."""
+    on = tariff.first
+    return tuple(
+        replace(line, valid_from=None) if line.covers(on) else line for line in lines if line.end > on
+    )
+
+
+def _days_outside(named: NamedTariff) -> tuple[Validity, ...]:
+    return (Validity(),) if named.shares is False else named.outside or ()
 
 
 def _join(

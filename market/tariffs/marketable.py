@@ -6,6 +6,7 @@ from datetime import date, timedelta
 from typing import Final
 
 import numpy as np
+from msgspec.structs import replace
 
 from chaincode.governance.records import MarketRules
 from market.local_time import Ints, day_start_s
@@ -32,6 +33,11 @@ def require_marketable(tariff: Tariff) -> None:
         raise TariffError(
             f"{tariff.name}, time_zone: is off the quarter hours of UTC; write your zone's name"
         )
+    for name, own in tariff.with_names():
+        _require_usable_prices(replace(own, name=", ".join(filter(None, (tariff.name, name)))))
+
+
+def _require_usable_prices(tariff: Tariff) -> None:
     for day, prices in weekly_prices(tariff):
         peaks = [peak for peak in tariff.peak if peak.covers(day.toordinal())]
         per_kw = sum(peak.per_kw_month for peak in peaks)
@@ -70,6 +76,8 @@ def require_shared_only(tariff: Tariff) -> None:
         if e.part != ChargePart.ENERGY or e.energy_from == EnergyFrom.NEIGHBOURS
     ]
     others += [name for name in ("peak", "spot") if getattr(tariff, name)]
+    for each in tariff.tariffs or ():
+        others += ["peak"] * bool(each.peak) + ["shares"] * (each.shares is False)
     if named := ", ".join(dict.fromkeys(others)):
         raise TariffError(
             f"{tariff.name}: the official split bills only shared energy and fixed fees; remove {named}, and "
@@ -77,10 +85,11 @@ def require_shared_only(tariff: Tariff) -> None:
         )
 
 
-def require_one_tariff(tariff: Tariff) -> None:
+def require_no_split_lists(tariff: Tariff) -> None:
     """Raise `TariffError` if a tariff has lists that only bills by the official split would follow."""
-    lists = ("meter_fees", "joining_fees", "discounts", "grid_prices", "tariffs")
-    if named := ", ".join(each for each in lists if getattr(tariff, each)):
+    lists = ("meter_fees", "joining_fees", "discounts", "grid_prices")
+    owners = (tariff, *(tariff.tariffs or ()))
+    if named := ", ".join(each for each in lists if any(getattr(owner, each, None) for owner in owners)):
         raise TariffError(f"{tariff.name}: only the official split bills {named}; remove that")
 
 

@@ -4,6 +4,7 @@ import hashlib
 import json
 from dataclasses import dataclass
 from datetime import date, timedelta
+from typing import Any
 
 import msgspec
 import numpy as np
@@ -55,6 +56,10 @@ def seal(tariff: Tariff, first: date, days: int = 1) -> str:
     tariff = replace(tariff, peak=tuple(peaks))  # without the default, earlier agents can check the proof
     tariff = replace(tariff, confirmed_cents=msgspec.UNSET)  # it changes no bill
     tree = _with_values(msgspec.to_builtins(_Sealed(tariff, spot)))
+    for named, sealed in zip(tariff.tariffs or (), tree["tariff"].get("tariffs", ()), strict=True):
+        # Here, an empty list and `false` mean something else than a missing field.
+        sealed |= {part: [] for part, lines in named.lists().items() if not lines}
+        sealed |= {"shares": False} if named.shares is False else {}
     return json.dumps(tree, sort_keys=True, separators=(",", ":"))
 
 
@@ -86,7 +91,7 @@ def unseal(sealed: str, start_s: int, end_s: int) -> tuple[Tariff, dict[date, In
     return tariff, spot
 
 
-def _with_values(tree: object) -> object:
+def _with_values(tree: Any) -> Any:  # noqa: ANN401 - any JSON
     if isinstance(tree, dict):
         return {
             name: _with_values(value)

@@ -95,7 +95,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     discounts : under the official split, percentages that are taken off the received energy
     shared_fees : in a market with a treasurer, fees that are split among all members
     grid_prices : the grid operator's prices, which are not billed, but which lines with `grid_percent` follow
-    tariffs : under the official split, further tariffs for some members or metering points
+    tariffs : further tariffs, which homes have by name
     earlier_vat : in a market with a treasurer, the rates that hold before `vat_percent` begins, oldest first
     includes_suppliers_vat : set once a community without VAT has entered the grid price that it really pays
     confirmed_cents : the prices per kWh that are meant, although they are below one cent or the example's
@@ -174,6 +174,13 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         """Return a copy in which these days have Sunday's prices. They are neither compared nor stored."""
         return self._with(_holidays=holidays)
 
+    def with_sources_of(self, other: "Tariff") -> "Tariff":
+        """Return a copy that has another tariff's spot prices and holidays."""
+        changed = copy(self)
+        vars(changed).clear()
+        vars(changed).update(vars(other))
+        return changed
+
     def _with(self, **attached: object) -> "Tariff":
         changed = copy(self)
         vars(changed).update(vars(self) | attached)
@@ -207,12 +214,22 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
             return self
         if (found := self.find(name)) is None:
             raise NoPrice(f"the tariff file has no tariff {name}; add it under tariffs, or correct the name")
-        lists = {field: each for field, each in msgspec.structs.asdict(found).items() if each is not UNSET}
-        return Tariff(**msgspec.structs.asdict(self) | lists | {"name": self.name})
+        return Tariff(**msgspec.structs.asdict(self) | found.lists()).with_sources_of(self)
+
+    def with_names(self) -> list[tuple[str, "Tariff"]]:
+        """Return the main tariff under an empty name, and then each named one; none has further tariffs."""
+        names = ("", *(each.name for each in self.tariffs or ()))
+        plain = (msgspec.structs.replace(self.named(name), tariffs=UNSET) for name in names)
+        return [(name, each.with_sources_of(self)) for name, each in zip(names, plain, strict=True)]
 
     def follows_spot(self, day: date) -> bool:
-        """Tell whether a price of a day depends on the spot price."""
-        rates = (*self.charges, *self.feed_in)
+        """Tell whether a price of a day depends on the spot price, also in one of the named tariffs."""
+        if self.spot is None:
+            return False
+        rates = [*self.charges, *self.feed_in]
+        for named in self.tariffs or ():
+            if (named.added_on or day) <= day:
+                rates += [*(named.charges or ()), *(named.feed_in or ())]
         return any(rate.spot_factor is not None and rate.covers(day.toordinal()) for rate in rates)
 
     def calendar(self, starts_s: Sequence[int] | Ints) -> Calendar:
@@ -272,7 +289,14 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         is_hourly = self.spot is not None and self.spot.hourly and self.follows_spot(date.fromordinal(day))
         vat_percent = self.vat_on(date.fromordinal(day))
         states_netting = self.bill_both_registers is False
-        return self.time_zone, self.currency, vat_percent, current, is_hourly, states_netting
+        named = {
+            (each.name, part, line.undated())
+            for each in self.tariffs or ()
+            for part, own in each.lists().items()
+            for line in own
+            if line.covers(day)
+        }
+        return self.time_zone, self.currency, vat_percent, current, is_hourly, states_netting, named
 
     def peaks_in_month(self, day: date, *, since: date = date.min) -> list[Peak]:
         """Return the peak charges in the month of `day`: those of the month's first day from `since` on."""
@@ -282,7 +306,8 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     def changes(self, spans: Iterable[Validity] | None = None) -> list[int]:
         """Return the tariff's first day, and each day on which a line (or one of `spans`) starts or stops."""
         if spans is None:
-            spans = (*self.charges, *self.feed_in, *self.peak, *self.fixed)
+            named = (line for each in self.tariffs or () for own in each.lists().values() for line in own)
+            spans = (*self.charges, *self.feed_in, *self.peak, *self.fixed, *named)
         days = {day for span in spans for day in (span.first, span.end) if self.first < day < self.end}
         return sorted({self.first, *days})
 

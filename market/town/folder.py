@@ -30,7 +30,7 @@ from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
 from market.households.household import Household
 from market.tariffs.files import published_names, read_tariff
-from market.tariffs.history import TariffHistory, require_clock
+from market.tariffs.history import TariffHistory, require_clock, with_added_tariffs
 from market.tariffs.stored_prices import StoredPrices
 from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
@@ -309,6 +309,14 @@ class Town:
         """Return the tariff in force, ignoring those that begin from `before` on. May raise `TariffError`."""
         tariff = (self.tariffs.joined(before=before) or self.stated_tariff()).with_spot(self.spot_prices)
         return tariff.taxed_as_on(before - timedelta(days=1))
+
+    def with_later_tariffs(self, tariff: Tariff) -> Tariff:
+        """Add the named tariffs that came later to a past tariff, because a home may get one afterwards."""
+        for first in self.tariffs.first_days():
+            tariff = with_added_tariffs(tariff, self.tariffs.of_day(first) or tariff, first)
+        with suppress(TariffError):  # a mistake in the file is reported when the next day is opened
+            tariff = with_added_tariffs(tariff, self.stated_tariff(), date.max)
+        return tariff
 
     def bills_both_registers(self, day: date) -> bool:
         """Tell whether the tariff under which a day was opened forbids netting. May raise `TariffError`."""

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from market.billing.invoicing.months import months_later
 from market.tariffs.charges import EnergyFrom
 from market.tariffs.history import TariffHistory, require_small_copy
-from market.tariffs.marketable import require_no_shared_fees, require_one_tariff, require_shared_only
+from market.tariffs.marketable import require_no_shared_fees, require_no_split_lists, require_shared_only
 from market.tariffs.mistakes import no_prices
 from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
@@ -158,7 +158,7 @@ class _FullSupply(BillingMode):
 
     def require_fit(self, tariff: Tariff, history: TariffHistory) -> None:
         history.require_fit(tariff)
-        require_one_tariff(tariff)
+        require_no_split_lists(tariff)
         require_no_shared_fees(tariff)
         if tariff.earlier_vat:
             remedy = "remove it, and set valid_from to the first day of the month from which a new rate holds"
@@ -210,7 +210,7 @@ class OnDemand(_FullSupply):
         """Check the tariff, but allow a new VAT rate, because billed months keep their own rate."""
         kept = history.newest()
         history.require_fit(replace(tariff, vat_percent=kept.vat_percent) if kept else tariff)
-        require_one_tariff(tariff)
+        require_no_split_lists(tariff)
         require_small_copy(tariff)
 
     def earliest_day(self, town: MarketFolder, today: date) -> date:

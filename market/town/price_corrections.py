@@ -57,7 +57,7 @@ def with_corrections(town: Town, month: Month, corrections: Sequence[PriceCorrec
         if not town.tariffs.first_days():  # `bill_closed_days_from` has days invoiced by the tariff file
             require_own_prices(town, tariff, month.first)
         if real := tariff_without_example(town, month.first, before=months_later(month.first, 1)):
-            tariff = real.with_spot(_spot_prices(town, month, real))
+            tariff = town.with_later_tariffs(real).with_spot(_spot_prices(town, month, real))
             at_example = example_days(town, days_of(month.first))
     for correction in own:
         tariff = correction.applied_to(tariff)

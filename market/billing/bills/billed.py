@@ -62,6 +62,8 @@ class BilledPeriod:
             return "the ledger's bill is for other readings than the statement's; settle the day again"
         if statement.two_way_wh and bill.private_digest != statement.private_digest:
             return "the ledger's bill is for other registers than the statement's; settle the day again"
+        if statement.outside and bill.private_digest != statement.private_digest:
+            return "the ledger's bill counts the home as part of the market; settle the day again"
         if not statement.fits(self.period):
             return f"the statement has not one number for each of the {self.period.slots} slots"
         if not self._is_within_surplus() and leave_out(self.sums, statement.energy(self.trades), self.period):

@@ -21,6 +21,7 @@ from market.local_time import Ints, day_start_s, local_time
 from market.tariffs.charges import HIGHEST_CENTS, Percent, percent_of, require_percent
 from market.tariffs.earlier_values import require_rising
 from market.tariffs.mistakes import no_prices
+from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import Tariff
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -131,12 +132,19 @@ def _refuse_wrong_price(key: SharingKey | EarlierPrice) -> None:
 
 
 def make_period(
-    tariff: Tariff, key: SharingKey, *, first: date, days: int, slot_s: int, organisation: str
+    tariff: Tariff,
+    key: SharingKey,
+    *,
+    first: date,
+    days: int,
+    slot_s: int,
+    organisation: str,
+    own_feed_in_nano_per_wh: int | None = None,
 ) -> OpenPeriod:
-    """Return the period of some local days, with the prices of a tariff (without VAT) and a community's key.
+    """Return the period of some local days, with the `narrowest_prices` (without VAT) and a community's key.
 
-    Where the feed-in price leaves neighbours nothing to gain, they do not share. Under a spot tariff a fixed
-    inside price gives way to the slot's own bounds.
+    Where the feed-in price leaves neighbours nothing to gain, they do not share. A fixed inside price gives
+    way to a spot tariff's bounds, and to a home's own feed-in price.
 
     Raises
     ------
@@ -153,11 +161,13 @@ def make_period(
         raise BillingError(
             "the price of shared energy changes within the period; settle each price's days apart"
         )
-    prices = tariff.prices(starts)
+    prices = narrowest_prices(tariff, starts, own_feed_in_nano_per_wh)
     highest = np.maximum(prices.utility - prices.neighbours, prices.feed_in)
     inside = (highest + prices.feed_in) // 2
     if (stated := day_key.inside_prices(prices.utility)) is not None:
         gives_way = (highest == prices.feed_in) | tariff.follows_spot(first)
+        if own_feed_in_nano_per_wh is not None:
+            gives_way |= prices.feed_in == own_feed_in_nano_per_wh
         inside = np.where(gives_way, np.clip(stated, prices.feed_in, highest), stated)
     _require_gain(tariff, starts, inside, prices.feed_in, highest)
     parts = [Part(party_id=f"{organisation}.{home}", parts=part) for home, part in sorted(key.parts.items())]

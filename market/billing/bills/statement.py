@@ -57,6 +57,8 @@ class Statement(Record, frozen=True, kw_only=True):
         invoice bills it; the ledger has only its hash
     netted_wh : the total of such energy if the tariff nets it. It changes no amount, and no hash covers it
     final_sums : the version of the sums by which the invoice is computed, if the bill names an older one
+    outside : set if the home stays outside the market. The ledger then bills none of its energy, and the
+        invoice bills all of it
     """
 
     party_id: PartyId
@@ -71,6 +73,7 @@ class Statement(Record, frozen=True, kw_only=True):
     two_way_wh: Int64Array | UnsetType = UNSET
     netted_wh: int | UnsetType = UNSET
     final_sums: int | UnsetType = UNSET
+    outside: bool | UnsetType = UNSET
 
     def with_two_way(self, two_way_wh: Sequence[int], *, is_billed: bool) -> "Statement":
         """Add the energy that both registers counted in each slot, as billed or as netted."""
@@ -125,7 +128,8 @@ class Statement(Record, frozen=True, kw_only=True):
             numbers += [*zeros, self.gain_cap.margin_nano_per_wh]
         digest = reading_digest(numbers, self.salt)
         # Hashed in a second step, so that the row cannot pass for one of prices.
-        return reading_digest(self.two_way_wh, digest) if self.two_way_wh else digest
+        digest = reading_digest(self.two_way_wh, digest) if self.two_way_wh else digest
+        return reading_digest([-1], digest) if self.outside else digest  # no register has negative energy
 
     def sums_to_invoice(self, bill: HomeBill) -> int:
         """Return the version of the sums that counts for the invoice; see `older_sums`."""
@@ -141,7 +145,8 @@ class Statement(Record, frozen=True, kw_only=True):
 
     def energy(self, trades: Trades) -> HomeEnergy:
         """Return the statement's energy with the home's firm trades: the input of its bill."""
-        return HomeEnergy.of(self.party_id, self.metered_wh.values, trades)._replace(
+        metered_wh = [0] * len(self.metered_wh) if self.outside else self.metered_wh.values
+        return HomeEnergy.of(self.party_id, metered_wh, trades)._replace(
             private_wh=self.private_wh.values,
             private_nano=self.private_nano.values if self.private_nano else (),
             official_nano_kwh=None if self.official_nano_kwh is None else self.official_nano_kwh.values,

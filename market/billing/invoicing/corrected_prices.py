@@ -16,8 +16,8 @@ import numpy as np
 
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.inside_prices import with_inside_price
-from market.billing.bills.itemised import itemised_bills
 from market.billing.bills.key import SharingKey
+from market.billing.bills.own_bills import own_bills
 from market.billing.bills.services import lines_of
 from market.billing.invoicing.example_sharing import real_inside_prices
 from market.billing.invoicing.home_month import HomeMonth, with_changed_invoice
@@ -25,6 +25,7 @@ from market.billing.invoicing.off_ledger_days import OUTSIDE
 from market.local_time import Ints, local_time
 from market.tariffs.charges import percent_of
 from market.tariffs.invoice_lines import make_invoice
+from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.price_lines import INSIDE, Price, PriceKey, repriced, with_lists
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import Validity
@@ -69,22 +70,32 @@ class CorrectedPrices:
     corrections: Sequence[PriceCorrection]
     example_days: Mapping[date, SharingKey] = field(default_factory=dict)
 
-    def apply(self, tariff: Tariff, month: HomeMonth, billed: Sequence[BilledPeriod]) -> HomeMonth:
-        """Return a home's month by the corrected `tariff`; `month` is what `billed` makes by `before`."""
+    def apply(
+        self, tariff: Tariff, month: HomeMonth, billed: Sequence[BilledPeriod], own: tuple[Tariff, Tariff]
+    ) -> HomeMonth:
+        """Return a home's month by the corrected `tariff`; `month` is what `billed` makes by `before`.
+
+        `own` has the home's own tariff before and after the corrections.
+        """
+        own_before, own_after = own
         starts_s = month.delivered.starts_s
-        old = self.before.prices(starts_s)
-        new = tariff.prices(starts_s)
+        old = own_before.prices(starts_s)
+        new = own_after.prices(starts_s)
+        # A percentage follows the market's price, which is the same for the buyer and the seller.
+        old_utility, new_utility = (
+            narrowest_prices(each, starts_s).utility for each in (self.before, tariff)
+        )
         days = tariff.calendar(starts_s).day
         paid_nano = month.delivered.neighbours_nano
         gained_nano = np.zeros_like(starts_s)
         for is_joint in (False, True):
-            shared_wh, old_gain = _shared(month, billed, is_joint=is_joint)
+            shared_wh, old_gain = _shared(month, billed, own_before, is_joint=is_joint)
             buys = shared_wh > 0
             old_inside = np.where(buys, old.utility - old.neighbours - old_gain, old.feed_in + old_gain)
             inside = old_inside
             if not is_joint:  # one utility's sharing key does not set the price between the homes of two
                 inside = self._without_example(inside, tariff, starts_s, billed)
-                inside = self._inside_prices(inside, old_inside, old.utility, new.utility, days)
+                inside = self._inside_prices(inside, old_inside, old_utility, new_utility, days)
             worth = np.where(buys, new.utility - new.neighbours, new.feed_in)
             gain = np.maximum(np.where(buys, worth - inside, inside - worth), 0)
             inside = np.where(buys, worth - gain, worth + gain)
@@ -92,7 +103,7 @@ class CorrectedPrices:
             gained_nano += np.abs(shared_wh) * (gain - old_gain)
         delivered = replace(month.delivered, neighbours_nano=paid_nano)
         kept = [line for line in month.invoice.income if line.name == OUTSIDE]
-        invoice = make_invoice(tariff, delivered, [*kept, *lines_of(month.served)])
+        invoice = make_invoice(own_after, delivered, [*kept, *lines_of(month.served)])
         figures = (
             msgspec.structs.replace(
                 each, rebate_nano=each.rebate_nano + int(gained_nano[days == each.day.toordinal()].sum())
@@ -114,7 +125,8 @@ class CorrectedPrices:
             key = self.example_days.get(local_time(period.slot_start_s, tariff.zone).date())
             own = (period.slot_start_s <= starts_s) & (starts_s < period.end_s)
             if key is not None and own.sum() == period.slots:  # otherwise the day is not the home's
-                inside[own] = real_inside_prices(period, each.sums, tariff.prices(starts_s[own]), key)
+                real = narrowest_prices(tariff, starts_s[own])
+                inside[own] = real_inside_prices(period, each.sums, real, key)
         return inside
 
     def _inside_prices(
@@ -133,7 +145,9 @@ class CorrectedPrices:
         return inside
 
 
-def _shared(month: HomeMonth, billed: Sequence[BilledPeriod], *, is_joint: bool) -> tuple[Ints, Ints]:
+def _shared(
+    month: HomeMonth, billed: Sequence[BilledPeriod], tariff: Tariff, *, is_joint: bool
+) -> tuple[Ints, Ints]:
     """Return the Wh that a home has shared in each slot, and what each Wh has gained it, (T,) each.
 
     They are those shared with other utilities' homes if `is_joint`, and otherwise with its own utility's.
@@ -148,7 +162,7 @@ def _shared(month: HomeMonth, billed: Sequence[BilledPeriod], *, is_joint: bool)
             continue  # the day is not the home's
         if is_joint and not period.sums.joint:
             continue
-        slots = itemised_bills(period.period, period.sums, period.statement.energy(period.trades))
+        slots = own_bills(period, tariff)
         own = slice(at, at + period.period.slots)
         inside = slots.joint_nano_per_wh if is_joint else slots.inside_nano_per_wh
         saved = slots.shortfall_nano_per_wh - slots.fee_nano_per_wh - inside

@@ -19,6 +19,7 @@ from chaincode.metering.billing import HomeEnergy
 from chaincode.metering.records import Period, Quality, Sums, is_peer_to_peer
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.itemised import ItemisedBills, itemised_bills
+from market.billing.bills.own_bills import at_own_prices
 from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.split_statement import SplitStatement
 from market.billing.bills.statement import Statement
@@ -37,6 +38,7 @@ from market.tariffs.invoice_lines import (
     InvoiceLine,
     make_invoice,
 )
+from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import SlotPrices, Tariff
 
 MAX_ROUNDING_NANO = 2 * NANO_PER_CENT
@@ -51,6 +53,8 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     trades_nano, bills_nano : what the ledger has billed: firm trades, and energy beyond them
     services_nano : what it has moved for services to the grid; negative: the home has earned
     on_trades_nano : charges on traded energy from neighbours, such as for the grid, that the bills lack
+    own_tariff_nano : what the home's own tariff adds to the ledger's narrowest prices; all of the energy of
+        days on which it stays outside the market
     two_way_nano : the charges less the feed-in pay for energy that both registers counted in the same slot
     by_tariff_nano : the energy of days that the ledger cannot bill, at the tariff
     returned_nano : takes back what the ledger has moved for such days, and for days that are not the home's
@@ -71,6 +75,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     bills_nano: int
     services_nano: int = 0
     on_trades_nano: int
+    own_tariff_nano: int = 0
     two_way_nano: int = 0
     by_tariff_nano: int = 0
     returned_nano: int = 0
@@ -187,27 +192,35 @@ def invoice_alone(tariff: Tariff, delivered: Delivered) -> Invoice:
     return make_invoice(tariff, replace(alone, places=delivered.places, two_way_wh=delivered.two_way_wh))
 
 
-def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
+def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod], own: Tariff | None = None) -> HomeMonth:
     """Compute a home's energy, costs and invoice for a month from its billed periods.
 
     They are in order, have slots of one length, and fit their statements; see `BilledPeriod.mismatch`.
+    `tariff` is the market's, and `own` is the home's; leave it out only if no home has prices of its own.
 
     Raises
     ------
     NoPrice : the tariff does not cover the month
     """
     figures = [itemised_bills(each.period, each.sums, each.statement.energy(each.trades)) for each in billed]
-    slots = ItemisedBills.joined(figures)
+    on_ledger = ItemisedBills.joined(figures)
     first = billed[0].period
     starts = np.concatenate(
         [np.arange(each.period.slot_start_s, each.period.end_s, first.slot_s) for each in billed]
     )
     by_meter = np.concatenate([np.full(each.period.slots, bool(each.period.by_meter)) for each in billed])
-    prices = tariff.prices(starts)
+    opened = narrowest_prices(tariff, starts)
+    prices = opened
+    slots = on_ledger
+    if own is not None:
+        prices = own.prices(starts)
+        if all(each.period.sharing is not None for each in billed):  # other periods state no fee
+            metered_wh = np.concatenate([each.statement.metered_wh.values for each in billed])
+            slots = at_own_prices(on_ledger, prices, metered_wh, by_meter=by_meter)
     delivered, on_trades = delivered_of(slots, prices, starts, slot_s=first.slot_s, by_meter=by_meter)
     delivered = with_registers(delivered, [period.statement for period in billed])
     served = [each for period in billed for each in period.served]
-    invoice = make_invoice(tariff, delivered, lines_of(served))
+    invoice = make_invoice(own or tariff, delivered, lines_of(served))
     late_sums_nano = {
         local_time(each.period.slot_start_s, tariff.zone).date(): each.late_sums_nano()
         for each in billed
@@ -219,14 +232,15 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         trades_nano=int(slots.paid_nano.sum()),
         bills_nano=sum(each.bill.amount_nano for each in billed),
         on_trades_nano=int(on_trades.sum()),
+        own_tariff_nano=int(slots.cost_nano.sum() - on_ledger.cost_nano.sum()),
         two_way_nano=int(delivered.billed_two_way_wh @ (prices.utility - prices.feed_in)),
     )
     ends = np.cumsum([each.period.slots for each in billed])
-    expected = np.split(np.array([prices.utility, prices.feed_in, prices.neighbours]), ends[:-1], axis=1)
+    expected = np.split(np.array([opened.utility, opened.feed_in, opened.neighbours]), ends[:-1], axis=1)
     wrong = [
         sentence
         for each, rows, due in zip(billed, figures, expected, strict=True)
-        for sentence in _faults(tariff, each, rows, due)
+        for sentence in _faults(tariff, each, rows, due if own is None else _with_own_feed_in(due, rows))
     ]
     if not wrong and abs(reconciliation.rounding_nano) > MAX_ROUNDING_NANO:
         cents = reconciliation.rounding_nano / NANO_PER_CENT
@@ -235,11 +249,13 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     signed = {each.period.slot_start_s for each in billed if each.bill.quality is Quality.SIGNED}
     peer_to_peer = {day.period.slot_start_s for day in billed if is_peer_to_peer(day.period)}
     traded_wh = traded_energy_wh(slots) * by_meter  # rules 1 do not ask whether a trade was delivered
-    days = _days_of(tariff, delivered, slots, traded_wh, estimated, signed, peer_to_peer)
+    days = _days_of(
+        tariff, delivered, slots, on_ledger.total_nano, traded_wh, estimated, signed, peer_to_peer
+    )
     return HomeMonth(
         party_id=billed[0].bill.party_id,
         delivered=delivered,
-        ledger_nano=slots.total_nano,
+        ledger_nano=on_ledger.total_nano,
         invoice=invoice,
         reconciliation=reconciliation,
         days=tuple(_with_late_sums(day, late_sums_nano.get(day.day)) for day in days),
@@ -249,6 +265,12 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         served=served,
         traded=TradedSlots.of(slots, starts, traded_wh),
     )
+
+
+def _with_own_feed_in(expected: Ints, slots: ItemisedBills) -> Ints:
+    """Raise a period's expected feed-in prices to the one price that a neighbour may have for itself."""
+    utility, feed_in, fee = expected
+    return np.array([utility, np.maximum(feed_in, slots.surplus_nano_per_wh.min()), fee])
 
 
 def _with_late_sums(day: DayFigures, added_nano: int | None) -> DayFigures:
@@ -375,6 +397,7 @@ def reconcile(
     trades_nano: int,
     bills_nano: int,
     on_trades_nano: int,
+    own_tariff_nano: int = 0,
     two_way_nano: int = 0,
     by_tariff_nano: int = 0,
     returned_nano: int = 0,
@@ -387,12 +410,14 @@ def reconcile(
     vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
     services_nano = sum(line.amount_nano for line in invoice.income if line.part == SERVICES)
     known_nano = trades_nano + bills_nano + services_nano + on_trades_nano + fixed_nano + vat_nano
+    known_nano += own_tariff_nano
     known_nano += two_way_nano + by_tariff_nano + returned_nano + late_prices_nano + late_sums_nano
     return Reconciliation(
         trades_nano=trades_nano,
         bills_nano=bills_nano,
         services_nano=services_nano,
         on_trades_nano=on_trades_nano,
+        own_tariff_nano=own_tariff_nano,
         two_way_nano=two_way_nano,
         by_tariff_nano=by_tariff_nano,
         returned_nano=returned_nano,
@@ -439,6 +464,7 @@ def _days_of(
     tariff: Tariff,
     delivered: Delivered,
     slots: ItemisedBills,
+    ledger_nano: Ints,
     traded_wh: Ints,
     estimated: Container[int],
     signed: Container[int],
@@ -453,7 +479,7 @@ def _days_of(
         np.maximum(-delivered.neighbours_wh, 0),
         delivered.from_utility_wh,
         delivered.fed_in_wh,
-        slots.total_nano,
+        ledger_nano,
         slots.rebate_nano,
         np.maximum(slots.joint_wh, 0),
         np.maximum(-slots.joint_wh, 0),

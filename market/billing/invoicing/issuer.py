@@ -202,7 +202,7 @@ class Issuer:
             found = (held or {}).get(home) or bill_home(month, home, customer, by_home[home], before)
             if isinstance(found, HomeMonth):
                 found = meters.added_to(
-                    home, with_late_readings(month.tariff, found, late) if late else found
+                    home, with_late_readings(month.tariff_of(customer), found, late) if late else found
                 )
             if isinstance(found, HomeMonth):
                 found = self._taxed(home, month.first, shares.added_to(home, found), before)
@@ -229,7 +229,9 @@ class Issuer:
             if isinstance(found, HomeMonth):
                 days.append(found.days)
                 if before is None:
-                    self._gathered[home, span].append(MonthFigures.of(month, found))
+                    self._gathered[home, span].append(
+                        MonthFigures.of(month, self._customers.homes[home], found)
+                    )
                 else:
                     self._correct(home, month, found, before)
             elif found:
@@ -288,12 +290,12 @@ class Issuer:
         for meter in sorted(month.other_meters):
             found = held.get(meter) or bill_home(month, meter, homes.get(meter), billed.get(meter, ()), None)
             if isinstance(found, HomeMonth) and meter in month.late:
-                found = with_late_readings(month.tariff, found, month.late[meter])
+                found = with_late_readings(month.tariff_of(homes.get(meter)), found, month.late[meter])
             _, weights = month.other_meters[meter]
             invoiced = (standing_of(self.sent.get(home, ()), month.first) for home in weights)
             if isinstance(found, HomeMonth) and any(map(has_earlier_rounding, invoiced)):
                 found = with_earlier_rounding(found)
-            shares.split(month, meter, found, days)
+            shares.split(month, meter, found, days, homes.get(meter))
         return shares
 
     def is_due(self, home: str, month: date) -> bool:
@@ -354,10 +356,13 @@ class Issuer:
         is_retaxed = is_taxed_otherwise(before.latest.invoice, figures.invoice)
         needs_document = has_other_days or is_large or is_credited or is_retaxed
         if needs_document or self._has_rest(home, month.first, figures):
-            self._corrected[home].append(MonthFigures.of(month, figures))
+            self._corrected[home].append(MonthFigures.of(month, self._customers.homes[home], figures))
         elif is_noted:
             self._small[home].append(
-                _Small(difference, MonthFigures.of(month, figures) if is_change else None)
+                _Small(
+                    difference,
+                    MonthFigures.of(month, self._customers.homes[home], figures) if is_change else None,
+                )
             )
 
     def _issue_corrections(self, home: str, *, through: date = date.max) -> None:

@@ -46,6 +46,7 @@ def with_late_prices(
             trades_nano=month.reconciliation.trades_nano,
             bills_nano=month.reconciliation.bills_nano,
             on_trades_nano=month.reconciliation.on_trades_nano,
+            own_tariff_nano=month.reconciliation.own_tariff_nano,
             two_way_nano=month.reconciliation.two_way_nano,
             late_prices_nano=sum(by_day.values()),
             late_sums_nano=month.reconciliation.late_sums_nano,

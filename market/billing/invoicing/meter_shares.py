@@ -13,6 +13,7 @@ from fractions import Fraction
 
 import msgspec
 
+from market.billing.customers import Customer
 from market.billing.invoicing.fixed_prices import with_fixed_prices
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone, with_changed_invoice
 from market.billing.invoicing.issued import IssuedInvoice
@@ -53,6 +54,7 @@ class MeterShares:
         meter: str,
         found: HomeMonth | list[str],
         member_days: Mapping[str, Collection[date]],
+        customer: Customer | None,
     ) -> None:
         """Add the shares of one meter, whose month is `found`; fees per member are not due for it."""
         label, weights = month.other_meters[meter]
@@ -69,7 +71,7 @@ class MeterShares:
             return
         self._split_energy(month, meter, found, parts)
         whole = _without_fees(month, with_fixed_prices(found))
-        alone = _without_fees(month, invoice_alone(month.tariff, found.delivered))
+        alone = _without_fees(month, invoice_alone(month.tariff_of(customer), found.delivered))
         if not found.invoice.symmetric_rounding:
             whole = rounded_upwards(whole)
             alone = rounded_upwards(alone)

@@ -8,6 +8,7 @@ from typing import Final
 
 from market.billing.bills.billed import BilledPeriod
 from market.billing.customers import Customer
+from market.billing.home_tariffs import own_tariff
 from market.billing.invoicing.corrected_prices import CorrectedPrices
 from market.billing.invoicing.corrections import InvoicedMonth
 from market.billing.invoicing.home_month import HomeMonth, bill_month
@@ -17,12 +18,13 @@ from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days
 from market.local_time import local_time
 from market.local_time import name_days as name_days  # the other parts of invoicing import it from here
-from market.tariffs.tariff import Tariff
+from market.tariffs.tariff import NoPrice, Tariff
 
 DAY: Final = timedelta(days=1)
 
 NO_BILL: Final = "the ledger has no bill; settle these readings first"
 MOVE_WAITS: Final = "the ledger follows the move with the next morning's bills"
+NO_SPOT_PRICES: Final = "the market had no spot prices yet; let the home's tariff begin on a later day"
 NO_CUSTOMER: Final = "is billed on the ledger, but is not in the file of customers; add it"
 
 
@@ -69,6 +71,13 @@ class Month:
         """Return the local day of a time."""
         return local_time(at_s, self.tariff.zone).date()
 
+    def tariff_of(self, customer: Customer | None) -> Tariff:
+        """Return a customer's own tariff in this month. May raise `NoPrice`."""
+        if self.by_split is not None:  # its figures are priced already, for each metering point
+            return self.tariff
+        choices = customer.tariffs if customer else ()
+        return own_tariff(self.tariff, choices, self.first, months_later(self.first, 1) - DAY)
+
 
 def days_of(first: date) -> list[date]:
     """Return the days of the month that begins on `first`."""
@@ -110,14 +119,20 @@ def _bill_home(
 ) -> HomeMonth | list[str]:
     if month.by_split is not None:
         return month.by_split.get(home, [])
+    try:
+        tariff = month.tariff_of(customer)
+    except NoPrice as error:
+        return [str(error)]
     if corrected := month.corrected:
         uncorrected = replace(month, tariff=corrected.before, corrected=None)
         billed = _bill_home(uncorrected, home, customer, periods, before)
-        return corrected.apply(month.tariff, billed, periods) if isinstance(billed, HomeMonth) else billed
+        if not isinstance(billed, HomeMonth):
+            return billed
+        return corrected.apply(month.tariff, billed, periods, (uncorrected.tariff_of(customer), tariff))
     if customer is None:
         is_billed = any(period.bill.amount_nano or not is_withdrawn(period) for period in periods)
         return [NO_CUSTOMER] if is_billed or month.by_tariff.get(home) else []
-    return _bill_customer(month, home, _days_to_invoice(month, customer, before), periods, before)
+    return _bill_customer(month, tariff, home, _days_to_invoice(month, customer, before), periods, before)
 
 
 def _days_to_invoice(month: Month, customer: Customer, before: InvoicedMonth | None) -> list[date]:
@@ -129,25 +144,31 @@ def _days_to_invoice(month: Month, customer: Customer, before: InvoicedMonth | N
 
 def _bill_customer(
     month: Month,
+    tariff: Tariff,
     home: str,
     days: Sequence[date],
     periods: Sequence[BilledPeriod],
     before: InvoicedMonth | None,
 ) -> HomeMonth | list[str]:
-    """Bill each of the customer's days from the ledger, or else from its readings by the tariff."""
+    """Bill each of the customer's days from the ledger, or else from its readings by its `tariff`."""
     readings = month.by_tariff.get(home, {})
     own, outside = _divide_periods(month, periods, own_days=set(days) - readings.keys())
     on_ledger = _whole_days(month, own)
     off_ledger = [day for day in days if day not in on_ledger]
     by_tariff = [readings[day] for day in off_ledger if day in readings]
     lacking = [day for day in off_ledger if day not in readings]
-    if obstacles := [*_gaps(month, lacking), *_faults(month, own, by_tariff, outside)]:
+    obstacles = [*_gaps(month, lacking), *_faults(month, own, by_tariff, outside)]
+    if obstacles := obstacles or _lacking_spot_prices(month, tariff, days):
         return obstacles
 
-    found = _bill_own_periods(month, own) if own else _empty_month(month, home, by_tariff, outside, before)
+    found = (
+        _bill_own_periods(month, tariff, own)
+        if own
+        else _empty_month(month, home, by_tariff, outside, before)
+    )
     if found is None:
         return []
-    found = with_other_days(month.tariff, found, by_tariff, outside)
+    found = with_other_days(tariff, found, by_tariff, outside)
     if found.wrong:
         return list(found.wrong)
     is_due = days or before or found.invoice.total_cents or home in month.moved_too_late
@@ -169,10 +190,17 @@ def _divide_periods(
     return own, outside
 
 
-def _bill_own_periods(month: Month, own: Sequence[BilledPeriod]) -> HomeMonth:
+def _lacking_spot_prices(month: Month, tariff: Tariff, days: Sequence[date]) -> list[str]:
+    """Name the days for which a home was given a spot tariff that the market did not have yet."""
+    lacking = [day for day in days if tariff.follows_spot(day) and not month.tariff.follows_spot(day)]
+    return [f"{named}: {NO_SPOT_PRICES}" for named in name_days(lacking)]
+
+
+def _bill_own_periods(month: Month, tariff: Tariff, own: Sequence[BilledPeriod]) -> HomeMonth:
     if month.on_ledger is None:
-        return bill_month(month.tariff, own)
-    return with_late_prices(month.tariff, month.on_ledger, bill_month(month.on_ledger, own), own)
+        return bill_month(month.tariff, own, tariff)
+    substitute = tariff.with_sources_of(month.on_ledger)
+    return with_late_prices(tariff, substitute, bill_month(month.on_ledger, own, substitute), own)
 
 
 def _empty_month(

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import date
 from typing import NamedTuple
 
+from market.billing.customers import Customer
 from market.billing.invoicing.home_month import HomeMonth
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import Month
@@ -34,9 +35,9 @@ class MonthFigures(NamedTuple):
     has_days: bool
 
     @classmethod
-    def of(cls, month: Month, figures: HomeMonth) -> "MonthFigures":
-        """Return a home's figures of a month, packed."""
-        return cls(month.first, month.tariff, _Packed(figures), bool(figures.days))
+    def of(cls, month: Month, customer: Customer, figures: HomeMonth) -> "MonthFigures":
+        """Return a customer's figures of a month, packed, with its own tariff."""
+        return cls(month.first, month.tariff_of(customer), _Packed(figures), bool(figures.days))
 
 
 class NewInvoice:
@@ -58,6 +59,5 @@ class NewInvoice:
         return self._months[-1][0].unpack()
 
     def months(self, tariff: Tariff) -> list[tuple[HomeMonth, Tariff]]:
-        """Return the figures and the tariff of each month; `tariff` is that of an invoice of one month."""
-        is_one = len(self._months) == 1
-        return [(each.unpack(), tariff if is_one else own or tariff) for each, own in self._months]
+        """Return the figures and the tariff of each month; `tariff` counts if the figures came without."""
+        return [(each.unpack(), own or tariff) for each, own in self._months]

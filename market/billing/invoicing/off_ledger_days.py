@@ -131,6 +131,7 @@ def with_other_days(
             trades_nano=month.reconciliation.trades_nano + trades_nano,
             bills_nano=month.reconciliation.bills_nano + bills_nano,
             on_trades_nano=month.reconciliation.on_trades_nano,
+            own_tariff_nano=month.reconciliation.own_tariff_nano,
             two_way_nano=month.reconciliation.two_way_nano,
             by_tariff_nano=sum(int(each.sum()) for each in costs_nano),
             returned_nano=kept_nano - trades_nano - bills_nano - late_sums_nano,

@@ -4,6 +4,7 @@ The file also names the utility. Imports and edits go to the records alone, so t
 """
 
 import hashlib
+from datetime import date
 from functools import lru_cache
 from pathlib import Path
 from typing import Final
@@ -14,12 +15,14 @@ from msgspec.structs import replace
 from market.billing.bank.payout_limit import PayoutLimit
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, MarketCustomers, Utility, read_customers
+from market.billing.home_tariffs import TariffChoices, highest_own_feed_in
 from market.office.customers.second_person import (
     approval_limit_cents,
     has_four_eyes,
     is_needed,
     unapproved_ibans,
 )
+from market.tariffs.tariff import Tariff
 from market.town.folder import Town
 from market.town.records import Records
 
@@ -81,6 +84,28 @@ def homes_customers(town: Town, records: Records) -> dict[str, Customer]:
     """Return the customers as they are stored, by home; raise `BillingError` for a mistake in the file."""
     written = customers_in_file(town)
     return (written.homes if written else {}) | records.customers()
+
+
+def tariff_choices(town: Town, records: Records, home: str | None = None) -> dict[str, TariffChoices]:
+    """Return the choices of tariff of the homes that have any, or of one home.
+
+    A mistake in `customers.yaml` must not close the market, so only the records count until it is corrected.
+    """
+    try:
+        written = customers_in_file(town)
+    except BillingError:
+        written = None
+    homes = written.homes if written else {}
+    if home is not None:
+        homes = {home: homes[home]} if home in homes else {}
+    return {name: each.tariffs for name, each in (homes | records.customers(home)).items() if each.tariffs}
+
+
+def own_feed_in(town: Town, records: Records, tariff: Tariff, day: date) -> int | None:
+    """Return the highest own feed-in price that counts for a day's `narrowest_prices`, nano per Wh."""
+    choices = tariff_choices(town, records)
+    homes = records.households_of(choices).values()
+    return highest_own_feed_in(tariff, (choices[each.home] for each in homes if each.takes_part(day)), day)
 
 
 def customer_of(town: Town, records: Records, home: str) -> Customer | None:

@@ -8,6 +8,7 @@ from msgspec import UNSET, UnsetType
 
 from market.billing.choices import Choice, chosen, with_choice
 from market.billing.customers import Customer
+from market.billing.home_tariffs import TariffChoice
 from market.billing.vat import TREATMENTS, is_foreign
 from market.office.cells import CellProblem, Cells, noting, read_day, read_text, read_yes
 from market.tariffs.tariff import Tariff
@@ -131,6 +132,9 @@ def _choices(cells: Cells, column: str, before: Any) -> Any:  # noqa: ANN401 - c
     since: date | None = read_day(cells.get(of_since, ""), of_since)
     if since and since.day != 1:
         raise CellProblem("%(day)s is not the first day of a month; write that", of_since, day=since)
-    if len(found := with_choice(before, name, since)) > 100:
+    found = with_choice(before, name, since)
+    if found and column == "member_tariff":
+        found = (*found[:-1], TariffChoice(name=name, since=since))
+    if len(found) > 100:
         raise CellProblem("has changed too often; write an earlier first day", of_since)
     return found

@@ -144,7 +144,7 @@ async def read_month(
     """
     town, calendar = office.town, office.town.settings.calendar
     days = await _read_days(office, first, only)
-    tariff = _tariff_of(town, first).with_spot(prices)
+    tariff = town.with_later_tariffs(_tariff_of(town, first)).with_spot(prices)
     from_day = first_closed_day(town)
     left_out = {day for day in days.never_opened if is_by_hand or day < from_day}
     due = {calendar.day(start_s) for start_s in office.records.due_days()}

@@ -12,6 +12,7 @@ from functools import cache
 from itertools import groupby
 from typing import Final, cast
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.accounts.errors import IssuingLimitReached
@@ -340,8 +341,8 @@ def _doubts(found: SplitBills, stated: Tariff) -> Iterator[str]:
     """Yield what the treasurer should know before the month's new bills are written."""
     days = [day.toordinal() for day in days_of(found.values.first)]
     days = [day for day in days if stated.covers(day) and found.tariff.covers(day)]
-    names = ["", *(each.name for each in stated.tariffs or ())] if stated != found.tariff else []
-    pairs = [(stated.named(name), found.tariff.named(name)) for name in names]
+    named = stated.with_names() if stated != found.tariff else []
+    pairs = [(own, replace(found.tariff.named(name), tariffs=UNSET)) for name, own in named]
     if any(now.lines_on(day) != kept.lines_on(day) for now, kept in pairs for day in days):
         yield KEPT_TARIFF
     if not found.new:

@@ -140,7 +140,7 @@ def _totals(town: Town, month: Month, customers: Customers, homes: Collection[st
         _, weights = month.other_meters[meter]
         if isinstance(found, HomeMonth) and weights:
             found = rounded_as_invoiced(town.invoices, min(weights), month.first, found)
-        meters.split(month, meter, found, days)
+        meters.split(month, meter, found, days, customers.homes.get(meter))
     for home in (customers.homes.keys() & homes) - month.other_meters.keys():
         customer = vat_status(customers.homes[home], month.first, None)
         found = bill_home(month, home, customer, periods[home], None)

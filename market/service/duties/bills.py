@@ -10,21 +10,24 @@ import numpy as np
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from chaincode.api import Int64Array
 from chaincode.api.records import split_party
 from chaincode.api.versions import MEASURED_READINGS_WITHDRAWABLE
 from chaincode.metering.errors import Archived
 from chaincode.metering.records import HomeBill, PageOfPeriod, Period, PeriodRef, Vouched
 from chaincode.metering.records import Quality as Vouching
-from market.billing.bills.billed import read_trades_of
+from market.billing.bills.billed import read_trades, read_trades_of
 from market.billing.bills.inputs import paid_per_slot, per_slot
 from market.billing.bills.older_sums import EarlierBills
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import commit, withdraw
 from market.billing.bills.statement import Statement
+from market.billing.home_tariffs import stays_outside
 from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.households.household import Household
 from market.households.readings import Reading
+from market.office.customers.lookup import tariff_choices
 from market.service.duties.billed_peaks import save_billed_peaks
 from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late, reopen
@@ -104,6 +107,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     counted = trades_of_day(market, homes.declared, day, also_billed=parties)
     earlier = await asyncio.to_thread(_earlier_bills, market, period, homes)
     statements = await asyncio.to_thread(_build_statements, market, day, period, homes, earlier, counted)
+    statements = await _mark_outside(market, period, homes, earlier, statements)
     measured = await _commit_readings(market, homes, statements)
     amounts, too_large = await _settle_bills(market, homes, statements, sums_version, earlier)
     await save_billed_peaks(market, day, statements)
@@ -217,6 +221,37 @@ def _build_statements(
         )
         completed.append(marked.with_two_way(reading.two_way_wh or (), is_billed=is_billed))
     return completed
+
+
+async def _mark_outside(
+    market: Market, period: Period, homes: _Selection, earlier: EarlierBills, statements: list[Statement]
+) -> list[Statement]:
+    """Mark the statements of the homes that stay outside the market on the period's day."""
+    day = market.day(period.slot_start_s)
+    choices = await asyncio.to_thread(tariff_choices, market.town, market.records)
+    tariff = market.town.with_later_tariffs(market.town.tariff()) if choices else market.tariff
+    outside = {each.party_id for each in statements if stays_outside(tariff, choices.get(each.home, ()), day)}
+
+    # A home that is moved outside after its bill keeps its trades, which would otherwise count as missed.
+    moved = [earlier.statements[each] for each in sorted(outside & earlier.statements.keys())]
+    if moved := [each for each in moved if not each.outside]:
+        trades = await read_trades(market.utility, period, moved)
+        outside -= {
+            each.party_id for each in moved if any(each.private_wh) or any(trades[each.party_id].energy_wh)
+        }
+
+    marked = []
+    for statement in statements:
+        if statement.party_id not in outside:
+            marked.append(statement)
+            continue
+        metered_wh = np.array(statement.metered_wh.values, dtype=np.int64)
+        if market.town.mode.estimates_readings:
+            # The estimate may come from the home itself, and the ledger cannot hold back these earnings.
+            is_estimated = np.equal(homes.readings[statement.home].quality, Quality.ESTIMATED)
+            metered_wh[(metered_wh < 0) & is_estimated] = 0
+        marked.append(replace(statement, outside=True, metered_wh=Int64Array(metered_wh.tolist())))
+    return marked
 
 
 async def _commit_readings(market: Market, homes: _Selection, statements: Sequence[Statement]) -> set[str]:

@@ -45,9 +45,11 @@ async def keep_community_day(
 ) -> None:
     """Compute and store the community's totals for a day whose bills add up to `billed_nano`.
 
-    A day under rules 1 has none, because its bills lack the fee on trades.
+    A day under rules 1 has none, because its bills lack the fee on trades. Homes that stay outside the
+    market do not count.
     """
-    if not period.by_meter:
+    statements = [each for each in statements if not each.outside]
+    if not period.by_meter or not statements:
         return
     traded = await read_traded(market.utility, statements[0].period, period.slots)
     paid_nano = billed_nano + sum(sum(each.private_nano or ()) for each in statements)

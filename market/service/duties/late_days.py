@@ -13,6 +13,7 @@ from chaincode.metering.records import Period, PeriodRef
 from chaincode.metering.split_records import LateWindow, OpenLatePeriod, ReopenPeriod
 from market.billing.bills.key import BillingError, make_period
 from market.billing.invoicing.numbering import read_gap
+from market.office.customers.lookup import own_feed_in
 from market.office.invoice_runs.missed_days import days_to_open_late, first_closed_day
 from market.service.duties.members_rules import with_allowed_wait
 from market.service.duties.settlement_mode import key_to_open, with_community_price, with_gain_cap
@@ -98,6 +99,7 @@ async def _request_to_open(market: Market, day: date) -> OpenLatePeriod:
         days=1,
         slot_s=settings.slot_s,
         organisation=settings.organisation,
+        own_feed_in_nano_per_wh=await asyncio.to_thread(own_feed_in, town, market.records, tariff, day),
     )
     period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, town.spot_prices)))
     period = await with_allowed_wait(market.utility, period)

@@ -16,6 +16,7 @@ from chaincode.metering.errors import Archived
 from market import inventory
 from market.agents.forecast.community import find_record
 from market.billing.bills.key import BillingError, make_period
+from market.office.customers.lookup import own_feed_in
 from market.office.invoice_runs.tariff_entry import (
     follow_tariff_file,
     note_opened,
@@ -41,6 +42,7 @@ from market.service.duties.settlement_mode import (
 )
 from market.service.market import Market, submit_once
 from market.tariffs.marketable import require_marketable
+from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.sealed import digest_of
 from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
@@ -215,6 +217,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
         days=1,
         slot_s=settings.slot_s,
         organisation=settings.organisation,
+        own_feed_in_nano_per_wh=await asyncio.to_thread(own_feed_in, town, market.records, tariff, day),
     )
     town.spot_prices.forget(day, Stage.PROVISIONAL)  # left over from a failed attempt
     if tariff.spot is not None and tariff.follows_spot(day):
@@ -243,12 +246,13 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
 
 
 async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
-    """Open a day's order books at the tariff's prices, if the utility runs its own books.
+    """Open a day's order books at the narrowest prices, if the utility runs its own books.
 
     No books are opened if another utility has taken the market's name. Energy is still shared and billed.
     """
     slots = market.slots_of(day)
-    prices = tariff.prices(slots)
+    own_nano_per_wh = await asyncio.to_thread(own_feed_in, market.town, market.records, tariff, day)
+    prices = narrowest_prices(tariff, slots, own_nano_per_wh)
     if market.settings.market_id != market.settings.organisation or await find_books(market) is None:
         return
     terms = SetTariff(

@@ -14,6 +14,7 @@ from typing import Final
 from chaincode.metering.records import Period, SetPrices, is_peer_to_peer
 from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.billing.invoicing.months import months_later
+from market.office.customers.lookup import own_feed_in
 from market.office.invoice_runs.report import note_change
 from market.service.duties.opening import set_book_prices
 from market.service.market import Market
@@ -214,13 +215,15 @@ def _on_ledger(market: Market, period: Period, candidates: Sequence[DayPrices]) 
 def _terms(market: Market, tariff: Tariff, prices: DayPrices, period: Period) -> SetPrices:
     has_key_price = not (period.has_community_price or is_peer_to_peer(period))
     key = market.town.sharing_key() if has_key_price else SharingKey()
+    day = market.day(period.slot_start_s)
     terms = make_period(
         tariff.with_spot(prices),
         key,
-        first=market.day(period.slot_start_s),
+        first=day,
         days=1,
         slot_s=period.slot_s,
         organisation=period.organisation,
+        own_feed_in_nano_per_wh=own_feed_in(market.town, market.records, tariff, day),
     )
     assert terms.sharing is not None, "see `make_period`"  # noqa: S101 - for the type checker
     return SetPrices(
@@ -229,5 +232,5 @@ def _terms(market: Market, tariff: Tariff, prices: DayPrices, period: Period) ->
         surplus_nano_per_wh=terms.surplus_nano_per_wh,
         inside_nano_per_wh=terms.sharing.inside_nano_per_wh,
         fee_nano_per_wh=terms.sharing.fee_nano_per_wh,
-        tariff_digest=digest_of(sealed_tariff(market.town, market.day(period.slot_start_s), prices)),
+        tariff_digest=digest_of(sealed_tariff(market.town, day, prices)),
     )

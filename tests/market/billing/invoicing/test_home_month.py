@@ -129,7 +129,8 @@ def test_shared_energy_earns_no_less_than_a_corrected_feed_in_price(tariff, tmp_
     seller, _ = billed_day(tariff, {NOON: (-1_000,)}, {NOON: (1_000,)})
     file = write_tariff(tmp_path)
     file.write_text(file.read_text().replace("{cents_per_kwh: 8}", "{cents_per_kwh: 25}"))
-    month = CorrectedPrices(tariff, []).apply(read_tariff(file), bill_month(tariff, [seller]), [seller])
+    right = read_tariff(file)
+    month = CorrectedPrices(tariff, []).apply(right, bill_month(tariff, [seller]), [seller], (tariff, right))
     assert month.invoice.income_cents == -25
     assert month.days[0].rebate_nano == 0
 
@@ -142,5 +143,5 @@ def test_the_example_keys_18_cents_give_way_to_the_real_key(tmp_path, key, cents
     example, real = (read_tariff(tmp_path / name) for name in ("example.yaml", "real.yaml"))
     corrected = CorrectedPrices(example, [], {date(2026, 3, 2): SharingKey(**key)})
     homes = billed_day(example, {NOON: (-1_000,)}, {NOON: (1_000,)})
-    months = [corrected.apply(real, bill_month(example, [home]), [home]) for home in homes]
+    months = [corrected.apply(real, bill_month(example, [home]), [home], (example, real)) for home in homes]
     assert [month.invoice.total_cents for month in months] == [-cents, cents]

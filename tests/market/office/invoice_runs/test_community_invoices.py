@@ -271,5 +271,5 @@ def test_each_tariff_of_the_file_is_checked(tmp_path, old, new, said):
 def test_a_market_that_supplies_in_full_refuses_fees_that_it_would_not_bill(tmp_path):
     town = make_town(tmp_path / "town")
     (town.path / town.settings.tariff).write_text(TARIFF.replace("Europe/Vienna", town.settings.time_zone))
-    with pytest.raises(TariffError, match="only the official split bills meter_fees, joining_fees, tariffs"):
+    with pytest.raises(TariffError, match="only the official split bills meter_fees, joining_fees;"):
         town.stated_tariff()
