@@ -265,6 +265,9 @@ PLANS_ALONE_ANNOUNCED: Final = 8
 HASHES_SALTED: Final = 9
 """Results and the leaves of the state are hashed with salts, so that a home cannot test guesses at them."""
 
+ARCHIVES_SALTED: Final = 9
+"""An archive's tree can have a salt beside each row, so that its proofs confirm no guess at another row."""
+
 HOMES_READ_OWN_SUMS: Final = 9
 """`read_sums` shows a home only the version that its bill names, so that it cannot subtract two versions."""
 

@@ -5,6 +5,7 @@
 3. After `KEPT_S` it drops the rows, in steps. Unpaid bills stay, so that they can be paid.
 
 The tree is that of RFC 6962, as in blocks and state. Its leaves are the encoded `Row`s, in the order of keys.
+If the utility names a secret, each row has a salt as its sibling, so that no proof confirms a guess at it.
 """
 
 from collections.abc import Iterator, Sequence
@@ -46,6 +47,11 @@ def final_s(period: Period) -> int:
     return max(period.closes_s, period.end_s + FINAL_S)
 
 
+def salt_leaf(secret: str, index: int) -> bytes:
+    """Return the salt that is the leaf at an odd index of an archive's tree. Proofs show only its hash."""
+    return f"{secret}/{index}".encode()
+
+
 def archive_period(ctx: Context, request: ArchivePeriod) -> None:
     """Submit the Merkle root of a closed period's rows. If it is correct, they are dropped 30 days later.
 
@@ -77,7 +83,7 @@ def archive_period(ctx: Context, request: ArchivePeriod) -> None:
         drops_s=ctx.block_time_s + KEPT_S,
     )
     ctx.state.put(key, archive)
-    _go_on(ctx, "check_archive", Checked(period=archive.period))
+    _go_on(ctx, "check_archive", Checked(period=archive.period, secret=request.secret))
 
 
 def check_archive(ctx: Context, done: Checked) -> None:
@@ -86,9 +92,14 @@ def check_archive(ctx: Context, done: Checked) -> None:
     key = keys.archive(done.period.organisation, done.period.slot_start_s)
     archive = ctx.state.get(key, Archive)
     page = rows_of(ctx, archive.organisation, archive.span, done.bookmark)
-    peaks = _grown(done.peaks, done.rows, page.items)
+    leaves = list[bytes]()
+    for row in page.items:
+        leaves.append(encode(row))
+        if done.secret:
+            leaves.append(salt_leaf(done.secret, done.rows + len(leaves)))
+    peaks = _grown(done.peaks, done.rows, leaves)
     if page.bookmark:
-        rows = done.rows + len(page.items)
+        rows = done.rows + len(leaves)
         _go_on(ctx, "check_archive", replace(done, bookmark=page.bookmark, rows=rows, peaks=peaks))
     elif _root(peaks) != archive.root:
         ctx.state.delete(key)
@@ -198,11 +209,11 @@ def _step(walk: Iterator[tuple[list[Row], str]]) -> Page[Row]:
     return Page(items=rows)
 
 
-def _grown(peaks: Sequence[str], leaves: int, rows: Sequence[Row]) -> list[str]:
-    """Add rows as leaves to a Merkle tree, and return the roots of its full subtrees, largest first."""
+def _grown(peaks: Sequence[str], size: int, leaves: Sequence[bytes]) -> list[str]:
+    """Add leaves to a Merkle tree, and return the roots of its full subtrees, largest first."""
     grown = list(peaks)
-    for count, row in enumerate(rows, start=leaves + 1):
-        grown.append(sha256(b"\x00" + encode(row)).hexdigest())
+    for count, leaf in enumerate(leaves, start=size + 1):
+        grown.append(sha256(b"\x00" + leaf).hexdigest())
         for _ in range((count & -count).bit_length() - 1):  # each trailing zero joins two equal subtrees
             grown[-2:] = [_root(grown[-2:])]
     return grown

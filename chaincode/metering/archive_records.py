@@ -1,11 +1,14 @@
 """Records for archiving billing periods (from rules 2 on)."""
 
 from enum import StrEnum
+from typing import Annotated
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from chaincode.api import Record
 from chaincode.api.records import HexDigest, Name, TimeS
+from chaincode.api.versions import ARCHIVES_SALTED, since
 from chaincode.metering.records import Bookmark, PeriodRef
 
 
@@ -53,10 +56,16 @@ class Archive(Record, frozen=True, kw_only=True):
 
 
 class ArchivePeriod(Record, frozen=True, kw_only=True):
-    """Request to archive a period, with the Merkle root computed from the caller's copy of its rows."""
+    """Request to archive a period, with the Merkle root computed from the caller's copy of its rows.
+
+    Fields
+    ------
+    secret : a value that homes lack; with it, each row of the tree is followed by a salt
+    """
 
     slot_start_s: TimeS
     root: HexDigest
+    secret: Annotated[HexDigest | UnsetType, since(ARCHIVES_SALTED)] = UNSET
 
 
 class PageOfRows(Record, frozen=True, kw_only=True):
@@ -68,12 +77,13 @@ class PageOfRows(Record, frozen=True, kw_only=True):
 
 
 class Checked(Record, frozen=True, kw_only=True):
-    """Progress of checking an archive's root: the rows hashed so far, and the roots of their subtrees."""
+    """Progress of checking an archive's root: the leaves hashed so far, and the roots of their subtrees."""
 
     period: PeriodRef
     bookmark: str = ""
     rows: int = 0
     peaks: list[str] = msgspec.field(default_factory=list)
+    secret: HexDigest | UnsetType = UNSET
 
 
 class Dropped(Record, frozen=True, kw_only=True):

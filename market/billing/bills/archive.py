@@ -18,6 +18,7 @@ from chaincode.api.keys import SEPARATOR
 from chaincode.api.records import TimeS, decode, encode, split_party
 from chaincode.api.state import MAX_PAGE, MemoryReader, Overlay
 from chaincode.metering import keys
+from chaincode.metering.archive import salt_leaf
 from chaincode.metering.archive_records import PageOfRows, Row
 from chaincode.metering.contract import metering
 from chaincode.metering.errors import Archived
@@ -63,6 +64,22 @@ class PeriodCopy(NamedTuple):
     def root(self) -> str:
         """The root of the tree, hexadecimal."""
         return merkle.root_of_hashes(self.hashes).hex()
+
+    def salted(self) -> "PeriodCopy":
+        """Return the copy with a salt after each row. The secret of the salts is the root without them.
+
+        No home can compute that root, because bills have salted hashes, and a restored market finds it again.
+        """
+        secret = self.root
+        hashes = list[bytes]()
+        for row_hash in self.hashes:
+            hashes.append(row_hash)
+            hashes.append(merkle.leaf_hash(salt_leaf(secret, len(hashes))))
+        leaves = {
+            home: [Leaf(index=2 * leaf.index, row=leaf.row) for leaf in own]
+            for home, own in self.leaves.items()
+        }
+        return PeriodCopy(hashes, leaves)
 
 
 class Copies(Protocol):

@@ -23,7 +23,7 @@ from market.endpoint import LedgerClient
 from market.local_time import Ints
 
 FEWEST_HOMES: Final = 3
-"""Number of other homes that must share a change. In a market of this size, one version reveals them."""
+"""Number of homes that must share a change. In a smaller market, one version reveals the other home."""
 
 LEAST_REST: Final = 0.1
 """The part of a slot's change that must come from beyond its two largest homes, so that it hides them."""
@@ -65,7 +65,7 @@ async def choose_older_sums(
     earlier: EarlierBills,
 ) -> list[OlderSums]:
     """Return the homes that must not be billed by the `new` sums, which are not on the ledger yet."""
-    if len(statements) <= FEWEST_HOMES or not earlier.bills:
+    if len(statements) < FEWEST_HOMES or not earlier.bills:
         return []
     stated = await _read_versions(client, statements[0])
     digests = {party_id: bill.digest for party_id, bill in earlier.bills.items()}
@@ -81,7 +81,9 @@ async def choose_older_sums(
         version = bill.sums if bill else 1  # a home without a bill can read the first version
         others = len(changed) - (statement.party_id in changed)
         is_own_change = not others and not has_lost_homes and version in same_as_last
-        if not (version in same_as_new or is_own_change or (is_spread and others >= FEWEST_HOMES)):
+        is_shared_change = is_spread and others >= min(FEWEST_HOMES, len(statements) - 1)
+        may_move = version in same_as_new or is_own_change or is_shared_change
+        if not may_move or _shows_partners_change(stated[version], new):
             rows_by_version[version].append(row)
 
     chosen = []
@@ -107,6 +109,16 @@ def _versions_like(sums: Sums, stated: Mapping[int, Sums]) -> set[int]:
     """Return the versions that equal some sums, apart from the energy that other utilities have shared."""
     own = replace(sums, joint=UNSET)
     return {version for version, each in stated.items() if replace(each, joint=UNSET) == own}
+
+
+def _shows_partners_change(old: Sums, new: Sums) -> bool:
+    """Tell whether two versions differ in what other utilities have missed, which one meter there may cause.
+
+    If the old version has no missed energy, the new version alone tells as much as the difference.
+    """
+    if not (old.across and new.across and any(old.across.let_down_wh)):
+        return False
+    return old.across.let_down_wh != new.across.let_down_wh
 
 
 def _is_spread(statements: Sequence[Statement], changed: set[str], earlier: EarlierBills) -> bool:

@@ -9,12 +9,13 @@ from msgspec.structs import replace
 from chaincode.api import Page
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.state import MAX_PAGE
+from chaincode.api.versions import ARCHIVES_SALTED
 from chaincode.metering import keys
 from chaincode.metering.archive import final_s
 from chaincode.metering.archive_records import Archive, ArchivePeriod
 from chaincode.metering.errors import Archived, NotYetFinal
 from chaincode.metering.records import PageOfPeriods, Period, PeriodRef
-from market.billing.bills.archive import COMMUNITY, copy_period
+from market.billing.bills.archive import COMMUNITY, PeriodCopy, copy_period
 from market.endpoint import LedgerClient
 from market.service.market import Market, submit_once
 from market.town.agenda import INCOMPLETE, DutyResult
@@ -50,16 +51,25 @@ async def archive_days(market: Market) -> list[DutyResult]:
         start_s = period.slot_start_s
         is_own = period.utility == market.town.party("utility")
         if is_own and period.by_meter and final_s(period) < now_s:
-            try:  # the copy comes first, so that a crash between the two loses nothing
-                root = await _keep_copy(market.town, market.records, market.utility, start_s)
-                request = ArchivePeriod(slot_start_s=start_s, root=root)
-                await submit_once(market.utility, "metering:archive_period", request)
+            try:
+                await _archive_day(market, start_s)
             except Refused as refusal:
                 if refusal.code != NotYetFinal.code:  # else the ledger's time lags; tomorrow will do
                     failures.append(
                         DutyResult(f"{market.day(start_s)} is not archived: {refusal}", INCOMPLETE)
                     )
     return failures
+
+
+async def _archive_day(market: Market, start_s: int) -> None:
+    """Store a day's copy and then state its root, so that a crash between the two loses nothing."""
+    copy = await _copy_day(market.town, market.utility, start_s)
+    request = ArchivePeriod(slot_start_s=start_s, root=copy.root)
+    if (await market.utility.describe()).rules_version >= ARCHIVES_SALTED:
+        copy = copy.salted()
+        request = replace(request, root=copy.root, secret=request.root)
+    await _keep_copy(market.town, market.records, start_s, copy)
+    await submit_once(market.utility, "metering:archive_period", request)
 
 
 async def unarchived_periods(
@@ -88,7 +98,10 @@ async def copy_again(town: Town, records: Records, utility: LedgerClient) -> lis
     for archive in await list_archives(utility, town.settings.organisation) or ():
         if copied.get(archive.slot_start_s) != archive.root:
             try:
-                await _keep_copy(town, records, utility, archive.slot_start_s)
+                copy = await _copy_day(town, utility, archive.slot_start_s)
+                if copy.root != archive.root:
+                    copy = copy.salted()
+                await _keep_copy(town, records, archive.slot_start_s, copy)
             except Refused as refusal:
                 if refusal.code != Archived.code:
                     raise
@@ -96,15 +109,16 @@ async def copy_again(town: Town, records: Records, utility: LedgerClient) -> lis
     return lost
 
 
-async def _keep_copy(town: Town, records: Records, utility: LedgerClient, start_s: int) -> str:
-    """Copy a day's rows into the records, except those of erased homes; return the root of all rows."""
-    copy = await copy_period(
-        utility, PeriodRef(organisation=town.settings.organisation, slot_start_s=start_s)
-    )
+async def _copy_day(town: Town, utility: LedgerClient, start_s: int) -> PeriodCopy:
+    ref = PeriodRef(organisation=town.settings.organisation, slot_start_s=start_s)
+    return await copy_period(utility, ref)
+
+
+async def _keep_copy(town: Town, records: Records, start_s: int, copy: PeriodCopy) -> None:
+    """Store a day's copy in the records, without the rows of erased homes."""
     known = {each.home for each in records.households()}
     kept = {home: own for home, own in copy.leaves.items() if not _is_erased(town, home, known)}
     await asyncio.to_thread(records.put_archived, start_s, copy._replace(leaves=kept))
-    return copy.root
 
 
 def _is_erased(town: Town, home: str, known: Container[str]) -> bool:

@@ -223,7 +223,7 @@ async def paid_nano(market, home, day):
     """Return what a home pays for a day on the ledger, and by its invoice for a neighbour's correction."""
     [invoice] = [each for each in read_issued(market.town.invoices) if each.home == home]
     late_nano = sum(each.late_sums_nano or 0 for each in invoice.days if each.day == day)
-    assert not late_nano or (market.settings.organisation, day) == ("north", CORRECTED)
+    assert not late_nano or day == CORRECTED
     ref = HomePeriod(party_id=market.town.party(home), slot_start_s=start_s(day))
     trades = await market.utility.evaluate("metering:read_trades", ref, Trades)
     return sum(trades.paid_nano) + (await bill_of(market, home, day)).amount_nano + late_nano
@@ -245,7 +245,14 @@ async def check_money(markets, meters):
         # The week has tested what it should, in both utilities.
         for field in ("delivered_wh", "missed_wh", "missed_by_partners_wh"):
             assert sum(getattr(each, field) for slots in own.values() for each in slots) > 2_000, field
-        assert (await bill_of(market, "home0", CORRECTED)).version > 1
+    assert (await bill_of(markets[0], "home0", CORRECTED)).version > 1
+    await check_partners_homes_keep_their_sums(markets[1])
+
+
+async def check_partners_homes_keep_their_sums(east):
+    """The sums that north's correction has changed would show east's homes the seller's reading."""
+    for statement in east.records.statements(start_s(CORRECTED), start_s(CORRECTED) + 1):
+        assert (await bill_of(east, statement.home, CORRECTED)).sums < statement.final_sums
 
 
 @pytest.mark.long
@@ -352,7 +359,7 @@ async def check_week_with_agents(ledger, standing_in):
         for market in markets:
             statements = market.records.statements(start_s(CORRECTED), start_s(CORRECTED) + 1)
             assert not any(check.wrong for check in await audit(market.utility, statements))
-            assert (await bill_of(market, "home0", CORRECTED)).version > 1
+        assert (await bill_of(markets[0], "home0", CORRECTED)).version > 1
         genesis_hash = (await markets[0].utility.describe()).genesis_hash
 
     # The ledger has stopped, so the proofs are checked offline.
@@ -361,8 +368,7 @@ async def check_week_with_agents(ledger, standing_in):
         assert verdict.wrong == []
         assert proof.invoice.total_cents == invoice_cents(costs[home]), home
         if proof.invoice.off_ledger:  # the corrected reading is hidden from the seller's neighbours
-            assert home[0] == "north"
-            assert home[1] != "home0"
+            assert home != ("north", "home0")
         else:
             assert verdict.invoice_cents == proof.invoice.total_cents, home
     for name in standing_in:  # the week has tested what it should

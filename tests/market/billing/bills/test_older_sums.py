@@ -179,6 +179,18 @@ async def test_two_small_corrections_do_not_hide_a_late_meter(tmp_path):
         assert (await bill_of(market, "ann")).sums == 1
 
 
+async def test_a_late_meter_stays_private_in_a_market_of_three_homes(tmp_path):
+    names = ["ann", "bob", "sun"]
+    town = make_town(tmp_path / "town", [Household(home=name, meter=name, since=FIRST) for name in names])
+    async with opened(town) as market:
+        await deliver(market, ["ann", "sun"])
+        await deliver(market, ["bob"])
+        assert await readable_sums(market, "ann") == {total_of(["ann", "sun"])}
+
+        await deliver(market, names, scale=2)  # all have changed, so the difference hides each neighbour
+        assert await readable_sums(market, "ann") != {total_of(["ann", "sun"])}
+
+
 async def test_a_home_proves_only_the_sums_of_its_own_bill(tmp_path):
     async with opened(town_of(tmp_path / "town")) as market:
         await deliver(market, without("bob"))

@@ -27,6 +27,7 @@ from market.service.duties.grid_services import audit_event
 from market.service.views import keeping_views, open_views
 from market.town.proofs import latest_invoice
 from market.town.settings import TEMPLATE
+from network.chain import merkle
 from tests.chaincode.metering.world import DELIVERY_S, HOUR_S, UTILITY, World
 from tests.identity.postgres import running_postgres
 from tests.market.service.duties.grid_week import DAYS, EVENT, at, serve, small_town
@@ -112,6 +113,14 @@ def test_the_copies_answer_as_the_ledger_did_with_trades_services_and_unpaid_bil
     assert {bool(each.bill.due_nano) for each in dropped} == {True, False}
     assert any(each.served for each in dropped)
     assert any(any(each.trades.energy_wh) for each in dropped)
+
+
+def test_a_proof_of_an_archived_day_has_the_hash_of_no_neighbours_row(seen):
+    guesses = {merkle.leaf_hash(encode(leaf.row)) for leaf in seen.exported}
+    shown = {aunt for row in seen.proof.archived for aunt in merkle.Proof.decode(row.path).aunts}
+    assert any(leaf.row.key.startswith("traded/") for leaf in seen.exported)
+    assert shown
+    assert guesses.isdisjoint(shown)
 
 
 def test_invoices_and_audits_find_nothing_changed(seen):
