@@ -42,7 +42,7 @@ _COMMANDS_IN: Final = {
     "start": "start",
     "status": "status bills",
     "tariff": "change-tariff",
-    "users": "users remove-user withdraw-link",
+    "users": "users confirm-user remove-user withdraw-link",
     "utilities": "utilities",
 }
 
@@ -68,7 +68,8 @@ PANELS: Final[Panels] = {
     ),
     "Homes and people": (
         *("homes", "customer", "import-homes", "export-homes", "add-home", "change-home"),
-        *("move", "change-meter", "invite", "invite-homes", "users", "remove-user", "withdraw-link"),
+        *("move", "change-meter", "invite", "invite-homes"),
+        *("users", "confirm-user", "remove-user", "withdraw-link"),
         *("changes", "verify-log"),
     ),
     "Certified meters": ("trust-manufacturer", "enrol-meter", "meter-settings", "meters", "revoke-meter"),

@@ -1,4 +1,4 @@
-"""Commands of `wattloom market` that list who has access to the portal, and end it."""
+"""Commands of `wattloom market` that list who has access to the portal, confirm it, and end it."""
 
 import time
 from collections.abc import Sequence
@@ -93,6 +93,26 @@ def remove_user(
         )
 
 
+def confirm_user(
+    folder: Folder,
+    name: Annotated[str, typer.Argument(help="Sign-in name of the new staff account, such as dora.")],
+) -> None:
+    """Confirm a staff account that a colleague has invited, so that it counts as a second person.
+
+    First ask the new colleague directly whether they have made this account.
+    """
+    from market.office.changes.change_log import command_user
+    from market.portal.people.accounts import Role
+    from market.portal.people.users import confirm_colleague
+
+    with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+        account = accounts.account(accounts.listed_name(name))
+        if account is None or account.role is not Role.STAFF:
+            fail(f"{name[:100]!r}: there is no such staff account; see `wattloom market users {folder}`")
+        confirm_colleague(accounts, records, account, command_user())
+    tell(f"{spelled_out(account.name)} can now approve")
+
+
 def withdraw_link(
     folder: Folder,
     link: Annotated[str, typer.Argument(help="ID from `wattloom market users`, such as 3f9a1c07be52.")],
@@ -115,6 +135,8 @@ def _role(user: "PortalUser") -> str:
 
     is_limited = user.role == "staff" and user.permissions != ALL_PERMISSIONS
     role = f"staff ({', '.join(user.permissions) or 'no permissions'})" if is_limited else user.role.value
+    if user.unconfirmed_inviter:
+        role += f", invited by {spelled_out(user.unconfirmed_inviter)}, waits for `confirm-user`"
     return f"{role}, locked until `invite --lost`" if user.is_locked else role
 
 

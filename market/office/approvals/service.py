@@ -53,7 +53,12 @@ from market.office.bank.service import TIMEOUT_S, BankService, BookingResult, La
 from market.office.cells import BadCells, Cells
 from market.office.changes.change_log import author_of
 from market.office.customers.lookup import payout_limit_of
-from market.office.customers.second_person import approval_limit_cents, has_four_eyes, payout_approvers
+from market.office.customers.second_person import (
+    Authorship,
+    approval_limit_cents,
+    has_four_eyes,
+    payout_approvers,
+)
 from market.office.invoice_runs.late_invoicing import HAS_CHANGED
 from market.office.invoice_runs.single_documents import DocumentService
 from market.office.prices.correction_effect import correction_effect
@@ -93,9 +98,12 @@ def _join_preview(town: Town, records: Records, action: JoinAccounts) -> Preview
     return Preview(lines=lines, note=", ".join(sorted(homes)))
 
 
-def is_own(person: ChangeAuthor, request: ApprovalRequest) -> bool:
+def is_own(records: Records, person: ChangeAuthor, request: ApprovalRequest) -> bool:
     """Tell whether a person has made a request, or has given its first approval."""
-    return any(person.is_same_person(author) for author in (request.by, request.confirmed_by) if author)
+    if request.confirmed_by and person.is_same_person(request.confirmed_by):
+        return True
+    with records.change_log() as log:
+        return Authorship(log).is_own(person, request.by, request.number)
 
 
 def needs_two_more(town: Town, request: ApprovalRequest) -> bool:
@@ -249,7 +257,7 @@ class ApprovalService:
 
     def approve(self, request: ApprovalRequest) -> bool:
         """Carry out a request exactly as it was previewed; return False if it needs a further person."""
-        if self.by.way is ChangeWay.TOKEN or is_own(self.by, request):
+        if self.by.way is ChangeWay.TOKEN or is_own(self.records, self.by, request):
             raise ApprovalRefused("This is your own request. Ask a colleague to approve it.")
         if needs_two_more(self.town, request):
             return self._approve_first(request)

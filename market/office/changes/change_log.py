@@ -204,9 +204,10 @@ def log_first_sign_in(town: Town, records: Records, home: str) -> None:
     _log_and_tell(town, records, entry)
 
 
-def log_console_account(records: Records, user: str) -> None:
+def log_console_account(records: Records, user: str, *, invited_by: str = "") -> None:
     """Log that an account for staff or an auditor was created from an invitation."""
-    log_action(records, ChangeAuthor(ChangeWay.LINK), ChangeSubject.SIGN_IN, "", {}, {"user": user})
+    texts = {"user": user, "invited_by": invited_by}
+    log_action(records, ChangeAuthor(ChangeWay.LINK), ChangeSubject.SIGN_IN, "", {}, texts)
 
 
 def log_erasure(town: Town, records: Records, household: Household, last_day: date) -> None:

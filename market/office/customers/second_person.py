@@ -1,7 +1,10 @@
 """Two-person rules: when they apply, and the approval of a new IBAN by someone who has not entered it.
 
 The rules begin with the second staff account. Accounts are counted whatever their permissions, because an
-administrator can change those. The console never removes one of the last two, so only the operator can.
+administrator can change those. The console keeps two confirmed accounts, so only the operator lifts them.
+
+Whoever invites a colleague sees the link, and could use it. Until somebody else has confirmed that account,
+it therefore approves nothing, and its changes count as the inviter's own.
 """
 
 import time
@@ -14,14 +17,26 @@ from sqlalchemy import column, func, select, table
 
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
+from market.office.cells import spelled_out
 from market.town.folder import Town
 from market.town.portal_settings import Permission
 from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay, FieldChange, LoggedChange
+from market.town.records.change_log import (
+    ChangeAuthor,
+    ChangeLog,
+    ChangeSubject,
+    ChangeWay,
+    FieldChange,
+    LoggedChange,
+)
 from wattloom.databases import DatabaseUnusable, read_once
 
-_ACCOUNTS: Final = table("accounts", column("name"), column("role"), column("permissions"))
-_STAFF: Final = select(_ACCOUNTS.c.name, _ACCOUNTS.c.permissions).where(_ACCOUNTS.c.role == "staff")
+_ACCOUNTS: Final = table(
+    "accounts", column("name"), column("role"), column("permissions"), column("invited_by")
+)
+_CONFIRMED_STAFF: Final = select(_ACCOUNTS.c.name, _ACCOUNTS.c.permissions).where(
+    _ACCOUNTS.c.role == "staff", _ACCOUNTS.c.invited_by == ""
+)
 _STAFF_COUNT: Final = select(func.count()).where(_ACCOUNTS.c.role == "staff")
 """These read the portal's staff accounts; the service asks too, and it runs without the portal's code."""
 
@@ -29,12 +44,43 @@ USUAL_LIMIT: Final = 500
 """The amount above which two people are needed if the market states none, in whole units of the currency."""
 
 
+class Authorship:
+    """Tells whose own a logged change is. It reads the log, because an account may be gone by now."""
+
+    def __init__(self, log: ChangeLog) -> None:
+        subjects = (ChangeSubject.SIGN_IN, ChangeSubject.CONFIRMATION)
+        self._entries = [each for each in reversed(log.entries(home="")) if each.subject in subjects]
+
+    def is_own(self, person: ChangeAuthor, author: ChangeAuthor, number: int) -> bool:
+        """Tell whether a person may be the `author` of the log's entry `number`."""
+        inviter = self._unconfirmed_inviter(author, number)
+        is_inviter = bool(inviter) and person.is_same_person(ChangeAuthor(ChangeWay.PORTAL, inviter))
+        return is_inviter or person.is_same_person(author)
+
+    def _unconfirmed_inviter(self, author: ChangeAuthor, number: int) -> str:
+        inviter = ""
+        label = staff_label(author.name)
+        for entry in self._entries:
+            texts = {field.column: field.after for field in entry.fields}
+            if texts.get("user") != label:
+                continue
+            if entry.subject is ChangeSubject.SIGN_IN and entry.number > number:
+                break  # a later account has got the same name
+            inviter = texts.get("invited_by", "")  # a confirmation has none
+        return inviter
+
+
+def staff_label(name: str) -> str:
+    """Return how the change log names a staff account."""
+    return f"{spelled_out(name)} (staff)"
+
+
 def payout_approvers(town: Town) -> list[ChangeAuthor]:
     """Return the staff accounts that may approve payouts. May raise `DatabaseUnusable`."""
     town.require_accounts()
     return [
         ChangeAuthor(ChangeWay.PORTAL, row.name)
-        for row in read_once(town.accounts_url, _STAFF)
+        for row in read_once(town.accounts_url, _CONFIRMED_STAFF)
         if row.permissions is None or Permission.PAYMENTS in row.permissions.split()  # None stands for all
     ]
 
@@ -100,10 +146,11 @@ def approve(records: Records, numbers: Collection[int], by: ChangeAuthor) -> lis
     with records.transaction() as transaction:
         log, approvals = transaction.log, []
         waiting = {each.number: each for each in log.unapproved()}
+        authorship = Authorship(log)
         for number in sorted(set(numbers)):
             if (entry := waiting.get(number)) is None:
                 raise BillingError(f"change {number}: waits for no approval; look at the list again")
-            if by.way is ChangeWay.TOKEN or by.is_same_person(entry.by):
+            if by.way is ChangeWay.TOKEN or authorship.is_own(by, entry.by, number):
                 raise BillingError(f"change {number}: is your own; ask a colleague to approve it")
             log.mark_approved(entry)
             approvals.append(

@@ -13,12 +13,13 @@ from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
 from market.billing.invoicing.ranges import printed_in, read_printed
-from market.office.customers.lookup import homes_customers
+from market.office.homes.search import matching_homes
 from market.office.invoice_runs.report import Document
 from market.town.folder import Town
 from market.town.records import Records
 
 PDF: Final = re.compile(r"(?P<home>.+)-(?P<number>[0-9]+)\.pdf")
+MONTH: Final = re.compile(r"(?<!\S)[0-9]{4}-[0-9]{2}(?!\S)")
 
 LONGEST_NAME_BYTES: Final = 200
 """File systems take 255 bytes, and a name of 70 characters may have more."""
@@ -62,19 +63,24 @@ def sent_invoice(town: Town, number: int) -> Sent | None:
 
 
 def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
-    """Return the invoices that match every word, by number or by a part of month, home or customer's name."""
-    words = query.casefold().split()
-    names = {home: each.name for home, each in homes_customers(town, records).items()} if words else {}
-    printed = read_printed(town.invoices) if printed_in(query) else {}
+    """Return the invoices with a number, or else those of the homes that a search finds.
 
-    def fits(sent: Sent, word: str) -> bool:
-        if sent.number in printed and set(printed_in(word)) & set(printed_in(printed[sent.number].text)):
-            return True
-        if word.isdecimal():  # as a part of a name it would find every home0017 and every 2026
-            return word == str(sent.number)
-        return word in f"{sent.pdf.parent.name} {sent.home} {names.get(sent.home, '')}".casefold()
-
-    return [each for each in sent_invoices(town) if all(fits(each, word) for word in words)]
+    A month such as 2026-03 narrows the search.
+    """
+    months = set(MONTH.findall(query))
+    rest = MONTH.sub("", query).strip()
+    invoices = [each for each in sent_invoices(town) if not months or each.pdf.parent.name in months]
+    if not rest:
+        return invoices
+    if rest.isdecimal():  # as a part of a name it would find every home0017
+        return [each for each in invoices if str(each.number) == rest]
+    if quoted := set(printed_in(rest)):
+        printed = read_printed(town.invoices).items()
+        if numbers := {number for number, each in printed if quoted.intersection(printed_in(each.text))}:
+            return [each for each in invoices if each.number in numbers]
+    homes = matching_homes(town, records, rest)
+    # An erased home has left the list of homes, but its invoices are kept.
+    return [each for each in invoices if each.home in homes or each.home == rest.casefold()]
 
 
 def read_listed(town: Town, found: Iterable[Sent]) -> list[Listed]:

@@ -1,12 +1,12 @@
 """The table of homes that staff search: customers, meters, state, last reading and open amount."""
 
 import os
-import re
-import unicodedata
+from collections.abc import Iterator, Mapping
 from datetime import date
 from enum import StrEnum
 from functools import lru_cache
 from pathlib import Path
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -18,8 +18,11 @@ from market.billing.invoicing.numbering import BANK, ISSUED
 from market.households.household import Household
 from market.local_time import local_time
 from market.office.customers.lookup import homes_customers
+from market.office.search import Searchable, searchable_customer, select
 from market.town.folder import Town
 from market.town.records import Records
+
+NOBODY: Final = Customer(name="")
 
 
 class HomeState(StrEnum):
@@ -67,9 +70,8 @@ def find_homes(
     state: HomeState | None = None,
     with_people: bool = True,
 ) -> FoundHomes:
-    """Return the homes whose names, address or meter IDs contain every word of a search.
+    """Return the homes whose pseudonym, meter IDs or customer match a search.
 
-    A whole e-mail address, IBAN or mandate reference finds its customer too. Case and accents do not count.
     Without `with_people`, customers are neither searched nor returned.
     """
     problems: list[str] = []
@@ -84,32 +86,36 @@ def find_homes(
     except BillingError as error:
         problems.append(str(error))
         owed = None
-    words = _plain(search).split()
-    identifier = _compact(search)
     read_s = records.last_read_days()
-    found = []
-    points = records.points()
     ended_s = records.last_read_days(before_s=town.settings.slots_of(today).start)
-    for stored in records.households():
-        named = ", ".join(dict.fromkeys(point.point for point in points.get(stored.home, ())))
-        each = replace(stored, meter=named) if named else stored
-        customer = customers.get(each.home) or Customer(name="")
-        fits = not identifier or identifier in _identifiers(customer) or _has(words, each, customer)
-        if fits and state in (None, state_of(each, today)):
-            day_s = read_s.get(each.home)
-            until_s = ended_s.get(each.home)
-            found.append(
-                FoundHome(
-                    household=each,
-                    name=customer.name,
-                    address=customer.address,
-                    state=state_of(each, today),
-                    last_reading=None if day_s is None else local_time(day_s, town.settings.zone).date(),
-                    open_cents=None if owed is None else owed.get(each.home, 0),
-                    read_until=None if until_s is None else town.settings.calendar.day(until_s),
-                )
+    homes = [each for each in _with_points(records) if state in (None, state_of(each, today))]
+    found = []
+    for each in select(search, homes, lambda home: _searchable(home, customers)):
+        customer = customers.get(each.home, NOBODY)
+        day_s = read_s.get(each.home)
+        until_s = ended_s.get(each.home)
+        found.append(
+            FoundHome(
+                household=each,
+                name=customer.name,
+                address=customer.address,
+                state=state_of(each, today),
+                last_reading=None if day_s is None else local_time(day_s, town.settings.zone).date(),
+                open_cents=None if owed is None else owed.get(each.home, 0),
+                read_until=None if until_s is None else town.settings.calendar.day(until_s),
             )
+        )
     return FoundHomes(found, problems)
+
+
+def matching_homes(town: Town, records: Records, search: str) -> set[str]:
+    """Return the homes that `find_homes` finds, so that other lists can be searched in the same way."""
+    try:
+        customers = homes_customers(town, records)
+    except BillingError:  # the list of homes names the mistake
+        customers = records.customers()
+    found = select(search, _with_points(records), lambda home: _searchable(home, customers))
+    return {each.home for each in found}
 
 
 def state_of(home: Household, today: date) -> HomeState:
@@ -133,25 +139,14 @@ def _read_open_cents(folder: Path, *_versions: tuple[int, int]) -> dict[str, int
     return open_cents(folder)
 
 
-def _has(words: list[str], home: Household, customer: Customer) -> bool:
+def _with_points(records: Records) -> Iterator[Household]:
+    """Yield all homes; a member has its metering points in place of a meter."""
+    points = records.points()
+    for home in records.households():
+        named = ", ".join(dict.fromkeys(point.point for point in points.get(home.home, ())))
+        yield replace(home, meter=named) if named else home
+
+
+def _searchable(home: Household, customers: Mapping[str, Customer]) -> Searchable:
     former = (each.meter for each in home.former_meters)
-    person = customer.name, *customer.address, customer.number or ""
-    text = _plain(" ".join((home.home, *home.meters, *former, *person)))
-    return bool(words) and all(word in text for word in words)
-
-
-def _identifiers(customer: Customer) -> list[str]:
-    """Return what messages and banks name. They must match whole, or `17` would find every second IBAN."""
-    reference = customer.mandate.reference if customer.mandate else ""
-    return [_compact(text) for text in (customer.email, customer.iban, reference)]
-
-
-def _compact(text: str) -> str:
-    """Return a text in lower case, without spaces, and without the brackets around an e-mail address."""
-    return "".join(text.casefold().split()).removeprefix("<").removesuffix(">")
-
-
-def _plain(text: str) -> str:
-    """Return a text in lower case, without accents and punctuation; `fold` is too slow for all homes."""
-    bare = re.sub(r"[\u0300-\u036f]", "", unicodedata.normalize("NFKD", text.casefold()))
-    return re.sub(r"[\W_]+", " ", bare)
+    return searchable_customer(customers.get(home.home, NOBODY), home.home, *home.meters, *former)

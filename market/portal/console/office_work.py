@@ -18,7 +18,7 @@ from market.office.customers.second_person import waiting_for_approval
 from market.office.documents.by_post import list_batches
 from market.office.invoice_runs.report import LAST_RUN, unfinished_run
 from market.portal.context import Portal
-from market.portal.office.approvals import requests_of_account
+from market.portal.office.approvals import colleagues_to_confirm, requests_of_account
 from market.portal.office.held_readings import count_held_readings
 from market.portal.people.access import may_open
 from market.town.last_backup import last_invoice
@@ -73,7 +73,9 @@ def waiting_work(portal: Portal) -> dict[str, int]:
         "documents_to_print": ("office.letters.mail", _documents_to_print, documents),
         "notices_to_post": ("office.changes.posted", _notices_to_post, changes),
     }
-    counts = {"approvals": len(requests_of_account()) if may_open("office.approvals.show") else 0}
+    counts = dict[str, int]()
+    if may_open("office.approvals.show"):
+        counts["approvals"] = len(requests_of_account()) + len(colleagues_to_confirm())
     counts["held_readings"] = count_held_readings() if may_open("office.held_readings.show") else 0
     for kind, (endpoint, count, inputs) in kinds.items():
         if may_open(endpoint):

@@ -11,6 +11,8 @@ from market.office.approvals.service import hold_join
 from market.office.bank.accounts import join
 from market.office.bank.deposits import home_statement
 from market.office.customers.lookup import customer_of
+from market.office.homes.search import matching_homes
+from market.office.search import Searchable, select
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
@@ -27,10 +29,14 @@ class Balances(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/accounts", endpoint="show")
 @bp.get("/office/accounts.json", endpoint="as_json")
 def accounts() -> PageResponse[Balances]:
-    """Show the balances of all customers, or of those with `q` in their name or home."""
-    sought = request.args.get("q", "").strip().casefold()[:140]
-    found = balances_of(open_books(the_portal().town.invoices))
-    found = [each for each in found if sought in " ".join([each.name, *each.homes]).casefold()]
+    """Show the balances of all customers, or of those that the search `q` finds."""
+    portal = the_portal()
+    found = balances_of(open_books(portal.town.invoices))
+    if sought := request.args.get("q", "").strip():
+        homes = matching_homes(portal.town, portal.records, sought)
+        by_customer = [each for each in found if homes.intersection(each.homes)]
+        # An account outlives an erased home, and keeps the name of its last document.
+        found = by_customer or select(sought, found, lambda each: Searchable(each.name, each.homes))
     return show("accounts.html", Balances(accounts=found))
 
 

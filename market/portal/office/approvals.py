@@ -26,6 +26,9 @@ from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
 from market.portal.people import permissions
 from market.portal.people.access import PermissionMissing
+from market.portal.people.accounts import Account, Role
+from market.portal.people.passwords import require_password
+from market.portal.people.users import PortalUser, confirm_colleague, may_confirm, portal_user
 
 bp = Blueprint("approvals", __name__)
 bp.add_app_template_global(has_amount)
@@ -35,9 +38,10 @@ SHOWN: Final = 200
 
 
 class Approvals(msgspec.Struct, frozen=True, kw_only=True):
-    """The requests that the account's permissions cover, the oldest first."""
+    """The requests that the account's permissions cover, the oldest first, and the accounts to confirm."""
 
     requests: list[ApprovalRequest]
+    colleagues: list[PortalUser]
 
 
 class ApprovalPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,7 +56,39 @@ class ApprovalPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/approvals.json", endpoint="as_json")
 def approvals() -> PageResponse[Approvals]:
     """List the requests that wait for a second person."""
-    return show("approvals.html", Approvals(requests=requests_of_account()), kind_of=kind_of)
+    colleagues = colleagues_to_confirm()
+    figures = Approvals(requests=requests_of_account(), colleagues=list(map(portal_user, colleagues)))
+    serials = {each.name: each.sessions for each in colleagues}
+    return show("approvals.html", figures, kind_of=kind_of, serials=serials)
+
+
+@bp.post("/office/approvals/colleague")
+def confirm() -> ResponseReturnValue:
+    """Confirm that the invited account `user` with the page's `serial` belongs to a colleague."""
+    require_confirmed()
+    require_password()
+    portal = the_portal()
+    account = portal.accounts.account(request.form.get("user", ""))
+    if account is None or account.role is not Role.STAFF:
+        abort(404)
+    # The inviter may have given the name to another account since the page was shown.
+    if request.form.get("serial", type=int) != account.sessions:
+        raise ConsoleError(gettext("This account has changed. Ask the new colleague again."), 409)
+    confirm_colleague(portal.accounts, portal.records, account, the_author())
+    return redirect(url_for(".show", done="confirmed"), 303)
+
+
+def colleagues_to_confirm() -> list[Account]:
+    """Return the invited staff accounts that the user may confirm."""
+    if the_account().unconfirmed_inviter:
+        return []
+    return [each for each in the_portal().accounts.of_home("") if may_confirm(the_author(), each)]
+
+
+def require_confirmed() -> None:
+    """Raise `ConsoleError` if the user's account still waits for its confirmation."""
+    if the_account().unconfirmed_inviter:
+        raise ConsoleError(gettext("Your account can approve and invite once it has been confirmed."), 403)
 
 
 def requests_of_account() -> list[ApprovalRequest]:
@@ -77,7 +113,7 @@ def review(number: int) -> PageResponse[ApprovalPage]:
         figures,
         shown=SHOWN,
         kind=kind_of(waiting.action),
-        is_own=is_own(the_author(), waiting),
+        is_own=is_own(the_portal().records, the_author(), waiting),
         needs_two=needs_two_more(the_portal().town, waiting),
         last={line.home: line for line in (preview and preview.last) or ()},
     )
@@ -91,6 +127,8 @@ def decide(number: int) -> ResponseReturnValue:
     decision = request.form.get("decision", "")
     if decision not in ("approved", "rejected"):
         abort(400)
+    if decision == "approved":
+        require_confirmed()
     try:
         if decision == "rejected":
             desk.reject(waiting)

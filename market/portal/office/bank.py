@@ -22,6 +22,7 @@ from market.billing.invoicing.ranges import UnknownNumber, find_number, find_num
 from market.office.approvals.service import GuardedBankDesk
 from market.office.bank.bank_files import as_bank
 from market.office.bank.service import BankService, BookingResult
+from market.office.search import Searchable, select
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.formats import money
@@ -75,11 +76,10 @@ def movements() -> PageResponse[Movements]:
     numbers = set[int]()
     with suppress(UnknownNumber):
         numbers.add(find_number(the_portal().town.invoices, sought))
-    found = [
-        each
-        for each in lines_of(Receivables(the_portal().town.invoices))
-        if numbers & each.shares.keys() or _fits(each, sought)
-    ]
+    lines = lines_of(Receivables(the_portal().town.invoices))
+    by_text = [] if sought.isdecimal() else select(sought, enumerate(lines), lambda row: _searchable(row[1]))
+    places = {place for place, _ in by_text}
+    found = [each for place, each in enumerate(lines) if place in places or numbers & each.shares.keys()]
     page = page_of(found[::-1])
     figures = Movements(lines=list(page.rows), found=len(found), page=page.number, pages=page.pages)
     return show("bank_movements.html", figures)
@@ -203,5 +203,5 @@ def _numbers() -> list[int]:
     return find_numbers(the_portal().town.invoices, ", ".join(request.form.getlist("invoice")))
 
 
-def _fits(line: MovementLine, sought: str) -> bool:
-    return not sought.isdecimal() and sought in f"{line.name} {line.iban} {line.text}".casefold()
+def _searchable(line: MovementLine) -> Searchable:
+    return Searchable(line.name, (line.iban, line.text), (line.iban,))

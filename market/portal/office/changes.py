@@ -1,6 +1,7 @@
 """The log of changes, the IBANs that wait for a second person, and the notices that wait for a letter."""
 
 import re
+from collections.abc import Sequence
 from typing import Final
 
 from flask import Blueprint, Response, redirect, request, url_for
@@ -15,14 +16,14 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
-from market.portal.office.approvals import request_kinds
+from market.portal.office.approvals import request_kinds, require_confirmed
 from market.portal.office.customer import vat_treatments
 from market.portal.office.documents import document_kind
 from market.portal.office.importing import separator
 from market.portal.office.mail_settings import security_names
 from market.portal.office.users import permission_words, role_name
 from market.portal.people.accounts import Role
-from market.town.records.change_log import ChangeSubject, ChangeWay, NoticeState
+from market.town.records.change_log import ChangeSubject, ChangeWay, LoggedChange, NoticeState
 
 bp = Blueprint("changes", __name__)
 
@@ -51,7 +52,7 @@ def changes() -> PageResponse[ChangesList]:
         found,
         home=home,
         most=SHOWN,
-        own={each.number for each in found.unapproved if each.by.is_same_person(the_author())},
+        own=_own(found.unapproved),
         subjects=change_subjects(),
         ways=change_ways(),
         erased=erased,
@@ -61,6 +62,7 @@ def changes() -> PageResponse[ChangesList]:
 @bp.post("/office/changes/approve")
 def approve() -> ResponseReturnValue:
     """Approve the IBAN of each `change`, by its number."""
+    require_confirmed()
     second_person.approve(the_portal().records, _chosen("change"), the_author())
     return redirect(url_for(".show", approved=1), 303)
 
@@ -93,6 +95,7 @@ def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table wit
                 "mail": gettext("by e-mail"),
                 "letter": gettext("by letter"),
                 "command": gettext("by command"),
+                "link": gettext("by a link"),
             }
         case "role":
             words = {each.value: role_name(each) for each in Role}
@@ -151,6 +154,15 @@ def _choice_in_words(choice: re.Match[str]) -> str:
     return f"{choice[1]} {gettext('from %(day)s', day=choice[2])}" if choice[2] else choice[1]
 
 
+def _own(unapproved: Sequence[LoggedChange]) -> set[int]:
+    """Return the numbers of the entries that the user must leave to a colleague."""
+    if not unapproved:
+        return set()
+    with the_portal().records.change_log() as log:
+        authorship = second_person.Authorship(log)
+    return {each.number for each in unapproved if authorship.is_own(the_author(), each.by, each.number)}
+
+
 def _chosen(field: str) -> list[int]:
     """Return the ticked entry numbers, or all numbers on the page if the button `all` was pressed."""
     numbers = request.form.getlist("offered" if "all" in request.form else field, type=int)
@@ -191,6 +203,7 @@ def change_subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.MAIL: gettext("Document by e-mail"),
         ChangeSubject.MAIL_SETTINGS: gettext("E-mail settings"),
         ChangeSubject.PERMISSIONS: gettext("Permissions changed"),
+        ChangeSubject.CONFIRMATION: gettext("Colleague confirmed"),
         ChangeSubject.REQUEST: gettext("Approval requested"),
         ChangeSubject.DECISION: gettext("Request decided"),
         ChangeSubject.TOKEN: gettext("API token"),

@@ -200,6 +200,7 @@ def column_name(column: str) -> str:
         "way": gettext("Sent by"),
         "user": gettext("Account"),
         "link": gettext("Open link"),
+        "invited_by": gettext("Invited by"),
         "meter_file": gettext("Meter file"),
         "uploaded_bytes": gettext("Bytes uploaded"),
         "late_correction": gettext("Late correction"),

@@ -1,17 +1,19 @@
-"""The Users page, where administrators assign permissions, remove users, and withdraw open links."""
+"""The Users page, where administrators invite colleagues, assign permissions, and end access."""
 
 import time
 from collections.abc import Sequence
 from typing import Final
 
-from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask import Blueprint, abort, redirect, render_template, request, session, url_for
 from flask.typing import ResponseReturnValue
 
 from market.office.cells import spelled_out
+from market.office.changes.change_log import log_invitations
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
+from market.portal.office.approvals import require_confirmed
 from market.portal.people.accounts import Account, AccountError, Role
 from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passwords import require_password
@@ -32,6 +34,9 @@ bp.add_app_template_global(spelled_out)
 FEWEST_STAFF: Final = 2
 """The minimum number of staff accounts that the console keeps, so that no clerk can remove all others."""
 
+COLLEAGUE_CODE: Final = "colleague_code"
+"""The session's key for a new invitation's code, until the page has shown it."""
+
 
 @bp.get("/office/users", endpoint="show")
 @bp.get("/office/users.json", endpoint="as_json")
@@ -42,7 +47,34 @@ def users() -> PageResponse[Users]:
     found = users_of(portal.accounts, request.args.get("q", "")[:140], now_s=int(time.time()))
     staff = [each for each in portal.accounts.of_home("") if each.role is Role.STAFF]
     lacks_fallback = not any(e.is_local and Permission.ADMINISTRATION in e.permissions for e in staff)
-    return show("users.html", found, has_colleagues=len(staff) > 1, lacks_fallback=lacks_fallback)
+    code = session.pop(COLLEAGUE_CODE, None)
+    return show(
+        "users.html",
+        found,
+        has_colleagues=len(staff) > 1,
+        lacks_fallback=lacks_fallback,
+        invitation=code and url_for("sign_in.welcome", code=code, _external=True),
+    )
+
+
+@bp.post("/office/users/invite")
+def invite() -> ResponseReturnValue:
+    """Make a link for a colleague's account with each `permission`; this needs the clerk's password."""
+    require_confirmed()
+    if not the_account().is_local:  # a password account would outlast the person's place in the company
+        raise ConsoleError(gettext("Colleagues get their accounts from the company's sign-on."), 403)
+    require_password()
+    chosen = chosen_permissions()
+    if not chosen:
+        raise ConsoleError(gettext("Tick at least one permission."))
+    portal = the_portal()
+    log_invitations(
+        portal.records, the_author(), [""], "link", role=Role.STAFF, permissions=", ".join(chosen)
+    )
+    session[COLLEAGUE_CODE] = portal.accounts.invite(
+        Role.STAFF, "", now_s=int(time.time()), by=the_account().name, permissions=chosen
+    )
+    return redirect(url_for(".show"), 303)
 
 
 @bp.post("/office/users/remove")

@@ -98,6 +98,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     permissions : empty for all but staff
     is_local : False if it signs in through the market's OpenID Connect provider, and has no password
     is_locked : whether it needs a recovery link before it can sign in again
+    unconfirmed_inviter : the colleague who has invited a staff account, until somebody else has confirmed it
     """
 
     name: str
@@ -108,6 +109,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     permissions: tuple[Permission, ...] = ()
     is_local: bool = True
     is_locked: bool = False
+    unconfirmed_inviter: str = ""
 
 
 class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
@@ -358,6 +360,16 @@ class Accounts:
             connection.execute(own.values(permissions=as_stored(permissions)))
         return account
 
+    def confirm(self, account: Account) -> bool:
+        """Let a colleague's account approve; return False if it has changed since it was read."""
+        same = (
+            accounts.c.name == account.name,
+            accounts.c.sessions == account.sessions,  # the name may belong to a new account by now
+            accounts.c.invited_by != "",
+        )
+        with self._database.writing() as connection:
+            return bool(connection.execute(update(accounts).where(*same).values(invited_by="")).rowcount)
+
     def account(self, name: str) -> Account | None:
         """Return an account by its name."""
         row = self._row(name)
@@ -460,7 +472,10 @@ class Accounts:
             account = _account(row)
             same = accounts.c.role == row["role"], accounts.c.home == account.home, accounts.c.name != name
             peers = connection.execute(select(func.count()).where(*same)).scalar_one()
-            if account.role is Role.STAFF and peers < fewest_staff:
+            # Otherwise a clerk could replace the second person by an account of their own.
+            confirmed = connection.scalar(select(func.count()).where(*same, accounts.c.invited_by == "")) or 0
+            needed = min(fewest_staff, 1) if account.unconfirmed_inviter else fewest_staff
+            if account.role is Role.STAFF and confirmed < needed:
                 raise AccountError("Too few staff would stay. Ask the operator to remove this account.")
             if peers:  # the only staff account may go, because the operator can invite a new one
                 _keep_an_administrator(connection, account)
@@ -642,6 +657,7 @@ def _account(row: RowMapping) -> Account:
         permissions=from_stored(row["permissions"]) if row["role"] == Role.STAFF else (),
         is_local=row["subject"] is None,
         is_locked=not row["password"],
+        unconfirmed_inviter=row["invited_by"] if row["role"] == Role.STAFF else "",
     )
 
 

@@ -19,7 +19,7 @@ from market.portal.home.consent import (
 from market.portal.language import gettext
 from market.portal.market_kind import asks_for_orders
 from market.portal.people.access import current_account, first_page, guests_too, public, start_session
-from market.portal.people.accounts import AccountError, AccountInvitation, Role, plain_name
+from market.portal.people.accounts import Account, AccountError, AccountInvitation, Role, plain_name
 from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passkeys import ask
@@ -172,9 +172,20 @@ def accept(code: str) -> ResponseReturnValue:
     if used and used.home and not used.account and (used.role is Role.HOME or not used.invited_by):
         log_first_sign_in(the_portal().town, the_portal().records, account.home)
     elif used and not used.home and not used.account:
-        log_console_account(the_portal().records, f"{spelled_out(account.name)} ({account.role})")
+        _log_console_account(account)
     start_session(account)
     return redirect(first_page(account), code=303)
+
+
+def _log_console_account(account: Account) -> None:
+    """Log a new account, or else remove it, because the log tells what its inviter may approve."""
+    user = f"{spelled_out(account.name)} ({account.role})"
+    try:
+        log_console_account(the_portal().records, user, invited_by=account.unconfirmed_inviter)
+    except Exception:
+        if account.unconfirmed_inviter:
+            the_portal().accounts.remove(account.name, now_s=int(time.time()))
+        raise
 
 
 def _welcome_page(invitation: AccountInvitation | None, problem: str | None = None) -> str:

@@ -7,15 +7,18 @@ import msgspec
 
 from market.office.cells import spelled_out
 from market.office.changes.change_log import log_action
-from market.portal.people.accounts import Account, Accounts, OpenLink, Removal, Role
+from market.office.customers.second_person import staff_label
+from market.office.search import Searchable, select
+from market.portal.people.accounts import Account, AccountError, Accounts, OpenLink, Removal, Role
 from market.portal.people.permissions import Permission
 from market.town.folder import Town
 from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
+from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay, FieldChange, LoggedChange
+from wattloom.messages import Message
 
 
 class PortalUser(msgspec.Struct, frozen=True, kw_only=True):
-    """Somebody who can sign in; `home` is empty for staff and auditors."""
+    """Somebody who can sign in; the fields are those of `Account`."""
 
     name: str
     role: Role
@@ -23,6 +26,7 @@ class PortalUser(msgspec.Struct, frozen=True, kw_only=True):
     permissions: tuple[Permission, ...] = ()
     is_local: bool = True
     is_locked: bool = False
+    unconfirmed_inviter: str = ""
 
 
 class Users(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,20 +38,38 @@ class Users(msgspec.Struct, frozen=True, kw_only=True):
 
 def users_of(accounts: Accounts, search: str = "", *, now_s: int) -> Users:
     """Return the users and open links that have `search` in a name, their home or their role."""
-
-    def fits(*texts: str) -> bool:
-        return any(search.strip().casefold() in each.casefold() for each in texts)
-
-    everybody = accounts.everybody()
-    links = accounts.open_links(now_s=now_s)
-    return Users(
-        users=[
-            msgspec.convert(each, PortalUser, from_attributes=True)
-            for each in everybody
-            if fits(each.name, each.role, each.home)
-        ],
-        links=[each for each in links if fits(each.account, each.invited_by, each.role, each.home)],
+    users = select(
+        search, accounts.everybody(), lambda it: Searchable(it.name, (it.role, it.home), (it.name,))
     )
+    links = select(
+        search,
+        accounts.open_links(now_s=now_s),
+        lambda it: Searchable("", (it.account, it.invited_by, it.role, it.home)),
+    )
+    return Users(users=[portal_user(each) for each in users], links=links)
+
+
+def portal_user(account: Account) -> PortalUser:
+    """Return what lists show of an account."""
+    return msgspec.convert(account, PortalUser, from_attributes=True)
+
+
+def may_confirm(by: ChangeAuthor, account: Account) -> bool:
+    """Tell whether a person is neither the holder nor the inviter of an account that awaits confirmation."""
+    involved = (ChangeAuthor(ChangeWay.PORTAL, name) for name in (account.name, account.unconfirmed_inviter))
+    # Whoever runs commands can make any account, so a treasurer who works alone may confirm one in this way.
+    is_other = by.way is ChangeWay.COMMAND or not any(map(by.is_same_person, involved))
+    return bool(account.unconfirmed_inviter) and is_other
+
+
+def confirm_colleague(accounts: Accounts, records: Records, account: Account, by: ChangeAuthor) -> None:
+    """Let an account that a colleague has invited approve requests; raise `AccountError` if refused."""
+    records.require_writable()
+    if account.unconfirmed_inviter and not may_confirm(by, account):
+        raise AccountError(Message("Somebody who has not invited this account must confirm it."))
+    if not accounts.confirm(account):
+        raise AccountError(Message("This account does not wait for a confirmation."))
+    log_action(records, by, ChangeSubject.CONFIRMATION, "", {}, {"user": staff_label(account.name)})
 
 
 def log_removal(records: Records, by: ChangeAuthor, removal: Removal) -> None:
@@ -72,9 +94,7 @@ def log_permissions(
     if after != before:
         old = {"permissions": ", ".join(before)}
         new = {"permissions": ", ".join(after)}
-        log_action(
-            records, by, ChangeSubject.PERMISSIONS, "", old, new | {"user": f"{spelled_out(name)} (staff)"}
-        )
+        log_action(records, by, ChangeSubject.PERMISSIONS, "", old, new | {"user": staff_label(name)})
 
 
 def _log(records: Records, by: ChangeAuthor, home: str, ended: FieldChange) -> None:

@@ -68,6 +68,7 @@ class ChangeSubject(StrEnum):
     MAIL_SETTINGS = "mail-settings"
     GRID = "grid"
     PERMISSIONS = "permissions"
+    CONFIRMATION = "confirmation"
     REQUEST = "request"
     DECISION = "decision"
     INVOICE_RUN = "invoice-run"

@@ -196,6 +196,7 @@ TABLE = {
         GET /office/accounts/<name>[.json]
         POST /office/accounts/<name>
         GET /office/approvals[.json]
+        POST /office/approvals/colleague
         GET /office/approvals/<int:number>[.json]
         POST /office/approvals/<int:number>
         GET /office/bank[.json]
@@ -284,6 +285,7 @@ TABLE = {
         POST /office/tokens/revoke
         GET /office/users[.json]
         GET,POST /office/users/permissions
+        POST /office/users/invite
         POST /office/users/remove
         POST /office/users/withdraw
     """,

@@ -23,6 +23,7 @@ from tests.market.portal.bank_office import (
     run,
     upload,
 )
+from tests.market.portal.colleagues import confirm_colleague, invited
 from tests.market.portal.conftest import QUICK_HASH
 from tests.market.portal.support import signed_in
 from tests.market.service.town import FIRST
@@ -61,7 +62,7 @@ def test_a_refund_is_written_only_by_a_colleagues_approval_of_what_was_previewed
     bea = signed_in(office.app, office.portal, Role.STAFF, name="bea", permissions=[Permission.BILLING])
     assert (bea.post(page, data=APPROVE).status_code, bea.get("/office/approvals.json").json) == (
         403,
-        {"requests": []},
+        {"requests": [], "colleagues": []},
     )
     [request] = waiting_requests(records)
     by_token = ChangeAuthor(ChangeWay.TOKEN, "dora", "script")
@@ -130,3 +131,23 @@ def test_credits_up_to_the_limit_and_charges_need_no_approval(office):
     assert "Goodwill &lt;b&gt;" in dora.get(credit).text
     assert [dora.post(each, data=APPROVE).status_code for each in (cancellation, credit)] == [303, 303]
     assert written() == [-2_000, 9_000, -9_000, -2_001]
+
+
+def test_a_clerk_cannot_approve_with_or_for_an_account_that_they_have_invited(office):
+    carl, dora = office.carl, office.dora
+    overpay(carl, 5_000, dora)
+    puppet = invited(office.app, carl, "paul")
+    form = {"invoice": "1", "confirmed": "1"}
+    own = carl.post("/office/bank/refund", data=form).location
+    assert puppet.post(own, data=APPROVE).status_code == 403
+    assert carl.post(own, data=REJECT).status_code == 303
+
+    page = puppet.post("/office/bank/refund", data=form).location
+    assert carl.post(page, data=APPROVE).status_code == 409
+    assert dora.post(page, data=APPROVE).status_code == 303
+    assert refunds(office) == [], "the request of an unconfirmed account is no first approval"
+
+    assert office.portal.accounts.account("paul").unconfirmed_inviter == "carl"
+    assert confirm_colleague(dora).status_code == 303
+    assert carl.post(page, data=APPROVE).status_code == 303
+    assert len(refunds(office)) == 1
