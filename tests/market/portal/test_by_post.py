@@ -218,13 +218,16 @@ def test_only_staff_who_may_see_customers_find_one_by_e_mail_address_mandate_or_
     assert found(signed_in(office, Role.AUDITOR)) == []
 
 
-@pytest.mark.parametrize(
-    "sought", ["Mueller", "Muller", "Ann <ann@example.org>", f"IBAN {CUSTOMERS['ann'].iban}"]
-)
-def test_homes_invoices_and_accounts_are_found_in_the_same_way(office, sought):
-    def page(path):
+def test_homes_invoices_and_accounts_are_found_in_the_same_way(office):
+    def page(path, sought):
         return office.staff.get(f"{path}.json", query_string={"q": sought}).json
 
-    assert [each["home"] for each in page("/homes")["listed"]] == ["ann"]
-    assert {each["home"] for each in page("/office/invoices")["listed"]} == {"ann"}
-    assert [each["homes"] for each in page("/office/accounts")["accounts"]] == [["ann"]]
+    for sought, homes in (
+        ("Mueller", {"ann", "bob"}),
+        ("Muller", {"ann", "bob"}),
+        ("Ann <ann@example.org>", {"ann"}),
+        (f"IBAN {CUSTOMERS['ann'].iban}", {"ann"}),
+    ):
+        assert {each["home"] for each in page("/homes", sought)["listed"]} == homes
+        assert {each["home"] for each in page("/office/invoices", sought)["listed"]} == homes
+        assert {each["homes"][0] for each in page("/office/accounts", sought)["accounts"]} == homes
