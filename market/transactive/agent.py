@@ -63,8 +63,8 @@ LEDGER_MOVED_ON = {
 class HomeSessionResult:
     """The outcome of a session for one home: its final plan, and its bill unless void or metered.
 
-    `objective_before_rounding` is the objective of the home's last decision, before the ledger balanced and
-    rounded it to whole watt-hours.
+    `objective_before_rounding` is the cost of the home's last decision at the final prices, before the ledger
+    balanced and rounded it to whole watt-hours. The homes' payments cancel, except for the imbalance.
     """
 
     bill: Bill | None
@@ -249,10 +249,12 @@ class HomeAgent:
             return HomeSessionResult(bill=None, plan=plan, objective_before_rounding=plan.objective)
         asked = BillRef(session_id=self._session.session_id, party_id=self._party_id)
         bill = await self._client.evaluate("transactive:read_bill", asked, Bill)
+        decided_kwh = self._decided_kwh(view)
+        payment = float(np.dot(decided_kwh, from_pico(view.mu_pico_per_kwh)))
         return HomeSessionResult(
             bill=bill,
             plan=self._plan(from_wh(bill.trades_wh), view),
-            objective_before_rounding=self._plan(self._decided_kwh(view), view).objective,
+            objective_before_rounding=self._plan(decided_kwh, view).objective + payment,
         )
 
     def _plan(self, trade_kwh: Array, view: SessionView, *, decided_kwh: Array | None = None) -> Schedule:

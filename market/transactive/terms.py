@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 import numpy as np
+from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.transactive.terms import Billing, Form, RhoSchedule, Terms
@@ -16,6 +17,15 @@ RHO_PER_HOME_PAIR = 0.1
 
 TOLERANCE = 1e-6
 """Convergence tolerance of the primal residual, kWh, and of the dual residual, $/kWh."""
+
+WHOLE_WH_RHO = 0.2
+"""The penalty that has reached whole watt-hours in the fewest iterations, $/kWh^2."""
+
+WHOLE_WH_IMBALANCE_KWH, WHOLE_WH_SHARE_OF_GAIN = 0.0005, 0.0003
+"""The imbalance that may be left: so much for each home, and worth no more than this share of the gain."""
+
+WHOLE_WH_MOVES = 4
+"""In the last iteration, a home's trades may still move by so many times its part of that imbalance."""
 
 REPAIR_LIMIT_WH = 1_000
 """Largest change of a slot's trade that is proposed to a home when others leave, Wh. It may refuse."""
@@ -127,6 +137,24 @@ def offered_terms(
         repair_limit_wh=REPAIR_LIMIT_WH,
         deposit_nano_per_wh=to_nano(min(max(start_price, 0.0), HIGHEST_DEPOSIT)) // WH_PER_KWH,
         saving_limit_nano=SAVING_LIMIT_NANO if billing is Billing.BARGAINING else 0,
+    )
+
+
+def whole_wh_terms(exact: Terms, community: Community, *, gain: float) -> Terms:
+    """Return an exchange session's terms that stop iterating where whole watt-hours hardly gain any more.
+
+    `gain` is what trading can save the community, $. The smaller it is, the longer the session iterates.
+    """
+    homes = len(community.homes)
+    worth_per_kwh = max(abs(middle_price(community)), COARSEST_PRICE)
+    imbalance_kwh = min(WHOLE_WH_IMBALANCE_KWH * homes, WHOLE_WH_SHARE_OF_GAIN * gain / worth_per_kwh)
+    move_kwh = WHOLE_WH_MOVES * imbalance_kwh / homes**0.5
+    dual_per_kwh = min(WHOLE_WH_RHO * move_kwh, COARSEST_PRICE)
+    return replace(
+        exact,
+        rho_nano=to_nano(WHOLE_WH_RHO),
+        primal_tolerance_nano_kwh=max(to_nano(imbalance_kwh), exact.primal_tolerance_nano_kwh),
+        dual_tolerance_nano_per_kwh=max(to_nano(dual_per_kwh), exact.dual_tolerance_nano_per_kwh),
     )
 
 

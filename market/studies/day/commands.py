@@ -33,6 +33,8 @@ from wattloom.terminal import (
 
 app = Commands()
 
+PROGRESS_EVERY_S = 5
+
 
 @app.command()
 def demo(
@@ -106,6 +108,7 @@ def _run(
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="wattloom-"))) / "ledger"
         shown = stack.enter_context(show_progress())
+        stack.enter_context(shown.repeating(PROGRESS_EVERY_S))
 
         def progress(view: SessionView) -> None:
             at = view.progress

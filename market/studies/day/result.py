@@ -155,6 +155,11 @@ class DayResult:
         return sum(home.paid_trading for home in self.homes)
 
     @property
+    def possible_gain(self) -> float:
+        """By how much the optimum is better than the homes' objectives without neighbours, $."""
+        return sum(home.alone.objective for home in self.homes) - self.optimum
+
+    @property
     def traded(self) -> NDArray[np.bool_]:
         """In which slots neighbours traded, (T,)."""
         return np.asarray(np.any([home.trade_wh for home in self.homes], axis=0))
@@ -165,8 +170,10 @@ class DayResult:
         return tuple(check for check in self.checks if not check.holds)
 
 
-BEFORE_ROUNDING = 1e-6
-"""Largest relative distance of the community's objective from the optimum."""
+BEFORE_ROUNDING = 1e-3
+"""Largest distance of the community's objective from the optimum, as a share of the possible gain."""
+SOLVER_ERROR = 1e-6
+"""The relative distance that is allowed even if there is nothing to gain."""
 ROUNDING_PER_SLOT = 2e-5
 """Allowed extra cost from rounding to whole Wh, $ per home and slot: about the price of 0.1 Wh."""
 
@@ -174,10 +181,9 @@ ROUNDING_PER_SLOT = 2e-5
 def check_day(day: DayResult) -> tuple[DayCheck, ...]:
     """Return all checks with their figures."""
     after_rounding = sum(home.trading.objective + home.bill_nano / NANO for home in day.homes)
+    before_limit = max(BEFORE_ROUNDING * day.possible_gain, SOLVER_ERROR * max(abs(day.optimum), 1.0))
     return (
-        _near_optimum(
-            "optimal before rounding", day, day.before_rounding, BEFORE_ROUNDING * max(abs(day.optimum), 1.0)
-        ),
+        _near_optimum("optimal before rounding", day, day.before_rounding, before_limit),
         _near_optimum(
             "optimal after rounding", day, after_rounding, ROUNDING_PER_SLOT * len(day.homes) * len(day.price)
         ),
@@ -190,9 +196,8 @@ def check_day(day: DayResult) -> tuple[DayCheck, ...]:
 
 def _near_optimum(name: str, day: DayResult, objective: float, limit: float) -> DayCheck:
     gap = abs(objective - day.optimum)
-    return DayCheck(
-        name, gap <= limit, f"objective {objective:.6f}, optimum {day.optimum:.6f}, apart {gap:.1e}"
-    )
+    detail = f"objective {objective:.6f}, optimum {day.optimum:.6f}, apart {gap:.1e}"
+    return DayCheck(name, gap <= limit, f"{detail} of a possible gain of {day.possible_gain:z.4f}")
 
 
 def _bills_balance(day: DayResult) -> DayCheck:

@@ -30,7 +30,7 @@ from market.studies.day.result import (
 )
 from market.studies.day.trading import Members, Progress, Traded, enrol, trade
 from market.transactive.agent import HomeSessionResult
-from market.transactive.terms import offered_terms, rounding_bound
+from market.transactive.terms import offered_terms, rounding_bound, whole_wh_terms
 from market.units import NANO, from_pico
 from wattloom.errors import WattloomError
 
@@ -86,6 +86,9 @@ def run_day(
     ledger = create_day_ledger(engine, folder)
     terms = offered_terms(community, slot_start_s=tomorrow_s(community.zone))
     plan = plan_off_ledger(community) if coordination is CoordinationName.SECOND_ORDER else None
+    if plan is None:
+        gain = sum(schedule.objective for schedule in alone) - central.objective
+        terms = whole_wh_terms(terms, community, gain=gain)
     traded = trade_on(ledger, community, solvers, terms, plan=plan, tell=tell, progress=progress)
     if any(outcome.bill is None for outcome in traded.outcomes):
         raise SessionVoid(f"the session ended without trades: {traded.view.progress.reason}")

@@ -1,9 +1,10 @@
 """The trading of a day: an organisation enrols its officers and homes, and the homes trade in one session."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
+from typing import TypeVar
 
 from chaincode.accounts.records import Amount, Party
 from chaincode.registry.records import Home as RegisteredHome
@@ -19,6 +20,8 @@ from market.studies.day.planning import OffLedgerPlan
 from market.transactive.agent import HomeAgent, HomeSessionResult
 from market.transactive.sessions import SessionCoordinator
 from market.transactive.terms import registered_limit_wh
+
+T = TypeVar("T")
 
 ORGANISATION = "community"
 
@@ -82,15 +85,20 @@ class Traded:
 
 async def enrol(community: Community, members: Members, endpoint: Endpoint, terms: Terms) -> None:
     """Register every home, open its account, and pay in its collateral."""
-    async with endpoint.client(members.officers["registrar"]) as registrar:
-        for party_id, home in zip(members.parties, community.homes, strict=True):
-            registered = RegisteredHome(party_id=party_id, limit_wh=registered_limit_wh(home))
+    async with (
+        endpoint.client(members.officers["registrar"]) as registrar,
+        endpoint.client(members.officers["utility"]) as utility,
+    ):
+
+        async def enrol_home(party_id: str, limit_wh: int) -> None:
+            registered = RegisteredHome(party_id=party_id, limit_wh=limit_wh)
             await registrar.submit("registry:register_home", registered)
             await registrar.submit("accounts:open", Party(party_id=party_id))
-    async with endpoint.client(members.officers["utility"]) as utility:
-        for party_id, home in zip(members.parties, community.homes, strict=True):
-            collateral_nano = terms.collateral_nano(registered_limit_wh(home))
-            await utility.submit("accounts:mint", Amount(party_id=party_id, amount_nano=collateral_nano))
+            collateral = Amount(party_id=party_id, amount_nano=terms.collateral_nano(limit_wh))
+            await utility.submit("accounts:mint", collateral)
+
+        limits_wh = map(registered_limit_wh, community.homes)
+        await _together(map(enrol_home, members.parties, limits_wh))
 
 
 async def trade(
@@ -124,22 +132,23 @@ async def trade(
         ]
         opening = terms if plan is None else plan.checked_by(terms)
         await coordinator.open(SESSION, homes=members.parties, terms=opening)
-        progress(await coordinator.read(SESSION))  # before any home joins, so that every phase is shown
-        try:
-            async with asyncio.TaskGroup() as tasks:
-                following = tasks.create_task(_follow(coordinator, progress))
-                running = [tasks.create_task(agent.run()) for agent in agents]
-        except ExceptionGroup as failures:  # the others follow from the first
-            raise failures.exceptions[0] from None
+        async for view in coordinator.follow(SESSION):
+            progress(view)
+            # If all homes read before any of them answers, their transactions share a few blocks.
+            own_views = await _together(agent.read() for agent in agents)
+            await _together(map(HomeAgent.act, agents, own_views))
         return Traded(
-            view=following.result(),
-            outcomes=[task.result() for task in running],
+            view=await coordinator.read(SESSION),
+            outcomes=await _together(agent.run() for agent in agents),
             residuals=await coordinator.residuals(SESSION),
         )
 
 
-async def _follow(coordinator: SessionCoordinator, progress: Progress) -> SessionView:
-    """Report the session after each of its events, and return it once it has ended."""
-    async for view in coordinator.follow(SESSION):
-        progress(view)
-    return await coordinator.read(SESSION)
+async def _together(steps: Iterable[Coroutine[None, None, T]]) -> list[T]:
+    """Run steps concurrently, and return their results. The first failure cancels the others."""
+    try:
+        async with asyncio.TaskGroup() as tasks:
+            running = [tasks.create_task(step) for step in steps]
+    except ExceptionGroup as failures:  # the others follow from the first
+        raise failures.exceptions[0] from None
+    return [task.result() for task in running]

@@ -21,6 +21,7 @@ from market.transactive.terms import (
     offered_terms,
     registered_limit_wh,
     rounding_bound,
+    whole_wh_terms,
 )
 from market.units import from_wh, to_pico
 from tests.market.homes.samples import home
@@ -129,3 +130,14 @@ def test_a_home_declines_terms_that_a_coordinator_could_use_against_it(changes, 
         check_offer(terms, each)
         with pytest.raises(TermsDeclined, match=field):
             check_offer(replace(terms, **changes), each)
+
+
+def test_a_session_for_whole_watt_hours_iterates_longer_the_less_there_is_to_gain():
+    community = small_community(homes=40, slots=4)
+    exact = offered_terms(community, slot_start_s=TOMORROW_S)
+    much, little, nothing = (whole_wh_terms(exact, community, gain=gain) for gain in (100.0, 0.1, 0.0))
+    assert much.primal_tolerance_nano_kwh == 40 * 500_000
+    assert much.primal_tolerance_nano_kwh > little.primal_tolerance_nano_kwh
+    assert much.dual_tolerance_nano_per_kwh > little.dual_tolerance_nano_per_kwh
+    assert nothing == replace(exact, rho_nano=nothing.rho_nano)
+    check_offer(much, community.homes[0])

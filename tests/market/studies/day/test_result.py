@@ -8,6 +8,7 @@ from market.studies.day.result import check_day
 from tests.market.studies.day.samples import COMFORT, day_result, home_day
 
 OPTIMUM = 7.2 + 2 * COMFORT
+GAIN = 5.0 + 3.0 - 7.2
 
 
 def failed(day):
@@ -26,8 +27,8 @@ def test_a_day_on_which_everything_holds_passes_every_check():
 @pytest.mark.parametrize(
     ("day", "check"),
     [
-        (day_result(before_rounding=OPTIMUM * (1 + 2e-6)), "optimal before rounding"),
-        (day_result(before_rounding=OPTIMUM * (1 - 2e-6)), "optimal before rounding"),
+        (day_result(before_rounding=OPTIMUM + 0.00101 * GAIN), "optimal before rounding"),
+        (day_result(before_rounding=OPTIMUM - 0.00101 * GAIN), "optimal before rounding"),
         (with_first_home(utility=4.0 + 1e-4), "optimal after rounding"),
         (with_first_home(bill_nano=500_000_001), "bills balance"),
         (with_first_home(trade_wh=(100, -201)), "energy balances"),
@@ -36,6 +37,10 @@ def test_a_day_on_which_everything_holds_passes_every_check():
 )
 def test_each_check_fails_on_what_it_is_for_and_no_other_does(day, check):
     assert failed(day) == [check]
+
+
+def test_a_thousandth_of_the_gain_may_be_missed_before_rounding():
+    assert failed(day_result(before_rounding=OPTIMUM + 0.00099 * GAIN)) == []
 
 
 def test_a_loss_within_the_rounding_bound_is_allowed():

@@ -130,7 +130,9 @@ def test_a_day_on_a_folder_in_use_is_refused_before_anything_is_written(tmp_path
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_every_check_holds_on_many_communities(tmp_path, seed):
     community = small_community(homes=10, slots=24, seed=seed)
-    assert not run_day(community, tmp_path / "ledger", tell=silent, progress=silent).failed
+    day = run_day(community, tmp_path / "ledger", tell=silent, progress=silent)
+    assert not day.failed
+    assert sum(home.gain for home in day.homes) >= 0.999 * day.possible_gain
 
 
 @needs_shared_data
