@@ -15,6 +15,7 @@ import resource
 import tempfile
 import threading
 import time
+import zlib
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from datetime import timedelta
@@ -26,6 +27,7 @@ import typer
 from benchmarks import mixed_town, town_probe
 from benchmarks.outcome import require_no_failed_timers
 from benchmarks.processes import usage_of
+from chaincode.metering.records import HomeBill
 from market.agents.forecast.forecasts import LOAD_DAYS
 from market.agents.forecast.history import in_chunks
 from market.data.curves.quality import Quality
@@ -40,6 +42,7 @@ from market.town.agenda import Duty, Event, events_of
 from market.town.folder import Town
 from market.town.settings import TEMPLATE, MarketKind
 from market.units import to_wh
+from network.client import AsyncClient
 from wattloom import logs
 
 DAY: Final = FIRST + timedelta(days=LOAD_DAYS + 1)
@@ -121,6 +124,15 @@ def timed(figures: dict[str, Any], step: str) -> Iterator[None]:
     typer.echo(f"{step}: {usage.cpu_s - began_s:.1f} s of CPU time, {usage.memory_mb} MB", err=True)
 
 
+async def digest_of_bills(auditor: AsyncClient) -> str:
+    """Return a checksum of all homes' amounts, which tells whether two runs have billed the same."""
+    height = (await auditor.describe()).height
+    events = auditor.events(1, to_height=height, contract="metering", name="billed")
+    bills = [event.read(HomeBill) async for event in events]
+    amounts = sorted((bill.party_id, bill.amount_nano) for bill in bills)
+    return f"{zlib.crc32(json.dumps(amounts).encode()):08x}"
+
+
 async def run_day(town: Town, figures: dict[str, Any]) -> None:
     """Run the day and its bills, and add what they cost to `figures`."""
     slots = town.settings.slots_of(DAY)
@@ -149,8 +161,11 @@ async def run_day(town: Town, figures: dict[str, Any]) -> None:
             await simulation.run_until(bills_s, show, only=lambda event: event.at_s >= bills_s)
         after = town_probe.sizes(town.path / "ledger")
         figures["bills"] = len(simulation.market.records.billed_homes(slots.start))
+        figures["bills_digest"] = await digest_of_bills(simulation.market.member("auditor"))
         if town.settings.trading.kind == "peer-to-peer":
-            figures["traded_kwh"] = int((await simulation.market.trades(DAY)).clip(0).sum()) / 1_000
+            traded_wh = await simulation.market.trades(DAY)
+            figures["traded_kwh"] = int(traded_wh.clip(0).sum()) / 1_000
+            figures["trades_digest"] = f"{zlib.crc32(traded_wh.tobytes()):08x}"
     for sizes in (before, after):
         sizes |= {f"{table}_bytes": size for table, size in sizes.pop("table_bytes").items()}
     for name in ("blocks_bytes", "state_bytes", "undo_bytes", "records_bytes", "views_bytes"):

@@ -277,6 +277,9 @@ OLDER_SUMS_COPIED: Final = 9
 UNBILLED_PERIODS_REOPEN: Final = 9
 """A period that has closed without any bill, as in a long stop of its utility, can be opened again."""
 
+STANDBY_BATCHES: Final = 9
+"""A utility's batch of bids can stand by, and enters its book only if that has a seller at the gate."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

@@ -20,6 +20,7 @@ from chaincode.auction.batch_records import (
     MAX_BATCHED_ORDERS,
     MAX_BATCHES,
     MAX_ORDERS_OF_ROW,
+    BatchIds,
     BatchRef,
     BatchResult,
     OrderBatch,
@@ -72,24 +73,34 @@ def place_batch(ctx: Context, request: PlaceBatch) -> BatchResult:
     market = markets.load_market(ctx, request.market_id)
     earlier = batches.load_batches(ctx, request.market_id, request.slot_start_s, ctx.caller.organisation)
     # CHECK
-    if market.sealing is not None:
-        raise WrongForm(needed="sealed")
-    slots.require_gate_open(ctx, market, request.slot_start_s)
-    if len(earlier) >= MAX_BATCHES:
-        raise BookFull(limit=MAX_BATCHES)
-    batch = _NewBatch(ctx, market, request.slot_start_s, earlier)
+    require_open_for_batch(ctx, market, request.slot_start_s, earlier=len(earlier))
+    batch = NewBatch(ctx, market, request.slot_start_s, earlier)
     # WRITE
     for row, (name, orders) in enumerate(request.rows):
         batch.add_row(row, name, orders)
-    return BatchResult(placed=batch.save(), refusals=batch.refusals)
+    if batch.placed:
+        ids = reserve_ids(ctx, batch.placed)
+        order_ids.require_unused_in_batch(ctx, request.market_id, request.slot_start_s, ids)
+        batch.save(ids)
+    return BatchResult(placed=batch.placed, refusals=batch.refusals)
 
 
-class _NewBatch:
+def require_open_for_batch(ctx: Context, market: Market, slot_start_s: int, *, earlier: int) -> None:
+    """Raise unless a book takes another batch of an organisation that has sent `earlier` ones."""
+    if market.sealing is not None:
+        raise WrongForm(needed="sealed")
+    slots.require_gate_open(ctx, market, slot_start_s)
+    if earlier >= MAX_BATCHES:
+        raise BookFull(limit=MAX_BATCHES)
+
+
+class NewBatch:
     """Collects the rows of one transaction. A refused order writes nothing."""
 
     def __init__(
         self, ctx: Context, market: Market, slot_start_s: int, earlier: Sequence[OrderBatch]
     ) -> None:
+        self.placed = 0
         self.refusals: list[RowRefusal] = []
         self._ctx = ctx
         self._market = market
@@ -154,7 +165,7 @@ class _NewBatch:
             agent.require_price(terms.price_nano_per_wh, buying=terms.side is Side.BUY)
             if terms.side is not side:
                 raise OtherSide(side=str(side))
-        if len(orders) > self._free_places:
+        if self.placed + len(orders) > self._free_places:
             raise BookFull(limit=MAX_BATCHED_ORDERS)
         if len(home.exposure.orders) + len(home.accepted) + len(orders) > MAX_ORDERS_OF_HOME:
             raise TooManyOrders(limit=MAX_ORDERS_OF_HOME)
@@ -166,16 +177,13 @@ class _NewBatch:
         if cost_nano:
             transfers.save_account(home.ctx, account)
         home.accepted.extend(orders)
-        self._free_places -= len(orders)
+        self.placed += len(orders)
 
-    def save(self) -> int:
-        """Store and announce the accepted orders, and return their number."""
-        if not self._homes:
-            return 0
+    def save(self, ids: BatchIds) -> None:
+        """Store and announce the accepted orders, of which there is at least one."""
         ctx = self._ctx
         market_id = self._market.market_id
-        batch = self._record()
-        order_ids.require_unused_in_batch(ctx, market_id, self._start_s, batch)
+        batch = self._record(ids)
         batches.add_batch(ctx, market_id, self._start_s, batch)
         slot = slots.load_slot(ctx, market_id, self._start_s)
         slot = slots.add_energy(slot, Side.BUY, sum(wh for wh in batch.energy_wh if wh > 0))
@@ -183,17 +191,16 @@ class _NewBatch:
         slots.save_open_slot(ctx, self._market, slot, has_orders=True)
         placed = BatchRef(market_id=market_id, slot_start_s=self._start_s, position=batch.position)
         ctx.emit("batch_placed", placed)
-        return len(batch.energy_wh)
 
-    def _record(self) -> OrderBatch:
+    def _record(self, ids: BatchIds) -> OrderBatch:
         ctx = self._ctx
         homes = self._homes
         orders = [order for home in homes.values() for order in home.accepted]
         zones = sorted({home.connection.zone for home in homes.values()})
         return OrderBatch(
             organisation=ctx.caller.organisation,
-            position=keys.order_id(ctx.position),
-            first_order_id=_reserve_order_ids(ctx, len(orders)),
+            position=ids.position,
+            first_order_id=ids.first_order_id,
             homes=list(homes),
             counts=[len(home.accepted) for home in homes.values()],
             energy_wh=[energy_wh for energy_wh, _ in orders],
@@ -209,12 +216,13 @@ class _NewBatch:
         )
 
 
-def _reserve_order_ids(ctx: Context, count: int) -> str:
-    """Return the first of `count` consecutive order IDs."""
+def reserve_ids(ctx: Context, count: int) -> BatchIds:
+    """Reserve `count` consecutive order IDs for the batch of this transaction."""
     unused = ctx.state.find(keys.NEXT_ORDER_INDEX, NextOrderIndex)
     if unused is None or unused.height != ctx.position.height:
         unused = NextOrderIndex(height=ctx.position.height)
     if unused.index + count > INDEX_LIMIT:
         raise InvalidArgument(reason="this block has too many batched orders: send the batch again")
     ctx.state.put(keys.NEXT_ORDER_INDEX, replace(unused, index=unused.index + count))
-    return keys.order_id(replace(ctx.position, index=unused.index))
+    first_id = keys.order_id(replace(ctx.position, index=unused.index))
+    return BatchIds(position=keys.order_id(ctx.position), first_order_id=first_id, count=count)

@@ -119,6 +119,14 @@ class OrderBatch(Record, frozen=True, kw_only=True):
     fills: BatchFills | None = None
 
 
+class BatchIds(Record, frozen=True, kw_only=True):
+    """The ledger position of a batch's transaction, and the consecutive IDs that its orders may take."""
+
+    position: str
+    first_order_id: str
+    count: int
+
+
 class BatchIndex(Record, frozen=True, kw_only=True):
     """The positions of a book's batches by organisation, and the number of their orders and bids."""
 

@@ -13,7 +13,7 @@ from chaincode.api import Context
 from chaincode.api import keys as api_keys
 from chaincode.api.context import WORK_PER_BLOCK
 from chaincode.api.versions import BOOK_FEES_RECORDED, BOOK_RESULTS_ANNOUNCED, ORDER_BATCHES
-from chaincode.auction import batches, guests, keys, markets, prices, results, slots
+from chaincode.auction import batches, guests, keys, markets, prices, results, slots, standby
 from chaincode.auction.late_settlement import without_billed_trades
 from chaincode.auction.matching import Trade, match_orders
 from chaincode.auction.merit import Quote
@@ -186,6 +186,9 @@ def clear(ctx: Context, due: ClearSlot) -> None:
     If delivery has begun, the book is void and all money is unlocked.
     """
     market = markets.load_market(ctx, due.market_id)
+    if due.batch == 0 and standby.call_up(ctx, market, due.slot_start_s):
+        ctx.schedule(ctx.block_time_s - 1, "clear", due)  # due at once
+        return
     slot = slots.load_slot(ctx, due.market_id, due.slot_start_s)
     following = replace(due, batch=due.batch + 1)
     following_key = keys.batch(due.market_id, due.slot_start_s, following.batch)

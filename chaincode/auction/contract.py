@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from chaincode.api import Context, Contract, Page
 from chaincode.api import keys as api_keys
 from chaincode.api.records import LAST_TIME_S
-from chaincode.api.versions import ORDER_BATCHES
+from chaincode.api.versions import ORDER_BATCHES, STANDBY_BATCHES
 from chaincode.auction import (
     batch_orders,
     batches,
@@ -24,6 +24,7 @@ from chaincode.auction import (
     requests,
     retention,
     slots,
+    standby,
     tariffs,
 )
 from chaincode.auction.batch_records import BatchRef, BatchSummary, OrderBatch
@@ -253,6 +254,7 @@ auction.transaction(roles=[HOME], agents=True)(orders.cancel_order)
 auction.transaction(roles=[HOME], agents=True)(orders.commit_order)
 auction.transaction(roles=[HOME], agents=True)(orders.reveal_order)
 auction.transaction(roles=[UTILITY], since=ORDER_BATCHES)(batch_orders.place_batch)
+auction.transaction(roles=[UTILITY], since=STANDBY_BATCHES)(standby.place_standby_batch)
 auction.timer(clearing.clear)
 auction.timer(requests.close_request)
 auction.timer(prices.count_paid)

@@ -58,6 +58,11 @@ def batch_index(market_id: str, slot_start_s: int) -> str:
     return keys.join("batch_index", market_id, keys.number(slot_start_s))
 
 
+def standby(market_id: str, slot_start_s: int, position: str) -> str:
+    """`standby/<market>/<start>/<position>`: a batch of bids that waits for a seller."""
+    return keys.join("standby", market_id, keys.number(slot_start_s), position)
+
+
 def worst(market_id: str, slot_start_s: int) -> str:
     """`worst/<market>/<start>`: the lowest-ranked orders of an order book that has been full."""
     return keys.join("worst", market_id, keys.number(slot_start_s))

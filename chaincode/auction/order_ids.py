@@ -5,7 +5,7 @@ from typing import Final
 from chaincode.api import Context, InvalidArgument
 from chaincode.api.versions import IDS_NOT_REUSED
 from chaincode.auction import batches, keys
-from chaincode.auction.batch_records import OrderBatch, order_id_after
+from chaincode.auction.batch_records import BatchIds, OrderBatch, order_id_after
 
 _TAKEN: Final = "this ID was given out before the ledger moved to a new chain: send the transaction again"
 
@@ -16,18 +16,19 @@ def require_unused(ctx: Context, key: str) -> None:
         raise InvalidArgument(reason=_TAKEN)
 
 
-def require_unused_in_batch(ctx: Context, market_id: str, slot_start_s: int, batch: OrderBatch) -> None:
+def require_unused_in_batch(ctx: Context, market_id: str, slot_start_s: int, ids: BatchIds) -> None:
     """Refuse a new batch that shares its position or an order's ID with a batch of its book."""
     if ctx.rules_version < IDS_NOT_REUSED:
         return
-    require_unused(ctx, keys.order_batch(market_id, slot_start_s, batch.position))
-    height = batch.position.partition(".")[0]
+    require_unused(ctx, keys.order_batch(market_id, slot_start_s, ids.position))
+    height = ids.position.partition(".")[0]
+    last_id = order_id_after(ids.first_order_id, ids.count - 1)
     for positions in batches.load_index(ctx, market_id, slot_start_s).positions.values():
         for position in positions:
             if position.partition(".")[0] != height:
                 continue
             other = ctx.state.get(keys.order_batch(market_id, slot_start_s, position), OrderBatch)
-            if batch.first_order_id <= _last_id(other) and other.first_order_id <= _last_id(batch):
+            if ids.first_order_id <= _last_id(other) and other.first_order_id <= last_id:
                 raise InvalidArgument(reason=_TAKEN)
 
 

@@ -146,7 +146,7 @@ def entry_of(block: ReadBlock, call: BlockTransaction, signers: Mapping[str, str
 
 def batched_orders(entry: IndexEntry, arguments: bytes) -> list[tuple[str, list[RowOrder]]]:
     """Return a batch's rows, with party IDs in place of the homes' names; none for any other transaction."""
-    if entry.function != "auction:place_batch" or not entry.caller:
+    if entry.function not in ("auction:place_batch", "auction:place_standby_batch") or not entry.caller:
         return []
     try:
         batch = decode(arguments, PlaceBatch)

@@ -52,20 +52,28 @@ async def delegated_mandates(market: Market, homes: Sequence[str]) -> tuple[dict
 
 
 async def send_batches(
-    market: Market, slot_start_s: int, found: AsyncIterable[tuple[str, list[OrderTerms]]]
+    market: Market,
+    slot_start_s: int,
+    found: AsyncIterable[tuple[str, list[OrderTerms]]],
+    *,
+    on_standby: bool = False,
 ) -> DutyResult:
-    """Send each batch as soon as its orders are found, so that a slow machine loses only the last ones."""
+    """Send each batch as soon as its orders are found, so that a slow machine loses only the last ones.
+
+    With `on_standby`, the batches before the first home that sells enter the book only if it gets a seller.
+    """
     placed = 0
     refused = Counter[str]()
     rows: list[Row] = []
     async for home, orders in found:
+        on_standby = on_standby and all(terms.side is Side.BUY for terms in orders)
         if orders:
             rows.append((home, [(_bought_wh(terms), terms.price_nano_per_wh) for terms in orders]))
         if len(rows) == MAX_ROWS:
-            placed += await _send(market, slot_start_s, rows, refused)
+            placed += await _send(market, slot_start_s, rows, refused, on_standby=on_standby)
             rows = []
     if rows:
-        placed += await _send(market, slot_start_s, rows, refused)
+        placed += await _send(market, slot_start_s, rows, refused, on_standby=on_standby)
     unanswered = refused.pop(UNANSWERED, 0)
     results = [summarise_orders(placed + refused.total(), placed, refused, places=MAX_BATCHED_ORDERS)]
     if unanswered:
@@ -77,17 +85,23 @@ def _bought_wh(terms: OrderTerms) -> int:
     return terms.energy_wh if terms.side is Side.BUY else -terms.energy_wh
 
 
-async def _send(market: Market, slot_start_s: int, rows: list[Row], refused: Counter[str]) -> int:
+async def _send(
+    market: Market, slot_start_s: int, rows: list[Row], refused: Counter[str], *, on_standby: bool
+) -> int:
     """Return how many of the rows' orders were placed, and count the others in `refused` by their code."""
     batch = PlaceBatch(market_id=market.settings.market_id, slot_start_s=slot_start_s, rows=rows)
+    count = sum(len(orders) for _, orders in rows)
     try:
+        if on_standby:
+            await market.utility.submit("auction:place_standby_batch", batch)
+            return count
         result = (await market.utility.submit("auction:place_batch", batch, BatchResult)).result
     except Refused as refusal:
-        refused[refusal.code] += sum(len(orders) for _, orders in rows)
+        refused[refusal.code] += count
         return 0
     except ClientError as error:  # the next batch may get through
         log.warning("a batch of orders got no answer", reason=str(error))
-        refused[UNANSWERED] += sum(len(orders) for _, orders in rows)
+        refused[UNANSWERED] += count
         return 0
     for faulty in result.refusals:
         if faulty.code != AlreadyExists.code:  # the service had sent that home's row before a restart

@@ -4,28 +4,23 @@ import random
 from collections import Counter
 
 import pytest
-from msgspec.structs import replace
 
-from chaincode.accounts.records import Party
-from chaincode.api import ChaincodeError, Forbidden, Int64Array, InvalidArgument, NotFound, Page
+from chaincode.api import ChaincodeError, Forbidden, InvalidArgument, NotFound
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import encode
 from chaincode.auction import batch_orders, clearing, keys, late_settlement, places
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS, MAX_ROWS
 from chaincode.auction.errors import BookClosed, BookFull, OtherSide, TooManyOrders, WrongForm
 from chaincode.auction.matching import Pricing
-from chaincode.auction.messages import PageOfSlot
 from chaincode.auction.records import Exposure, Order, Sealing, Side, Zone
 from chaincode.metering.errors import BeyondCapacity
-from chaincode.metering.records import OpenPeriod, Rule, Sharing
 from chaincode.registry.delegations import DelegateOrders
 from chaincode.registry.records import ClientId, HomeId
 from chaincode.testing import caller
 from identity.credentials import SigningKey
-from tests.chaincode.auction.hosted import MANDATE, HostedStreet
-from tests.chaincode.auction.neighbourhood import AUDITOR, DAY_S, MARKET, REGISTRAR, SLOT_S, START_S, UTILITY
+from tests.chaincode.auction.hosted import EAST, MANDATE, HostedStreet, add_guests, listed, seen
+from tests.chaincode.auction.neighbourhood import DAY_S, REGISTRAR, SLOT_S, START_S, UTILITY
 
-EAST = caller("east.grid", "utility")
 BID = [(100, 200)]
 
 
@@ -34,62 +29,6 @@ def street():
     hosted = HostedStreet(money_nano=1_000_000)
     yield hosted
     hosted.assert_timers_never_fail()
-
-
-def add_guests(street, count):
-    street.let_issue("east")
-    street.submit(EAST, "accounts:open", Party(party_id=EAST.party_id))
-    period = OpenPeriod(
-        slot_start_s=SLOT_S,
-        slots=2,
-        shortfall_nano_per_wh=Int64Array([270]),
-        surplus_nano_per_wh=Int64Array([-50]),
-        sharing=Sharing(
-            inside_nano_per_wh=Int64Array([150]), fee_nano_per_wh=Int64Array([9]), rounds=[Rule.FIXED]
-        ),
-        wait_s=3_600,
-        correct_s=86_400,
-    )
-    street.submit(EAST, "metering:open_period", period)
-    for number in range(count):
-        home = caller(f"east.h{number:02d}", "home")
-        street.register(
-            home, registrar=caller("east.office", "registrar"), bank=caller("east.bank", "settlement-agent")
-        )
-        street.homes.append(home)
-        street.agents.append(
-            street.host(home, utility=EAST, mandate=replace(MANDATE, lowest_nano_per_wh=-50))
-        )
-
-
-def listed(street, name, kind, limit=3):
-    request = PageOfSlot(market_id=MARKET, slot_start_s=SLOT_S, limit=limit)
-    items = []
-    while True:
-        page = street.evaluate(AUDITOR, f"auction:list_{name}", request, Page[kind])
-        items += page.items
-        if not page.bookmark:
-            return items
-        request = replace(request, bookmark=page.bookmark)
-
-
-def seen(street):
-    """Return the money, the trades and the queries' answers, without the IDs of orders."""
-    orders = listed(street, "orders", Order)
-    fills = [street.order(order).fill for order in orders]
-    exposures = listed(street, "exposures", Exposure)
-    assert exposures == [street.exposure(exposure) for exposure in exposures]
-    state = street.state()
-    return {
-        "accounts": state["accounts"],
-        "metering": state["metering"],
-        "slot": street.slot(),
-        "suggestion": street.suggestion(duration_s=900),
-        "orders": [replace(order, order_id="", position="") for order in orders],
-        "fills": [fill and replace(fill, order_id="") for fill in fills],
-        "exposures": [(home.buying_wh, home.selling_wh, home.side, len(home.orders)) for home in exposures],
-        "results": [event.payload for event in street.events if event.name.startswith("book_")],
-    }
 
 
 def random_book(seed, pricing, *, in_batches):

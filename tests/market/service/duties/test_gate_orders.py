@@ -16,6 +16,7 @@ from market.households.readings import Reading, Source
 from market.read_model.views import Views
 from market.service import market as market_module
 from market.service import run as service
+from market.service.duties.gate_orders import order_before
 from market.service.duties.order_amounts import read_exposures
 from market.service.duties.order_batches import delegated_mandates, send_batches
 from market.service.known_trades import KnownTrades
@@ -75,6 +76,31 @@ async def test_homes_order_in_every_slot_while_a_session_never_ends(town, monkey
                     await asyncio.sleep(0.05)
                 await moved.wait_until(slot_start_s - 299)
                 assert (await book_of(market, slot_start_s)).volume_wh > 0
+
+
+@pytest.mark.parametrize("sells_late", [False, True])
+async def test_bids_stand_by_while_nobody_sells_and_meet_a_late_ask_without_the_service(town, sells_late):
+    day = {"ann": Reading(net_wh=[500] * 24, quality=[int(Quality.MEASURED)] * 24)}
+    with closing(town.records()) as records:
+        for back in range(1, 8):
+            records.put_readings(start_s(FIRST - timedelta(days=back)), day, source=Source.METER)
+    async with opened(town) as market:
+        await market.clock.wait_until(NOON_S - 450)
+        await order_before(market, NOON_S)
+        assert market.gate_orders.note == ""
+        assert (await book_of(market, NOON_S)).orders == 0
+        if sells_late:
+            terms = OrderTerms(side=Side.SELL, energy_wh=300, price_nano_per_wh=100_000)
+            ask = PlaceOrder(market_id="town", slot_start_s=NOON_S, terms=terms)
+            await market.member("bob").submit("auction:place_order", ask)
+        await market.clock.wait_until(NOON_S - 299)
+        assert (await market.trades(FIRST))[:, 12].tolist() == [300 * sells_late, -300 * sells_late]
+        assert bool(await read_exposures(market, NOON_S)) is sells_late
+        async with keeping_views(market) as keeper:
+            await keeper.caught_up()
+    with closing(open_views(town)) as database:
+        sides = {level.side for level in Views(database).order_levels("town", NOON_S)}
+    assert sides == ({Side.BUY, Side.SELL} if sells_late else set())
 
 
 async def test_a_changed_mandate_is_delegated_again_and_a_revoked_key_is_not(town):

@@ -1,0 +1,112 @@
+"""Batches of bids that stand by until the gate closes, and enter the book only if it has a seller (rules 9).
+
+At night nobody sells, and a bid would only lock its home's money and unlock it again. A batch on standby is
+one record, and touches no home. Because the ledger holds it, even an ask of the last second finds its buyers.
+"""
+
+from msgspec.structs import replace
+
+from chaincode.api import Caller, ChaincodeError, Context, InvalidArgument, Record
+from chaincode.api import keys as api_keys
+from chaincode.api.versions import STANDBY_BATCHES
+from chaincode.auction import batches, keys, markets, order_ids, prices, slots
+from chaincode.auction.batch_orders import NewBatch, require_open_for_batch, reserve_ids
+from chaincode.auction.batch_records import (
+    MAX_BATCHED_ORDERS,
+    MAX_ORDERS_OF_ROW,
+    MAX_ROWS,
+    BatchIds,
+    PlaceBatch,
+    Row,
+)
+from chaincode.auction.errors import BookFull
+from chaincode.auction.records import Market
+
+ROW_WORK = 8
+"""Units of timer work that placing one home's orders takes."""
+
+
+class StandbyBatch(Record, frozen=True, kw_only=True):
+    """A utility's rows as it has sent them. Their IDs rank them by the time at which they were sent."""
+
+    utility: Caller
+    ids: BatchIds
+    rows: list[Row]
+
+
+def place_standby_batch(ctx: Context, request: PlaceBatch) -> None:
+    """Store a batch of bids that is placed when the gate closes, if the book has a seller then.
+
+    Until then the bids lock nothing, and no query shows them. They are checked as in `place_batch` when they
+    are placed, and a refused one is left out. They rank as if they had been placed now.
+
+    Raises
+    ------
+    NotFound : no such market
+    InvalidArgument : a row does not have one to three bids, or no slot begins then
+    BookClosed, BookFull : the slot takes no more orders, or no more of this organisation on standby
+    Forbidden, WrongForm, NoTariff : see `place_order`
+    """
+    # READ
+    start_s = request.slot_start_s
+    market = markets.load_market(ctx, request.market_id)
+    waiting = _waiting(ctx, market, start_s)
+    earlier = [batch for batch in waiting if batch.utility.organisation == ctx.caller.organisation]
+    count = sum(len(orders) for _, orders in request.rows)
+    # CHECK
+    require_open_for_batch(ctx, market, start_s, earlier=len(earlier))
+    prices.order_rates(ctx, market, start_s)
+    for _, orders in request.rows:
+        if not 1 <= len(orders) <= MAX_ORDERS_OF_ROW or any(energy_wh < 1 for energy_wh, _ in orders):
+            raise InvalidArgument(reason=f"a row on standby has 1 to {MAX_ORDERS_OF_ROW} bids")
+    if count + sum(batch.ids.count for batch in earlier) > MAX_BATCHED_ORDERS:
+        raise BookFull(limit=MAX_BATCHED_ORDERS)
+    key = keys.standby(market.market_id, start_s, keys.order_id(ctx.position))
+    order_ids.require_unused(ctx, key)
+    # WRITE
+    ctx.state.put(key, StandbyBatch(utility=ctx.caller, ids=reserve_ids(ctx, count), rows=request.rows))
+    slots.save_open_slot(ctx, market, slots.load_slot(ctx, market.market_id, start_s), has_orders=True)
+
+
+def call_up(ctx: Context, market: Market, slot_start_s: int) -> bool:
+    """Place a closed book's batches on standby, or delete them if nothing can be traded.
+
+    One call places up to `MAX_ROWS` rows. Return whether more are waiting.
+    """
+    if ctx.rules_version < STANDBY_BATCHES:
+        return False
+    can_trade = ctx.block_time_s < slot_start_s and _has_seller(ctx, market, slot_start_s)
+    placed_rows = 0
+    for batch in _waiting(ctx, market, slot_start_s):
+        if can_trade:
+            placed_rows += len(batch.rows)
+            if placed_rows > MAX_ROWS:
+                return True
+            ctx.take_work(ROW_WORK * len(batch.rows))
+            _place(replace(ctx, caller=batch.utility), market, slot_start_s, batch)
+        ctx.state.delete(keys.standby(market.market_id, slot_start_s, batch.ids.position))
+    return False
+
+
+def _waiting(ctx: Context, market: Market, slot_start_s: int) -> list[StandbyBatch]:
+    found = ctx.state.range(StandbyBatch, "standby", market.market_id, api_keys.number(slot_start_s))
+    return [batch for _, batch in found]
+
+
+def _has_seller(ctx: Context, market: Market, slot_start_s: int) -> bool:
+    single = slots.load_slot(ctx, market.market_id, slot_start_s)
+    batched = batches.load_index(ctx, market.market_id, slot_start_s)
+    return single.orders > single.bids or batched.orders > batched.bids
+
+
+def _place(ctx: Context, market: Market, slot_start_s: int, waiting: StandbyBatch) -> None:
+    earlier = batches.load_batches(ctx, market.market_id, slot_start_s, ctx.caller.organisation)
+    try:
+        order_ids.require_unused_in_batch(ctx, market.market_id, slot_start_s, waiting.ids)
+        batch = NewBatch(ctx, market, slot_start_s, earlier)
+    except ChaincodeError:  # one refused batch must not keep the book from clearing
+        return
+    for row, (name, orders) in enumerate(waiting.rows):
+        batch.add_row(row, name, orders)
+    if batch.placed:
+        batch.save(waiting.ids)
