@@ -54,6 +54,8 @@ def as_json(day: DayResult) -> dict[str, Any]:
         "cost_alone": day.paid_alone,
         "cost_with_trading": day.paid_trading,
         "central_optimum": day.paid_at_optimum,
+        "gain": sum(home.gain for home in day.homes),
+        "possible_gain": day.possible_gain,
         "costs": {
             home.home: {"alone": home.paid_alone, "with_trading": home.paid_trading} for home in day.homes
         },

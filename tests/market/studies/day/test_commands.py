@@ -6,12 +6,14 @@ import re
 import subprocess
 import sys
 from functools import partial
+from unittest.mock import Mock
 
 import pytest
 from typer.testing import CliRunner
 
 from market.communities.synthetic import synthetic_community
-from market.studies.day import commands, run
+from market.coordination.questions import NotConverged
+from market.studies.day import commands, planning, run
 from market.transactive.agent import HomeAgent
 from market.transactive.terms import offered_terms
 from tests.market.data.samples import homes_csv, weather_csv, write, write_pair
@@ -60,7 +62,8 @@ def test_second_order_coordination_is_shown_with_its_rounds_and_exchanges(demo):
     assert "\n1 iterations" in result.stdout
 
 
-def test_two_homes_cannot_mask_their_sums_and_are_told_to_have_traded_without(demo):
+def test_homes_that_find_no_prices_off_the_ledger_are_told_to_have_traded_without(demo, monkeypatch):
+    monkeypatch.setattr(planning, "run_in_process", Mock(side_effect=NotConverged(problem="too slow")))
     result = demo("--homes", 2, "--coordination", "second-order")
     assert result.exit_code == 0
     assert "plain session" in result.stderr
