@@ -15,8 +15,9 @@ from market.portal import description, health
 from market.portal.api import guard as api
 from market.portal.api.operations import PREFIX
 from market.portal.console import pages as console
-from market.portal.context import Portal, own_household
+from market.portal.context import Portal, own_household, the_account
 from market.portal.cookies import name_cookies
+from market.portal.form_results import redirect_after_forms, refuse_in_form
 from market.portal.home import (
     agent_api,
     agent_place,
@@ -30,6 +31,7 @@ from market.portal.home import (
     visits,
 )
 from market.portal.home import page as home
+from market.portal.language import gettext
 from market.portal.market_kind import follow_kind
 from market.portal.money import bill_pdf, community, history, proof, shared
 from market.portal.money import page as money
@@ -134,6 +136,7 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
     app.extensions[appliances.SITE] = devices.appliance_site
     app.extensions[OWN_VAT] = lambda: vat_rates(portal, own_household(), portal.today())
     wording.speak(app)
+    redirect_after_forms(app)
     access.protect(app)
     sign_on.connect_provider(app, portal.town)
     app.jinja_env.globals.update(
@@ -182,6 +185,10 @@ def _explain(error: HTTPException) -> ResponseReturnValue:
     if request.path.endswith(".json") or is_agents_fault:
         return jsonify(error=problem or HTTPStatus(code).phrase), code
     is_password = isinstance(error, WrongPassword)
+    if is_password and the_account().is_local:
+        refuse_in_form(gettext("The password is wrong, so nothing was changed. Type it again."))
+    elif code == HTTPStatus.TOO_MANY_REQUESTS:
+        refuse_in_form(gettext("Too many attempts. Wait five minutes, then try again."))
     is_private = isinstance(error, consent.NoConsent)
     need = error.need if isinstance(error, access.PermissionMissing) else None
     page = render_template(

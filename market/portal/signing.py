@@ -31,7 +31,7 @@ CONFIRM_WITHIN_S: Final = 540
 """A minute less than the ledger allows, because clocks differ."""
 
 RENEWS_FORMS: Final = "RENEWS_FORMS"
-"""Config key by which the demo, whose clock runs fast, renews expired forms. A late repeat counts twice."""
+"""Config key by which the demo, whose clock runs fast, renews an expired form once."""
 
 
 class FormRefused(WattloomError):
@@ -153,8 +153,8 @@ def signed_by_portal(call: ContractCall, signer: Signer) -> SignedTransaction:
     nonce = request.form.get("nonce", b"", type=bytes.fromhex)
     until_s = request.form.get("valid_until_s", 0, type=int)
     now_s = the_portal().ledger().clock()
-    if current_app.config.get(RENEWS_FORMS) and until_s <= now_s + TIMEOUT_S:
-        until_s += CONFIRM_WITHIN_S * (int(now_s + TIMEOUT_S - until_s) // CONFIRM_WITHIN_S + 1)
+    if current_app.config.get(RENEWS_FORMS):
+        until_s = _renewed_expiry_s(nonce, until_s, now_s)
     if len(nonce) != NONCE_BYTES or not now_s + TIMEOUT_S < until_s <= now_s + MAX_VALIDITY_S:
         raise FormRefused(gettext("This form is too old. Check below what was done, then start again."))
     return _transaction(call, signer, nonce, until_s)
@@ -182,6 +182,14 @@ def problem_of(error: ClientError | FormRefused) -> str:
     if isinstance(error, Refused):
         return refusal_in_words(error.code)
     return gettext("The market cannot be reached. Nothing has changed; try again in a minute.")
+
+
+def _renewed_expiry_s(nonce: bytes, until_s: int, now_s: float) -> int:
+    """Return a form's expiry in the demo. Its first use fixes it, so a repeat is the same transaction."""
+    if until_s <= now_s + TIMEOUT_S:
+        until_s = int(now_s) + CONFIRM_WITHIN_S
+    used: dict[bytes, int] = current_app.extensions.setdefault(RENEWS_FORMS, {})
+    return used.setdefault(nonce, until_s)
 
 
 def _transaction(call: ContractCall, signer: Signer, nonce: bytes, until_s: int) -> SignedTransaction:

@@ -25,6 +25,8 @@ from market.portal.console import (
 from market.portal.console.ledger import unanswered
 from market.portal.console.navigation import console_navigation
 from market.portal.console.words import ConsoleError
+from market.portal.form_results import refuse_in_form
+from market.portal.office.remedies import with_remedy
 from market.portal.people.access import require_office
 from network.client import ClientError
 from wattloom.messages import Text
@@ -66,7 +68,8 @@ def _explain(error: ConsoleError) -> ResponseReturnValue:
 
 
 def refusal(problem: Text, status: int) -> ResponseReturnValue:
-    """Return an error for operators, as HTML or JSON."""
+    """Return an error for operators, as HTML or JSON. A browser is shown a form's error in that form."""
     if request.path.endswith(".json"):
         return jsonify(error=str(problem)), status
+    refuse_in_form(with_remedy(problem))
     return render_template("refusal.html", problem=problem), status

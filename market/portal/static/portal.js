@@ -1,4 +1,5 @@
 // Keeps an open page up to date, and lets a finger read its curves. Without scripts every page can still be read.
+import "./forms.js";
 import "./keys.js";
 import "./passkeys.js";
 

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import date
 from decimal import Decimal
+from unittest.mock import patch
 
 import pytest
 from msgspec import structs
@@ -75,6 +76,18 @@ def test_the_demo_takes_a_form_that_its_fast_clock_has_outrun(sign_in, form):
     shown = hidden_fields(browser.post("/market/orders", data=form))
     late = shown | {"valid_until_s": int(shown["valid_until_s"]) - 2_000}
     assert [browser.post("/market/orders", data=late).status_code for _ in range(2)] == [303, 303]
+    [order] = own(browser)
+    browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
+
+
+def test_the_demo_places_one_order_if_its_confirmation_is_sent_again_after_it_has_expired(sign_in, form):
+    browser = sign_in("home0002")
+    browser.application.config["RENEWS_FORMS"] = True
+    shown = hidden_fields(browser.post("/market/orders", data=form))
+    assert browser.post("/market/orders", data=shown).status_code == 303
+    expired = shown | {"valid_until_s": int(shown["valid_until_s"]) - 2_000}  # as if the clock had moved on
+    with patch("market.portal.signing.CONFIRM_WITHIN_S", 500):  # a later renewal would have another expiry
+        browser.post("/market/orders", data=expired)
     [order] = own(browser)
     browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
 

@@ -118,10 +118,14 @@ class Site:
             client.submit(function, argument)
         self.portal.mandates._asked_s -= mandates.FRESH_S
 
+    def path_of(self, rule, code="none"):
+        values = self._values | {"code": code}
+        return re.sub(r"<(?:[^>]*:)?(\w+)>", lambda found: str(values[found[1]]), rule)
+
     def ask(self, route, caller):
         """Return whether a route admits a caller, and its answer."""
-        (method, rule), values = route.split(" ", 1), self._values | {"code": caller.code}
-        path = re.sub(r"<(?:[^>]*:)?(\w+)>", lambda found: str(values[found[1]]), rule)
+        method, rule = route.split(" ", 1)
+        path = self.path_of(rule, caller.code)
         computer, self._is_entered = caller.computer or self._nobodys_computer, False
         if path.startswith("/agent/"):
             record = RECORDS.get(path, {})
@@ -229,6 +233,28 @@ def test_each_route_admits_whom_the_table_names_and_auditors_get_no_personal_dat
     if role == Role.AUDITOR:
         assert "/money/invoice/" not in answers["GET /money"].text
         assert answers["GET /money/account.json"].json["balance_cents"] == 2_600
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("role", [Role.HOME, Role.STAFF])
+def test_no_form_of_a_browser_is_answered_with_a_page_and_each_result_can_be_reloaded(site, role):
+    browser, _ = site.person(role)
+    browser.environ_base["HTTP_ACCEPT"] = "text/html"
+    routes = [route for route, who in ROWS if route.startswith("POST ") and role in who]
+    before = site.portal.records.household(HOME)
+    try:
+        for route in sorted(routes, key=lambda route: route == "POST /sign-out"):
+            path = site.path_of(route.removeprefix("POST "))
+            answer = browser.post(path, data=KNOWN | FORMS.get(route, {}), buffered=True)
+            if answer.mimetype != "text/html":  # a download, or a script's data
+                continue
+            assert answer.status_code == 303, route
+            for _ in ("result", "reload"):
+                page = browser.get(answer.location, follow_redirects=True)
+                assert page.status_code not in (405, 500), route
+                assert "<h1" in page.text, route
+    finally:
+        site.portal.records.put_households([before])
 
 
 # Ways in which an account ends, or its sessions do. Each gets the account's browser and name.

@@ -1,0 +1,41 @@
+// Sends a form only once on a double click, and returns what was typed to a form that the portal has refused.
+const REPEAT_MS = 20000; // a form that only downloads a file leaves the page open
+
+let sent = {};
+addEventListener("pageshow", () => (sent = {}));
+addEventListener("submit", (event) => {
+  const form = event.target;
+  if (event.defaultPrevented || form.getAttribute("method") !== "post") return;
+  const content = `${event.submitter?.formAction} ${new URLSearchParams(new FormData(form, event.submitter))}`;
+  if (form === sent.form && content === sent.content && performance.now() < sent.until) return event.preventDefault();
+  sent = { form, content, until: performance.now() + REPEAT_MS };
+});
+
+const pathOf = (action) => decodeURI(new URL(action ?? "", location.href).pathname);
+const visibleFields = (form) => [...form.querySelectorAll("input[name]:not([type=hidden], [hidden]), select[name], textarea[name]")];
+
+// A page may have several forms with one action, which differ in their hidden fields.
+function isRefused(form, action, typed) {
+  const actions = [form.getAttribute("action"), ...[...form.querySelectorAll("[formaction]")].map((each) => each.formAction)];
+  const hidden = [...form.querySelectorAll("input[type=hidden]")];
+  return actions.map(pathOf).includes(action) && hidden.every(({ name, value }) => typed[name]?.includes(value) ?? true);
+}
+
+function refill(field, values) {
+  if (["checkbox", "radio"].includes(field.type)) field.checked = values.includes(field.value);
+  else if (!["password", "file"].includes(field.type) && values.length === 1) field.value = values[0];
+}
+
+const refusal = document.getElementById("refusal");
+if (refusal?.dataset.typed) {
+  const typed = JSON.parse(refusal.dataset.typed);
+  const forms = [...document.querySelectorAll("main form[method=post]")].filter((each) => isRefused(each, refusal.dataset.action, typed));
+  const [form] = forms;
+  if (forms.length === 1 && visibleFields(form).length) {
+    for (const field of visibleFields(form)) refill(field, typed[field.name] ?? []);
+    for (const fold of document.querySelectorAll("details")) fold.open ||= fold.contains(form);
+    refusal.classList.toggle("card", !form.parentElement.closest(".card"));
+    form.before(refusal);
+    refusal.scrollIntoView({ block: "center" });
+  }
+}
