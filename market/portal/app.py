@@ -41,7 +41,7 @@ from market.portal.office import pages as office
 from market.portal.official_split import in_place_of, is_offered, leave_out_agents, leave_out_trading
 from market.portal.order_status import explain_orders
 from market.portal.paging import page_of, page_url
-from market.portal.people import access, account, homes, sign_in, sign_on, unsent
+from market.portal.people import access, account, details, homes, sign_in, sign_on, unsent
 from market.portal.people.passwords import WrongPassword
 from market.portal.periods import UnknownPeriod
 from market.portal.real_prices import OWN_VAT
@@ -85,6 +85,7 @@ PAGES: Final = (
     console.bp,
     office.bp,
     account.bp,
+    details.bp,
     notices.bp,
     sign_in.bp,
     sign_on.bp,

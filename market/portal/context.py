@@ -109,6 +109,11 @@ class Portal:
         return Throttle(most=5, within_s=3_600)
 
     @cached_property
+    def detail_changes(self) -> Throttle:
+        """The rate limit on a home's changes of its own details, which send e-mails and fill the log."""
+        return Throttle(most=10, within_s=3_600)
+
+    @cached_property
     def reports(self) -> Throttle:
         """The rate limit on a home agent's reports to the live balance."""
         return Throttle(most=12, within_s=60)

@@ -95,6 +95,13 @@ class ChangedWeights(_Action, frozen=True, kw_only=True, tag="meter-weights"):
     cells: dict[str, str]
 
 
+class NewBankAccount(_Action, frozen=True, kw_only=True, tag="bank-account"):
+    """The bank account that a family has entered itself; `cells` are the changed ones of its customer."""
+
+    home: str
+    cells: dict[str, str]
+
+
 class ConfirmedCorrections(_Action, frozen=True, kw_only=True, tag="late-corrections"):
     """The confirmation of late corrections, each given by its home and the first day of its month."""
 
@@ -110,7 +117,7 @@ class SettledCorrections(_Action, frozen=True, kw_only=True, tag="settled-correc
 LateDecision = ConfirmedCorrections | SettledCorrections
 BankAction = Refund | WriteOff | MarkPaid | Assignment
 DocumentAction = Credit | Cancellation | LateDecision
-ChangedTerms = MemberPrices | ChangedWeights
+ChangedTerms = MemberPrices | ChangedWeights | NewBankAccount
 Action = BankAction | DocumentAction | CorrectedPrice | Payouts | JoinAccounts | ChangedTerms
 
 

@@ -1,12 +1,12 @@
-"""Preview and carry out the changes of members' terms that correct invoiced months."""
+"""Preview and carry out changed terms: those that correct invoiced months, and a family's bank account."""
 
 from datetime import date
 
-from market.office.approval_requests.actions import ChangedTerms, MemberPrices
+from market.office.approval_requests.actions import ChangedTerms, ChangedWeights, MemberPrices
 from market.office.approval_requests.previews import Preview
 from market.office.cells import BadCells
 from market.office.customers.home_table import HomeTable, Row
-from market.office.homes.importing import import_homes, import_preview
+from market.office.homes.importing import import_homes, import_preview, one_row
 from market.office.homes.other_meters import plan_weights, save_weights, weights_preview
 from market.town.folder import Town
 from market.town.records import Records
@@ -24,9 +24,12 @@ def run_changed_terms(
     write: bool,
 ) -> Preview:
     """Return what changed terms do; with `write`, store them. Raise `BadCells` if they no longer fit."""
-    if isinstance(action, MemberPrices):
-        rows = [Row(line, dict(cells)) for line, cells in action.rows.items()]
-        table = HomeTable(rows, {}, [], by_point=action.by_point)
+    if not isinstance(action, ChangedWeights):
+        if isinstance(action, MemberPrices):
+            rows = [Row(line, dict(cells)) for line, cells in action.rows.items()]
+            table = HomeTable(rows, {}, [], by_point=action.by_point)
+        else:
+            table = one_row(action.home, action.cells)
         result = import_homes(
             town, records, table, today=today, now_s=now_s, apply=write, by=by, is_approved=True
         )

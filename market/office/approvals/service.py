@@ -29,6 +29,7 @@ from market.office.approval_requests.actions import (
     JoinAccounts,
     LateDecision,
     MarkPaid,
+    NewBankAccount,
     Payouts,
     Refund,
     WriteOff,
@@ -351,7 +352,12 @@ class ApprovalService:
         self._close(request, "approved")
 
     def _change_terms(self, request: ApprovalRequest, action: ChangedTerms, *, write: bool) -> Preview:
-        """Change terms in the name of who has asked, so that this person cannot approve their new IBANs."""
+        """Change terms in the name of who has asked, so that this person cannot approve their new IBANs.
+
+        A family's bank account is entered in the approver's name, because a clerk could hold a home's
+        invitation. Payouts to it therefore wait for a second person, like those to any clerk's entry.
+        """
+        author = self.by if isinstance(action, NewBankAccount) else request.by
         try:
             return run_changed_terms(
                 action,
@@ -359,7 +365,7 @@ class ApprovalService:
                 self.records,
                 today=self.today,
                 now_s=self.now_s,
-                by=request.by,
+                by=author,
                 write=write,
             )
         except BadCells:

@@ -3,7 +3,9 @@
 from typing import NamedTuple
 
 from flask import g, request
+from sqlalchemy.exc import SQLAlchemyError
 
+from market.office.approval_requests.store import waiting_requests
 from market.office.customers.second_person import has_four_eyes
 from market.portal.context import the_portal
 from market.portal.language import gettext
@@ -38,7 +40,7 @@ def _sections() -> dict[str, list[Entry]]:
     is_utility = not town.mode.has_treasurer
     has_partners = bool(town.settings.ledger.gateways)
     has_network = is_utility or has_partners
-    has_approvals = has_four_eyes(town)
+    has_approvals = has_four_eyes(town) or _has_requests()
     of_homes = ("office.customer", "office.moves", "office.importing", "office.invitations", "office.users")
     of_bank = ("office.bank_files", "office.letters", "office.accounts")
     of_prices = ("office.price_correction",)
@@ -107,3 +109,11 @@ def console_navigation() -> Navigation:
     exact = [entry for entry in shown if entry.endpoint == request.endpoint]
     related = [each for each in shown if request.blueprint in (each.endpoint.rpartition(".")[0], *each.also)]
     return Navigation(sections, next(iter(exact + related), None))
+
+
+def _has_requests() -> bool:
+    """Tell whether a request waits. A family's new bank account does so with one staff account, too."""
+    try:
+        return bool(waiting_requests(the_portal().records))
+    except SQLAlchemyError:  # the page that reports the outage has a menu, too
+        return False

@@ -66,8 +66,11 @@ def choose() -> ResponseReturnValue:
     if code is not None:
         if not portal.links.allows(f"{account.home} {account.role}"):  # it can invite any number of guests
             return _refuse(gettext("Too many links were asked for. Try again in an hour."), 429)
+        text = gettext(
+            "Open this link within a day to get notices about your energy. If you did not ask, do nothing."
+        )
         try:
-            _send_link(mail, address, code)
+            send_link(mail, address, text, url_for("notices.show", code=code, _external=True))
         except MailError as error:
             log.warning("a link is not sent", reason=str(error))
             return _refuse(
@@ -95,11 +98,8 @@ def stop() -> ResponseReturnValue:
     return redirect(url_for("notices.show"), code=303)
 
 
-def _send_link(mail: MailSettings, address: str, code: str) -> None:
-    text = gettext(
-        "Open this link within a day to get notices about your energy. If you did not ask, do nothing."
-    )
-    link = url_for("notices.show", code=code, _external=True)
+def send_link(mail: MailSettings, address: str, text: str, link: str) -> None:
+    """Send the link that confirms an e-mail address. May raise `MailError`."""
     subject = gettext("Confirm your address")
     with connected(mail, the_portal().town.path, is_awaited=True) as server:
         send(server, sender=mail.sender, to=address, subject=subject, text=f"{text}\n{link}\n")

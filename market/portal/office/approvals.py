@@ -12,6 +12,7 @@ from market.office.approval_requests.actions import (
     ChangedWeights,
     DocumentAction,
     JoinAccounts,
+    NewBankAccount,
     Payouts,
     has_amount,
     kind_of,
@@ -168,6 +169,7 @@ def request_kinds() -> dict[str, str]:
         "settled-corrections": gettext("Late corrections that are settled already"),
         "corrected-price": gettext("Corrected price"),
         "member-prices": gettext("Members' prices of invoiced months"),
+        "bank-account": gettext("New bank account"),
         "meter-weights": gettext("Weights of invoiced months"),
     }
 
@@ -183,7 +185,7 @@ def _waiting(number: int) -> ApprovalRequest:
 
 def _need(waiting: ApprovalRequest) -> permissions.Need:
     """Return the permission to decide on a request, which is the one that it takes to make it."""
-    if isinstance(waiting.action, BankAction | Payouts | JoinAccounts):
+    if isinstance(waiting.action, BankAction | Payouts | JoinAccounts | NewBankAccount):
         return permissions.PAYMENTS
     return (
         permissions.BILLING

@@ -251,5 +251,6 @@ def change_ways() -> dict[ChangeWay, str]:
         ChangeWay.TOKEN: gettext("with the API token"),
         ChangeWay.SIGN_ON: gettext("by single sign-on"),
         ChangeWay.SERVICE: gettext("by the market itself"),
+        ChangeWay.RESIDENT: gettext("by a resident, in the portal"),
         ChangeWay.LINK: gettext("by an invitation's link"),
     }

@@ -28,6 +28,8 @@ class ChangeWay(StrEnum):
     FILE = "file"
     LINK = "link"
     """By whoever holds a home's invitation."""
+    RESIDENT = "resident"
+    """By a resident, with the password of one of the home's accounts."""
     SERVICE = "service"
     """By the market itself, at the time that its settings give."""
     SIGN_ON = "sign-on"

@@ -113,6 +113,12 @@ TABLE = {
         POST /account/notices/stop
     """,
     (RESIDENT,): """
+        GET /account/details[.json]
+        POST /account/details/address
+        POST /account/details/bank
+        POST /account/details/bank/withdraw
+        POST /account/details/email
+        POST /account/details/email/confirm
         POST /account/guests
         POST /account/guests/remove
         POST /account/guests/withdraw
