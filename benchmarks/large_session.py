@@ -115,7 +115,14 @@ def generated(count: int, tariff: SlotTariff, slots: range, scratch: Path) -> li
 
 
 def hold(
-    tariff: SlotTariff, *, agents: int, hosted: int, feeders: int, engine: EngineName, circles: bool = False
+    tariff: SlotTariff,
+    *,
+    agents: int,
+    hosted: int,
+    feeders: int,
+    engine: EngineName,
+    circles: bool = False,
+    on_ledger: bool = False,
 ) -> tuple[dict[str, Any], list[Home], FloatArray]:
     """Return the figures of a session, its homes with the agents first, and their plans (N, T), kWh."""
     compile_solvers()
@@ -126,7 +133,7 @@ def hold(
         homes = generated(agents + hosted, tariff, slots, scratch)
         ledger = create_day_ledger(engine, scratch / "ledger")
         with ledger.running() as endpoint:
-            day = _Day(homes, agents, slots, scratch, circles)
+            day = _Day(homes, agents, slots, scratch, circles, on_ledger)
             figures, plans = asyncio.run(day.run(endpoint, ledger.authority, feeders))
     sizes = {
         "engine": engine.value,
@@ -145,6 +152,7 @@ class _Day:
     slots: range
     scratch: Path
     circles: bool
+    on_ledger: bool
     retries: int = 0
     turns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(QUERIES_AT_ONCE))
 
@@ -225,7 +233,7 @@ class _Day:
         middle = (highest + tariff.feed_in_prices(count)) / 2
         start = Beginning(masked_terms(tariff, self.slots, homes=len(self.homes), start_price_per_kwh=middle))
         many = ManyHomes(hosted) if hosted else None
-        if many is not None:
+        if many is not None and not self.on_ledger:
             stated = [each.limits for each in (await read_limits(host, ORGANISATION, self.slots)).groups]
             start = await begin(
                 many, _parties(hosted), stated, start.terms, agents=self.agents, keeps_peak=True

@@ -106,7 +106,9 @@ def run(file: Path | None = None) -> list[dict[str, Any]]:
     return [measure(measured, *town, from_yesterday=warm) for town in towns for warm in (True, False)]
 
 
-def run_large(*, agents: int, hosted: int, feeders: int, engine: EngineName, circles: bool) -> dict[str, Any]:
+def run_large(
+    *, agents: int, hosted: int, feeders: int, engine: EngineName, circles: bool, on_ledger: bool = False
+) -> dict[str, Any]:
     """Hold one session on a real ledger; compare a plan under no limit but the peak's with the optimum."""
     figures, homes, plans_kwh = large_session.hold(
         example_tariff(large_session.SLOT_S),
@@ -115,6 +117,7 @@ def run_large(*, agents: int, hosted: int, feeders: int, engine: EngineName, cir
         feeders=feeders,
         engine=engine,
         circles=circles,
+        on_ledger=on_ledger,
     )
     imbalance_w = np.abs(plans_kwh.sum(axis=0)).max() * 1_000 * 3_600 / large_session.SLOT_S
     figures["most_imbalance_w_a_home"] = round(float(imbalance_w) / len(homes), 2)
@@ -134,6 +137,7 @@ def main(
     feeders: Annotated[int, typer.Option(min=0, max=MAX_GROUPS, help="Groups with grid limits.")] = 0,
     engine: Annotated[EngineName, typer.Option(help="cometbft runs four validators.")] = EngineName.SOLO,
     circles: Annotated[bool, typer.Option(help="Mask in circles, as a new market does.")] = False,
+    on_ledger: Annotated[bool, typer.Option(help="Plan the hosted homes by ADMM from the start.")] = False,
 ) -> None:
     """Print the measurements as JSON."""
     if agents < MIN_AGENTS if circles else agents > MAX_AGENTS:
@@ -141,7 +145,9 @@ def main(
             f"--agents: at least {MIN_AGENTS} with --circles, at most {MAX_AGENTS} without"
         )
     found = (
-        run_large(agents=agents, hosted=hosted, feeders=feeders, engine=engine, circles=circles)
+        run_large(
+            agents=agents, hosted=hosted, feeders=feeders, engine=engine, circles=circles, on_ledger=on_ledger
+        )
         if agents or hosted
         else run(homes)
     )

@@ -42,6 +42,7 @@ LISTED: Final = (
     "identity/tls/tls.*",
     "identity/tls/tls-ca.pem",
     "ledger/moved-to-*.json",
+    "servers/hold-node/hold.yaml",
     "private/*/FORMAT",
     "private/*/wallet/wallet.key",
     "private/*/wallet-*/wallet.key",

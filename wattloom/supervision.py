@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from wattloom.health import Check, CheckDefinition, State, is_foreseen, reason_of
 from wattloom.logs import log
+from wattloom.messages import raised_message
 from wattloom.processes import check_stop
 
 FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 15.0
@@ -76,7 +77,8 @@ class Supervisor:
         """Record that a task has failed, and log the reason unless it is the same as last time."""
         while isinstance(error, BaseExceptionGroup):  # the others follow from the first
             error = error.exceptions[0]
-        if self.report(task.found(task.fails_as, reason := reason_of(error))):
+        reason = reason_of(error)
+        if self.report(task.found(task.fails_as, raised_message(error) or reason)):
             frames = traceback.format_tb(error.__traceback__, TRACEBACK_FRAMES)
             where = {} if is_foreseen(error) else {"traceback": "".join(frames)}
             log.error("task fails, and is tried again", task=task.name, reason=reason, **where)

@@ -280,6 +280,9 @@ UNBILLED_PERIODS_REOPEN: Final = 9
 STANDBY_BATCHES: Final = 9
 """A utility's batch of bids can stand by, and enters its book only if that has a seller at the gate."""
 
+SERVERS_PUBLISHED: Final = 9
+"""A utility registers its market's hold node, and publishes its backbone server and identity service."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

@@ -1,12 +1,13 @@
 """The `escrow` contract: its functions, and the roles that may call them."""
 
 from chaincode.api import Contract
-from chaincode.api.versions import OFFER_KEYS
+from chaincode.api.versions import OFFER_KEYS, SERVERS_PUBLISHED
 from chaincode.escrow import agreements, exchange, hold_nodes, offers, payments, purses
 
 escrow = Contract("escrow", summary="Purses that pay for energy when an anonymous meter has received it.")
 
 escrow.transaction(roles=["consortium-admin"])(hold_nodes.register_hold_node)
+escrow.transaction(roles=["utility"], since=SERVERS_PUBLISHED)(hold_nodes.register_market_node)
 escrow.transaction()(hold_nodes.open_term)
 escrow.transaction(roles=["relayer", "settlement-agent"])(hold_nodes.record_holds)
 escrow.transaction(roles=["settlement-agent"])(purses.open_series)
@@ -31,6 +32,7 @@ escrow.timer(offers.forget_offer)
 escrow.timer(agreements.refund)
 escrow.timer(agreements.end_agreements, since=3)
 escrow.query()(hold_nodes.read_term)
+escrow.query(since=SERVERS_PUBLISHED)(hold_nodes.read_hold_nodes)
 escrow.query()(hold_nodes.read_hold_root)
 escrow.query()(payments.read_paid)
 escrow.query(roles=["settlement-agent", "auditor"])(payments.list_paid)

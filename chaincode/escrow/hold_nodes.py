@@ -1,6 +1,7 @@
 """Registration of hold nodes, the terms in which they serve, and the Merkle roots of their commitments."""
 
-from chaincode.api import Context
+from chaincode.api import Context, Forbidden, Record
+from chaincode.api.records import Name
 from chaincode.escrow import keys
 from chaincode.escrow.errors import TermOver, TermTooEarly, TooFewHoldNodes
 from chaincode.escrow.records import (
@@ -22,6 +23,20 @@ KEEP_S = 365 * DAY_S
 """How long after its end a term's purses can still be opened. The term's records are then deleted."""
 
 
+class RegisteredNodes(Record, frozen=True, kw_only=True):
+    """The hold nodes that are registered for the next term.
+
+    Fields
+    ------
+    missing : the members that have no node
+    of_markets : the members whose node their market has registered, and may replace
+    """
+
+    nodes: list[HoldNode]
+    missing: list[Name]
+    of_markets: list[Name]
+
+
 def register_hold_node(ctx: Context, request: HoldNode) -> None:
     """Register the hold node of the caller's organisation, from the next term on.
 
@@ -32,6 +47,37 @@ def register_hold_node(ctx: Context, request: HoldNode) -> None:
     require_own(ctx, request.organisation)
     ctx.state.put(keys.hold_node(request.organisation), request)
     ctx.emit("hold_node_registered", request)
+
+
+def register_market_node(ctx: Context, request: HoldNode) -> None:
+    """Register the hold node that the caller's market runs, from the next term on.
+
+    Raises
+    ------
+    Forbidden : it is another organisation's, or the administrator has registered another node
+    """
+    # READ
+    registered = ctx.state.find(keys.hold_node(request.organisation), HoldNode)
+    own = ctx.state.find(keys.market_node(request.organisation), HoldNode)
+    # CHECK
+    require_own(ctx, request.organisation)
+    if registered not in (None, own):  # a key that is stolen from a market must not displace that node
+        raise Forbidden(needed="the role consortium-admin to replace the administrator's hold node")
+    # WRITE
+    ctx.state.put(keys.market_node(request.organisation), request)
+    register_hold_node(ctx, request)
+
+
+def read_hold_nodes(ctx: Context) -> RegisteredNodes:
+    """Show the hold nodes that are registered for the next term, and the members that have none."""
+    found = {name: ctx.state.find(keys.hold_node(name), HoldNode) for name in list_members(ctx)}
+    nodes = [node for node in found.values() if node is not None]
+    own = [node for node in nodes if node == ctx.state.find(keys.market_node(node.organisation), HoldNode)]
+    return RegisteredNodes(
+        nodes=nodes,
+        missing=[name for name, node in found.items() if node is None],
+        of_markets=[node.organisation for node in own],
+    )
 
 
 def open_term(ctx: Context) -> Term:

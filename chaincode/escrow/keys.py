@@ -10,6 +10,11 @@ def hold_node(organisation: str) -> str:
     return keys.join("hold_node", organisation)
 
 
+def market_node(organisation: str) -> str:
+    """`market_node/<organisation>`: the hold node that the organisation's market has registered last."""
+    return keys.join("market_node", organisation)
+
+
 def hold_root(organisation: str) -> str:
     """`hold_root/<organisation>`: the root that its hold node recorded last."""
     return keys.join("hold_root", organisation)

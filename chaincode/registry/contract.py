@@ -10,6 +10,7 @@ from chaincode.api.versions import (
     MANUFACTURERS_REMOVABLE,
     MARKET_CAS_LIMITED,
     ORDER_BATCHES,
+    SERVERS_PUBLISHED,
 )
 from chaincode.registry import (
     agents,
@@ -20,6 +21,7 @@ from chaincode.registry import (
     meter_registration,
     organisations,
     removals,
+    servers,
 )
 
 registry = Contract("registry", summary="Organisations, clients, homes, manufacturers and meters.")
@@ -52,3 +54,5 @@ registry.query()(meter_registration.find_announced)
 registry.query()(homes.read_home_meter)
 registry.transaction(roles=["registrar"], since=LOG_HEADS)(change_logs.record_log_head)
 registry.query(roles=["registrar", "auditor"], since=LOG_HEADS)(change_logs.list_log_heads)
+registry.transaction(roles=["utility"], since=SERVERS_PUBLISHED)(servers.publish_servers)
+registry.query(since=SERVERS_PUBLISHED)(servers.list_servers)

@@ -14,6 +14,11 @@ def former_organisation(name: str) -> str:
     return keys.join("former", name)
 
 
+def servers(name: str) -> str:
+    """`servers/<name>`: the servers that an organisation has published."""
+    return keys.join("servers", name)
+
+
 def client(client_id: str) -> str:
     """`client/<id>`."""
     return keys.join("client", client_id)

@@ -18,11 +18,12 @@ from market.billing.index import INDEX
 from market.data.tables.table import MAX_BYTES
 from market.town.folder import PAIRING
 from market.town.last_backup import LAST_BACKUP
+from market.town.own_servers import HOLD_NODE
 from market.town.readings.inbox import UNFINISHED
 
 LEFT_OUT: Final = re.compile(
     rf"(run|health-[^/]*|ledger/data|meters/[^/]*\.counter|{re.escape(LAST_BACKUP)}|lost\+found)"
-    rf"|{re.escape(INDEX)}|keys/{re.escape(KEY_FILE)}"
+    rf"|{re.escape(INDEX)}|keys/{re.escape(KEY_FILE)}|{HOLD_NODE}/hold\.key"
     r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-purge|db-journal|(db|toml)\.format-.*)"
 )
 """Files that belong to a running process, or are copied in another way. The index of invoices is built anew.
@@ -30,6 +31,7 @@ LEFT_OUT: Final = re.compile(
 A copy from before a migration is left out too: it may hold homes that were erased since. So are meters'
 rollback counters, by whose absence a restored meter knows that its one-time keys may have been used. So is
 the recovery code, because whoever opens one backup with another key must not get the key to all of them.
+So is the key of the service's hold node, which must never sign with an older database.
 """
 
 COUPLED: Final = re.compile(

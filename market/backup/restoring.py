@@ -5,7 +5,7 @@ import os
 import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import date
 from pathlib import Path
@@ -16,7 +16,7 @@ from msgspec.structs import asdict
 from identity import files
 from identity.backups.recovery_code import RecoveryCode
 from identity.certificates import Authority
-from market.backup import archive, databases, lost_invoices, settings_edits
+from market.backup import archive, databases, hold_node, lost_invoices, settings_edits
 from market.backup.archive import BackupError, MarketDescription
 from market.backup.catching_up import Missed, catch_up
 from market.backup.encryption import keys_near
@@ -58,6 +58,7 @@ class RestoreOptions:
     erased : homes that have asked for erasure since
     keys : the recovery code or other private keys, as the operator has given them
     root : the organisation's new CA, if a vote has replaced the one in the backup
+    hold_node : the surviving folder of the market's hold node, unless it is still in the old market
     """
 
     databases: Mapping[str, str] = field(default_factory=dict)
@@ -68,6 +69,7 @@ class RestoreOptions:
     erased: Sequence[str] = ()
     keys: Sequence[str] = ()
     root: Authority | None = None
+    hold_node: Path | None = None
 
 
 class Restored(NamedTuple):
@@ -93,7 +95,7 @@ def restore(
     ------
     WattloomError : the folder and all databases are as they were
     """
-    with _filling(folder) as scratch:
+    with ExitStack() as after_move, _filling(folder) as scratch:
         tell("the backup is unpacked and checked")
         keys = wishes.keys or keys_near(file)
         facts = archive.unpack(file, scratch, keys=keys).facts
@@ -120,6 +122,9 @@ def restore(
             most_lost = count_lost(town, wishes.last_printed)
             last_invoice = last_invoice or facts.last_invoice + most_lost
         _require_gone(town, facts)
+        survivor = hold_node.surviving_node(town, facts, wishes.hold_node)
+        notes += hold_node.restore_node(town, survivor)
+        after_move.enter_context(hold_node.giving_up_key(survivor))
         with closing(
             town.records()
         ) as records:  # before any other entry, because it tells where the log resumes

@@ -12,11 +12,11 @@ import typer
 from chaincode.escrow.records import Term
 from identity.credentials import ClientIdentity, load_roots
 from identity.passphrases import PassphraseFile, read_passphrase
-from market.holds.folder import HoldFolder, HoldSettings
-from network.client import Client
+from market.holds.folder import SETTINGS_FILE, HoldFolder, HoldSettings
+from network.client import Client, NotAnswered
 from wattloom import logs
 from wattloom.formats import relative_to
-from wattloom.terminal import Commands, host_and_port, tell
+from wattloom.terminal import Commands, fail, host_and_port, tell
 
 Gateways = Annotated[
     list[str],
@@ -37,9 +37,11 @@ ChainId = Annotated[
 app = Commands(
     "hold",
     help="Run a hold node, which reserves private payments off the ledger.\n\nEach organisation runs "
-    "one. It also signs the purses of the organisation's homes; see `wattloom purse`.",
+    "one, by default inside `wattloom market serve`. It also signs the purses of the organisation's homes; "
+    "see `wattloom purse`.",
 )
 
+ANSWER_S = 5.0
 USUAL_ADDRESS = "127.0.0.1:7490"
 Folder = Annotated[Path, typer.Argument(help="Folder of the hold node, such as nodes/north.")]
 As = Annotated[Path, typer.Option("--as", help="Key folder of the member who signs, such as keys/admin.")]
@@ -177,11 +179,21 @@ def serve(
 
 
 def _client(node: HoldFolder, member: Path, passphrase: str | None = None) -> Client:
-    """Return a member's client of the node's ledger."""
+    """Return a member's client of the node's ledger, or fail if that does not answer."""
     settings = node.settings
+    roots = load_roots(node.path / settings.gateway_ca)
+    try:
+        with Client(settings.gateways, ca_certificate=roots, patience_s=ANSWER_S) as client:
+            client.describe()
+    except NotAnswered:
+        fail(
+            f"no ledger answers at {', '.join(settings.gateways)}; start it first, which "
+            f"`wattloom market serve` does for a market's own, or correct {node.path / SETTINGS_FILE}",
+            exit_code=1,
+        )
     return Client(
         settings.gateways,
-        ca_certificate=load_roots(node.path / settings.gateway_ca),
+        ca_certificate=roots,
         identity=ClientIdentity.load(member, password=passphrase),
         chain_id=settings.chain_id,
     )

@@ -7,12 +7,13 @@ from typing import Annotated, Final
 
 import msgspec
 import typer
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 
-from identity import files
 from identity.certificate_profile import name_problem
 from identity.tls import LOOPBACK, TlsAuthority, TlsFolder
 from market.negotiation.negotiator import Negotiations
-from market.negotiation.routing import Backbone
+from market.negotiation.routing import BACKBONE_FILE, Backbone
 from market.negotiation.sealing import NegotiationKey
 from market.negotiation.terms import Terms
 from wattloom import logs
@@ -24,7 +25,6 @@ app = Commands(
     "public key. Families negotiate on their pages.",
 )
 
-BACKBONE_FILE: Final = "backbone.yaml"
 CLOCKS_DIFFER_S: Final = 600
 
 BackboneFolder = Annotated[
@@ -38,28 +38,50 @@ def init(
     server: Annotated[
         list[str],
         typer.Option(
-            metavar="NAME=HOST:PORT", help="Name and address of a server, such as north=127.0.0.1:7480."
+            metavar="NAME=HOST:PORT", help="Name and address of your server, such as north=127.0.0.1:7480."
         ),
     ],
 ) -> None:
-    """Create a backbone: its list of servers, and a TLS certificate for each."""
-    servers = {}
-    for text in server:
-        name, _, address = text.partition("=")
-        if not is_address(address) or name in servers:
-            fail(f"--server {text}: write NAME=HOST:PORT, each name once")
-        if problem := name_problem("--server", name):
-            fail(problem)
-        servers[name] = address
+    """Create a backbone with your own server and its TLS key, to run it apart from a market."""
+    if len(server) > 1:
+        fail(
+            "--server: give only one, because each server's key is made where it runs; "
+            "then list the others with `wattloom negotiate add`"
+        )
+    name, _, address = server[0].partition("=")
+    if not is_address(address):
+        fail(f"--server {server[0]}: write NAME=HOST:PORT")
+    if problem := name_problem("--server", name):
+        fail(problem)
     require_folder("FOLDER", folder, new=True)
-    now_s = int(time.time())
-    authority = TlsAuthority.create("backbone TLS", not_before_s=now_s - CLOCKS_DIFFER_S)
-    for name, address in servers.items():
-        hosts = dict.fromkeys((address.rpartition(":")[0].strip("[]"), *LOOPBACK))
-        tls = authority.issue_server(tuple(hosts), not_before_s=now_s - CLOCKS_DIFFER_S)
-        tls.save(folder / "servers" / name)
-    _write_backbone(folder, Backbone(servers, ca_certificate=authority.ca_pem))
-    typer.echo(f"backbone of {len(servers)} servers: give {folder / BACKBONE_FILE} and tls-ca.pem to homes")
+    since_s = int(time.time()) - CLOCKS_DIFFER_S
+    authority = TlsAuthority.create(f"{name[:50]} backbone TLS", not_before_s=since_s)
+    hosts = dict.fromkeys((address.rpartition(":")[0].strip("[]"), *LOOPBACK))
+    authority.issue_server(tuple(hosts), not_before_s=since_s).save(folder / "servers" / name)
+    Backbone({name: address}, ca_certificate=authority.ca_pem).save(folder)
+    typer.echo(f"give {folder / BACKBONE_FILE} and tls-ca.pem to the other members, and add theirs")
+
+
+@app.command()
+def add(
+    folder: BackboneFolder,
+    others: Annotated[
+        list[Path], typer.Argument(help="Another member's backbone.yaml, with its tls-ca.pem beside it.")
+    ],
+) -> None:
+    """Add other members' servers to a backbone. Then restart your server and your market."""
+    backbones = [Backbone.load(file) for file in (folder / BACKBONE_FILE, *others)]
+    addresses: dict[str, str] = {}
+    for name, address in (server for each in backbones for server in each.addresses.items()):
+        if addresses.setdefault(name, address) != address:
+            fail(f"{name}: is at both {addresses[name]} and {address}; remove the outdated line")
+    roots = dict.fromkeys(
+        root for each in backbones for root in x509.load_pem_x509_certificates(each.ca_certificate)
+    )
+    Backbone(addresses, ca_certificate=b"".join(root.public_bytes(Encoding.PEM) for root in roots)).save(
+        folder
+    )
+    typer.echo(f"the backbone has these servers: {', '.join(sorted(addresses))}")
 
 
 @app.command()
@@ -112,9 +134,3 @@ def list_negotiations(
 def _in_words(terms: Terms) -> str:
     starts = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(terms.starts_at_s))
     return f"{terms.energy_wh} Wh at {terms.price_nano_per_wh} nano per Wh from {starts}"
-
-
-def _write_backbone(folder: Path, backbone: Backbone) -> None:
-    lines = ["servers:", *(f"  {name}: {address}" for name, address in backbone.addresses.items())]
-    files.write_new(folder / "tls-ca.pem", backbone.ca_certificate, mode=files.PUBLIC)
-    files.write_new(folder / BACKBONE_FILE, "\n".join([*lines, ""]).encode(), mode=files.PUBLIC)

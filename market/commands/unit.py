@@ -19,6 +19,7 @@ SERVICES: Final = {
     "market backup": "backup",
     "identity serve": "identity service",
     "hold serve": "hold node",
+    "negotiate serve": "backbone server",
     "ledger serve": "ledger",
 }
 """Commands that can be a unit, and what each is called; the first word names the unit."""
@@ -57,8 +58,8 @@ def unit(
     """Write a hardened systemd unit for a service, or a timer for backups.
 
     Give this command's options first, then one of: market serve, market portal, market backup, identity
-    serve, hold serve, ledger serve. The service runs as the owner of its folder. Nodes get their units from
-    `wattloom network export`, and an agent at home from `wattloom home unit`.
+    serve, hold serve, negotiate serve, ledger serve. The service runs as the owner of its folder. Nodes get
+    their units from `wattloom network export`, and an agent at home from `wattloom home unit`.
     """
     kind = " ".join(command[:2])
     if kind not in SERVICES:

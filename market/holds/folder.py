@@ -123,7 +123,7 @@ class HoldFolder:
             database.close()
             remedy = (
                 "see that `database` in hold.yaml names it, or make a new node for the next term, "
-                "and copy this one's series/ into it"
+                "and copy this one's series/ into it. A market's service does that if you delete hold.key"
             )
             raise HoldNodeUnusable(f"{self.path}: its database is lost; {remedy}")
         if migrate:

@@ -102,11 +102,12 @@ class HoldServer:
             calls=service.calls,
             status_of=status_of,
             registry=service.registry,
-            checks=remembering(self._checks),
+            checks=remembering(self.checks),
             organisation=organisation,
         )
 
-    def _checks(self) -> list[Check]:
+    def checks(self) -> list[Check]:
+        """Return the node's health checks. This blocks."""
         ends_s = {"the node's certificate": self._ends_s} | loaded_ends_s()
         return [
             self._database.check(DATABASE),

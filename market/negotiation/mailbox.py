@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import grpc
 
+from identity.digests import HASH_BYTES
 from market.negotiation import backbone_pb2 as wire
 from market.negotiation.backbone_pb2_grpc import BackboneStub
 from market.negotiation.errors import BackboneError, BackboneSilent, BadAddress, Refused, Unreadable
@@ -178,6 +179,23 @@ class Mailbox:
         taken = asyncio.Event()
         self._arrived.put_nowait((content, taken))
         await taken.wait()
+
+
+async def silent_servers(backbone: Backbone) -> list[str]:
+    """Return the names of the servers that do not answer a call."""
+    credentials = grpc.ssl_channel_credentials(backbone.ca_certificate)
+
+    async def answers(address: str) -> bool:
+        async with grpc.aio.secure_channel(address, credentials, options=OPTIONS) as channel:
+            stub: Any = BackboneStub(channel)
+            try:
+                await stub.Find(wire.FindRequest(place=bytes(HASH_BYTES), passed_on=True), timeout=CALL_S)
+            except grpc.aio.AioRpcError as error:
+                return isinstance(_translated(error), Refused)  # nobody has this key
+        return True
+
+    found = await asyncio.gather(*map(answers, backbone.addresses.values()))
+    return [name for name, answer in zip(backbone.addresses, found, strict=True) if not answer]
 
 
 def _translated(error: grpc.aio.AioRpcError) -> BackboneError:

@@ -13,15 +13,18 @@ from pathlib import Path
 from typing import Annotated, Final
 
 import msgspec
+import yaml
 from msgspec import Meta
 
 from chaincode.api.records import Name
+from identity import files
 from identity.credentials import load_roots
 from identity.digests import HASH_BYTES
 from market.negotiation.errors import BadAddress
 from wattloom.terminal import is_address
 from wattloom.yaml_form import FieldError, as_record, read_yaml
 
+BACKBONE_FILE: Final = "backbone.yaml"
 MAX_SERVERS: Final = 256
 COPIES: Final = 2
 """How many servers hold a key's registration: the responsible one, and the next nearest."""
@@ -63,6 +66,13 @@ class Backbone:
             if not is_address(address):
                 raise FieldError(f"servers.{name}", f"{address!r} is not an address; write host:port")
         return cls(file.servers, ca_certificate=load_roots(path.parent / file.tls_ca))
+
+    def save(self, folder: Path) -> None:
+        """Write the backbone's file and its roots into a folder. The roots come first, for readers."""
+        files.make_folder(folder)
+        files.replace(folder / "tls-ca.pem", self.ca_certificate, mode=files.PUBLIC)
+        listed = yaml.safe_dump({"servers": self.addresses}).encode()
+        files.replace(folder / BACKBONE_FILE, listed, mode=files.PUBLIC)
 
     def nearest(self, place: bytes) -> list[str]:
         """Return the names of the servers that hold a place's registration, the responsible one first."""

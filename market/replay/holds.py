@@ -7,8 +7,6 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-import yaml
-
 from chaincode.accounts.records import Amount, PaymentRef
 from chaincode.escrow.errors import TermTooEarly
 from chaincode.escrow.hold_nodes import TERM_S
@@ -32,8 +30,9 @@ from market.negotiation.server import BackboneServer
 from market.negotiation.terms import Side
 from market.portal.tour.takeover import is_taken_over
 from market.service.market import Market, submit_once
-from market.service.private_trading import desk_of, offers_private_trades
+from market.service.private_trading import desk_of
 from market.town.folder import KEY_DAYS, SETTINGS, Town
+from market.town.own_servers import AMOUNTS_NANO, offers_private_trades
 from market.units import NANO
 from network.client import AsyncClient, Refused
 from network.consortium import governance
@@ -43,7 +42,6 @@ from wattloom.ports import free_address
 NODE, BACKBONE, RELAY = "node", "backbone", "relay"
 ADMIN: Final = "hold-admin"
 
-AMOUNTS_NANO: Final = (NANO, 5 * NANO, 20 * NANO)
 FUNDS_NANO: Final = 100 * NANO
 """Own money of a demo's homes that trade privately; their daily bills draw on it, too."""
 
@@ -63,9 +61,7 @@ def prepare_private_trades(towns: Sequence[Town], *, amounts_nano: Sequence[int]
     servers = {RELAY: free_address()}
     authority.issue_server(not_before_s=since_s).save(towns[0].path / BACKBONE / RELAY)
     for town in towns:
-        listed = yaml.safe_dump({"servers": servers}).encode()
-        files.replace(town.path / BACKBONE / "backbone.yaml", listed, mode=files.PUBLIC)
-        files.replace(town.path / BACKBONE / "tls-ca.pem", authority.ca_pem, mode=files.PUBLIC)
+        Backbone(servers, ca_certificate=authority.ca_pem).save(town.path / BACKBONE)
         ledger = town.settings.ledger
         settings = HoldSettings(
             chain_id=town.settings.chain_id,

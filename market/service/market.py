@@ -125,7 +125,7 @@ class Market:
         self.on_ledger: set[str] = set()
         self.without_key: set[str] = set()
         self.connections_kw: dict[str, float] = {}
-        self.plans_off_ledger = town.settings.trading.coordination != "admm"
+        self.plans_off_ledger = town.settings.trading.coordination not in ("admm", "auto")
         self.before_planning: Callable[[int], Awaitable[None]] | None = None
         self.before_gate: Callable[[OrderSlot, int], Awaitable[None]] | None = None
         self.order_instead: Callable[[int], Awaitable[bool]] | None = None

@@ -29,6 +29,7 @@ from market.service.health.moment import some_of
 from market.service.market import Market
 from market.service.wallet_copies import copy_wallet, read_copies, restore_wallets
 from market.town.folder import Town
+from market.town.own_servers import backbone_file, hold_node_path, offers_private_trades, runs_backbone
 from network.client import Refused
 from network.transactions import TransactionExpired
 from wattloom.errors import WattloomError
@@ -54,17 +55,13 @@ class TradingFailed(WattloomError):
     """The settings of private trades cannot be used, or a home's trader has failed."""
 
 
-def offers_private_trades(town: Town) -> bool:
-    """Tell whether the market's settings let families make private trades on their pages."""
-    trading = town.settings.trading
-    return bool(trading.backbone and trading.hold_node) and town.mode.supplies_grid_energy
-
-
 def trading_facts(town: Town) -> TradingFacts:
     """Return the backbone servers and the hold node's purse amounts. May raise `WattloomError`."""
-    if not offers_private_trades(town):
+    file = backbone_file(town)
+    node = hold_node_path(town)
+    is_starting = runs_backbone(town) and not file.exists()
+    if node is None or is_starting or not offers_private_trades(town):
         return TradingFacts()
-    file = town.path / town.settings.trading.backbone
     try:
         backbone = Backbone.load(file)
     except FieldError as error:
@@ -72,7 +69,7 @@ def trading_facts(town: Town) -> TradingFacts:
     return TradingFacts(
         servers=backbone.addresses,
         servers_ca=backbone.ca_certificate.decode(),
-        amounts_nano=HoldFolder(town.path / town.settings.trading.hold_node).settings.amounts_nano,
+        amounts_nano=HoldFolder(node).settings.amounts_nano,
         market_id=town.settings.market_id,
     )
 
@@ -141,7 +138,8 @@ class HostedTraders:
 
     def __init__(self, market: Market) -> None:
         self._market = market
-        self._facts: TradingFacts | None = None
+        self._facts = TradingFacts()
+        self._listed_ns = 0
         self._traders: dict[str, PrivateTrader] = {}
         self._turns = Turns(market.clock.seconds)
         self._looked_s = 0.0
@@ -157,7 +155,8 @@ class HostedTraders:
     async def step(self) -> None:
         """Run one step of all traders concurrently. Then raise `TradingFailed` if any of them failed."""
         market = self._market
-        self._facts = facts = self._facts or trading_facts(market.town)
+        if not (facts := await self._follow_backbone()).servers:
+            return
         if looks := market.clock.seconds() > self._looked_s + LOOK_S:
             self._looked_s = market.clock.seconds()
             if (market.town.invoices / GAP).exists():  # every restore writes it
@@ -174,6 +173,17 @@ class HostedTraders:
             raise error
         more = f"; trades of {some_of(others)} fail too" if others else ""
         raise TradingFailed(f"{first}: {reason_of(error)}{more}") from error
+
+    async def _follow_backbone(self) -> TradingFacts:
+        """Return the present servers. If they have changed, the traders start again on the new routes."""
+        file = backbone_file(self._market.town)
+        listed_ns = file.stat().st_mtime_ns if file.exists() else 0
+        if listed_ns != self._listed_ns or not self._facts.servers:
+            facts = trading_facts(self._market.town)
+            if facts != self._facts:
+                await self.aclose()
+            self._facts, self._listed_ns = facts, listed_ns
+        return self._facts
 
     def _restore_wallets(self) -> None:
         """Recreate the wallets that the backup lacks. Failures are retried at the next check."""

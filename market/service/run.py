@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, suppress
+from dataclasses import replace
 from typing import Final
 
 from market.data.reader_process import ReaderAway
@@ -22,6 +23,7 @@ from market.service.market import Market
 from market.service.payments import count_payments
 from market.town.agenda import WAITS, Duty, DutyResult, Event, NoteKind, agenda, events_of
 from market.town.clock import LiveClock
+from market.town.early_session import EarlySession, read_early_session, write_early_session
 from market.town.ledger import extend_certificate
 from market.town.outages import note_outage
 from market.town.readings.inbox import take_again
@@ -64,13 +66,14 @@ async def run(
     until_s: int | None = None,
     told: DutyCallback = lambda *_: None,
     only: Callable[[Event], bool] | None = None,
+    takes_requests: bool = False,
 ) -> None:
     """Do all duties at their times, until one would be due after `until_s`.
 
     Missed events are caught up until their deadline, and then recorded in the journal as skipped. A duty
     that fails, such as for a mistake in a file, holds up no other. With an empty journal the agenda begins
     after `from_s`, or now. If the database is down this raises, and can be called again. A simulation may
-    do `only` some events.
+    do `only` some events. A service `takes_requests` of `wattloom market session`.
     """
     await market.tasks.wait_while_paused()
     last = market.records.last_entry()
@@ -92,11 +95,11 @@ async def run(
             await stack.enter_async_context(
                 running(market.tasks.keep(ORDERING, lambda: keep_ordering(market)))
             )
-        await _work_through(market, events, until_s, told)
+        await _work_through(market, events, until_s, told, takes_requests=takes_requests)
 
 
 async def _work_through(
-    market: Market, events: Iterable[Event], until_s: int | None, told: DutyCallback
+    market: Market, events: Iterable[Event], until_s: int | None, told: DutyCallback, *, takes_requests: bool
 ) -> None:
     gate_s = 60 * market.settings.trading.gate_closure_minutes - 1
     for event in events:
@@ -105,6 +108,8 @@ async def _work_through(
         await asyncio.sleep(0)  # else ticks and a stop would wait while many late duties are skipped
         if not isinstance(market.clock, LiveClock):  # a simulation does one thing at a time
             await order_before(market, event.at_s)
+        if takes_requests:
+            await _plan_on_request(market, until_s=event.at_s)
         await market.clock.wait_until(event.at_s - gate_s)  # a clock that jumps must close books first
         await market.clock.wait_until(event.at_s)
         together = (event, *_waiting(market))
@@ -113,6 +118,35 @@ async def _work_through(
             note = await _perform(market, due_event, until_s=event.at_s + patience_s)
             market.tasks.works(AGENDA)  # a failure is in the journal by now
             told(due_event, note)
+
+
+async def _plan_on_request(market: Market, *, until_s: int) -> None:
+    """While no duty is due, hold tomorrow's session if an operator asks for it."""
+    while (now_s := int(market.clock.seconds())) < until_s:
+        asked = read_early_session(market.town)
+        if asked is not None and asked.note is None and not market.tasks.is_paused():
+            write_early_session(market.town, await _answer(market, asked, now_s))
+        await market.clock.wait_until(min(until_s, now_s + market.clock.pace))
+
+
+async def _answer(market: Market, asked: EarlySession, now_s: int) -> EarlySession:
+    [due] = [each for each in events_of(market.settings, market.day(now_s)) if each.duty is Duty.SESSION]
+    if market.day(due.subject_s) != asked.day or now_s > due.latest_s:
+        return EarlySession(day=asked.day, note=TOO_LATE, has_failed=True)
+    event = replace(due, at_s=now_s)  # a restart resumes after the journal's latest time
+    homes_of_today = market.homes
+    try:
+        await keep_up(market)
+        await gather(market, asked.day)
+        result = await _session_duty(market, event)
+    except Exception as error:  # noqa: BLE001 - the operator reads it, and the agenda goes on
+        check_stop()
+        market.on_duty_failure(event, error, reason_of(error))
+        return EarlySession(day=asked.day, note=reason_of(error), has_failed=True)
+    finally:
+        market.homes = homes_of_today
+    market.records.note(event, result.status, result.note, result.kind, result.detail)
+    return EarlySession(day=asked.day, note=str(result.note))
 
 
 async def _first_start(market: Market, now_s: int) -> tuple[int, Duty]:

@@ -15,8 +15,10 @@ from prometheus_client.process_collector import ProcessCollector
 from market.office.invoice_runs.process import Invoicing
 from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
+from market.service.backbone import keep_backbone, keep_publishing
 from market.service.health.checks import Health
 from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
+from market.service.hold_node import keep_hold_node
 from market.service.hosting import Hosting, Houses
 from market.service.live_balance import open_transformer
 from market.service.mailing import keep_logging, keep_mailing
@@ -139,11 +141,14 @@ async def serve_market(
             keep_mailing(market, tasks),
             keep_logging(market, tasks),
             keep_estimating(market, market.due_estimates),
+            keep_publishing(market),
+            keep_hold_node(market, endpoint),
+            keep_backbone(market),
             keep_trading(market),
             keep_forecasting(market),
             keep_looking_for_outages(market),
         ):
-            await tasks.keep(AGENDA, lambda: run(market, from_s=started_s))
+            await tasks.keep(AGENDA, lambda: run(market, from_s=started_s, takes_requests=True))
 
 
 def _export_pace(hosting: Hosting, registry: CollectorRegistry) -> None:

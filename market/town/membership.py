@@ -12,10 +12,10 @@ from chaincode.registry.errors import PartyBound
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import load_roots
 from market.town.settings import SettingsError
-from market.town.settings_template import GATE_CLOSURE_MINUTES, NetworkParameters
+from market.town.settings_template import GATE_CLOSURE_MINUTES, NetworkParameters, ServerParameters
 from network.client import Client, ClientError, Refused
 from network.consortium.gateways import ASK_S, gateway_addresses, gateway_roots
-from network.consortium.layout import NetworkFolder
+from network.consortium.layout import NetworkFolder, Ports
 
 CLEARING_TAKES_S = 4
 """Time allowed to clear an order book between its gate closure and its slot, s; a later clearing is void."""
@@ -31,6 +31,7 @@ class Membership:
     gateway_ca : PEM of the root of their TLS certificates
     pace : speed of a test ledger's clock, as a multiple of real time; else 1
     rules_version : the ledger's rules, as far as they are known
+    servers : the host of the organisation's first node, and its spare ports, if its folder is at hand
     """
 
     authority: Authority
@@ -39,6 +40,7 @@ class Membership:
     gateway_ca: bytes
     pace: int = 1
     rules_version: int = 1
+    servers: ServerParameters | None = None
 
     def market_authority(self) -> Authority:
         """Return the CA that a new market stores: an issuing CA, if the rules and `authority` allow one."""
@@ -94,7 +96,16 @@ def membership(network: Path, organisation: str) -> Membership:
         gateway_ca=roots,
         pace=1 if clock is None else clock.speed,
         rules_version=rules_version,
+        servers=_beside_first_node(folder, organisation),
     )
+
+
+def _beside_first_node(folder: NetworkFolder, organisation: str) -> ServerParameters | None:
+    """Return the last three of a node's ten ports, so that several markets can share one machine."""
+    for node in (each.settings() for each in folder.nodes()):
+        if node.organisation == organisation and node.ports == Ports.from_base(first := node.ports.gateway):
+            return ServerParameters(node.host, first + 7, first + 8, first + 9)
+    return None
 
 
 def remote_membership(authority: Path, gateways: Sequence[str], gateway_ca: Path) -> Membership:

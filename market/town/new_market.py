@@ -13,7 +13,7 @@ from identity import files
 from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TEMPLATE, CountryProfile, example_tariff
 from market.town.folder import SETTINGS, Town
 from market.town.settings import OFFICIAL_TEMPLATE, TEMPLATE, MarketKind, SettingsError
-from market.town.settings_template import NetworkParameters
+from market.town.settings_template import NetworkParameters, ServerParameters
 
 LEDGER_ADDRESS: Final = "127.0.0.1:7460"
 
@@ -33,8 +33,11 @@ def first_settings(
     ledger_address: str = LEDGER_ADDRESS,
     network: NetworkParameters | None = None,
     kind: MarketKind = "sharing",
+    servers: ServerParameters | None = None,
+    order_books: str | None = None,
 ) -> str:
-    """Return the text of a new market's `market.toml`."""
+    """Return the text of a new market's `market.toml`. A peer-to-peer market gets all three mechanisms."""
+    is_peer_to_peer = kind == "peer-to-peer"
     if is_official:
         template = OFFICIAL_TEMPLATE
     elif country:
@@ -50,6 +53,10 @@ def first_settings(
         network=network,
         language=country.language if country else None,
         kind=kind,
+        coordination="auto" if is_peer_to_peer else "second-order",
+        private_trades=is_peer_to_peer,
+        servers=servers,
+        market=order_books,
     )
 
 

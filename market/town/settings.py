@@ -23,6 +23,7 @@ from market.tariffs.spot import is_loopback
 from market.town.portal_settings import LegalSettings, SignOnSettings, StaffSettings
 from market.town.settings_migration import RETIRED
 from market.town.settings_template import SettingsTemplate
+from wattloom import ports
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
 from wattloom.logs import log
@@ -49,6 +50,10 @@ MAIL_ADDRESS: Final = (
 
 Its domain may be in any script; the range adds the vowel signs of South and Southeast Asian scripts.
 """
+
+
+MOST_ADMM_HOMES: Final = 500
+"""Number of hosted homes with devices up to which `coordination = "auto"` iterates on the ledger."""
 
 
 class SettingsError(WattloomError):
@@ -152,7 +157,9 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
         `"peer-to-peer"`, homes pay their tariff for all that they do not trade. A change applies from the
         next day that is opened.
     coordination : How the homes find their joint plans for the next day. `"second-order"` computes them in
-        the service, and `"admm"` iterates on the ledger. With `"none"`, neighbours only share energy.
+        the service, and `"admm"` iterates on the ledger. `"auto"`, which `market init` writes for a
+        peer-to-peer market, takes ADMM unless there are too many homes with devices. With `"none"`,
+        neighbours only share energy.
     stand_ins : Whether the homes of a peer-to-peer market cover each other's missed trades, and are
         compensated if their partners fail. It applies from the next day that is opened.
     battery_resale : Whether batteries may buy energy and sell it to neighbours. Otherwise they sell only
@@ -167,13 +174,15 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
         members' minimum if that is longer.
     market : The utility in whose order books agents place orders for the homes that have opted in. If it is
         not set, a peer-to-peer market uses its own books, and otherwise agents place no orders.
-    hold_node : The folder of the utility's hold node, to which homes declare their private trades.
-    backbone : The `backbone.yaml` of the servers that carry negotiations. With this and `hold_node`, families
-        can make private trades in the portal.
+    private_trades : Whether families can trade privately. The service then runs a hold node and a backbone
+        server, unless the next two settings name others. `market init` turns it on for a peer-to-peer market.
+    hold_node : The folder of a hold node that you run apart, to which homes declare their private trades.
+    backbone : The `backbone.yaml` of servers that you run apart. This and `hold_node` together also turn
+        private trades on.
     """
 
     kind: MarketKind = "sharing"
-    coordination: Literal["second-order", "admm", "none"] = "second-order"
+    coordination: Literal["second-order", "admm", "auto", "none"] = "second-order"
     stand_ins: bool = True
     battery_resale: bool = False
     may_raise_peak: bool = False
@@ -181,6 +190,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     ask_live_balance: bool = True
     gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
     market: str = ""
+    private_trades: bool = False
     hold_node: str = ""
     backbone: str = ""
 
@@ -216,6 +226,39 @@ class MailSettings(_Section, frozen=True, kw_only=True):
 
 
 Port = Annotated[int, Meta(ge=1, le=65_535)]
+
+
+class ServersSettings(_Section, frozen=True, kw_only=True):
+    """Where homes, meters and other utilities reach the servers that run inside the service.
+
+    Fields
+    ------
+    public_host : The DNS name or IPv4 address of this machine, which the service publishes on the ledger.
+        The servers then listen on all interfaces. If it is not set, they are for this machine only.
+    identity_port : The port of the identity service, unless `[meters]` has an `address`.
+    backbone_port : The port of the backbone server.
+    hold_node_port : The port of the hold node. Homes learn of a change only with the next term.
+    """
+
+    public_host: Annotated[
+        str,
+        Meta(
+            pattern=r"\A([A-Za-z0-9]([A-Za-z0-9.-]{0,188}[A-Za-z0-9])?)?\Z",
+            description="a DNS name or an IPv4 address, such as market.example.org",
+        ),
+    ] = ""
+    identity_port: Port = 7470
+    backbone_port: Port = 7480
+    hold_node_port: Port = 7490
+
+    def public(self, port: int) -> str:
+        """Return the address at which others reach a server."""
+        return f"{self.public_host or ports.LOOPBACK}:{port}"
+
+    def listening(self, port: int) -> str:
+        """Return the address on which a server listens."""
+        is_local = not self.public_host or ports.is_loopback(self.public_host)
+        return self.public(port) if is_local else f"0.0.0.0:{port}"
 
 
 class MonitoringSettings(_Section, frozen=True, kw_only=True):
@@ -379,6 +422,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     trading: TradingSettings = TradingSettings()
     readings: ReadingsSettings = ReadingsSettings()
     meters: MetersSettings = MetersSettings()
+    servers: ServersSettings = ServersSettings()
     monitoring: MonitoringSettings = MonitoringSettings()
     staff: StaffSettings = StaffSettings()
     sign_on: SignOnSettings | None = None
@@ -398,9 +442,10 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
             raise WrongField("slot_minutes", "the official split comes in quarter hours; write 15")
         if self.is_official and self.day.on_demand:
             raise WrongField(("day", "on_demand"), "the official split is always billed on demand; remove it")
-        if self.trading.kind == "peer-to-peer" and not self.has_agenda:
+        is_peer_to_peer = self.trading.kind == "peer-to-peer"
+        if (is_peer_to_peer or self.trading.private_trades) and not self.has_agenda:
             what = "a market that bills on demand or by the official split cannot trade; remove it"
-            raise WrongField(("trading", "kind"), what)
+            raise WrongField(("trading", "kind" if is_peer_to_peer else "private_trades"), what)
 
     @property
     def is_official(self) -> bool:
@@ -474,16 +519,19 @@ printed_reference = true      # customers quote the printed invoice number in th
 
 [trading]
 $kind # $kind_comment
-$coordination # how they find plans; "admm": slowly, on the ledger; "none": they only share
+$coordination # how they plan; "admm": on the ledger; "auto": there unless too slow; "none"
 stand_ins = true              # peer-to-peer: neighbours cover missed trades, and you keep no charge for them
 battery_resale = false        # true: batteries may buy from the grid to sell to neighbours
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
 mask_in_circles = true        # a faulty agent takes only its circle of about four out; members see each sum
 ask_live_balance = true       # families with a battery or a car are asked once whether these may follow it
 gate_closure_minutes = $gate_closure_minutes      # until so long before delivery
-# hold_node = "../node"       # your hold node: bills leave out the private trades that are declared to it
-# backbone = "backbone.yaml"  # with a hold node: families make private trades on their pages
+$private_trades # true: families trade privately; see docs/how-to/operator/hold-node.md
+# hold_node = "../node"       # only if you run your hold node apart from the service
+# backbone = "backbone.yaml"  # and the same for the backbone
 $market # in whose books agents order, for the homes that have chosen that
+
+$servers
 
 # [databases]                 # PostgreSQL instead of files in this folder; choose before you add homes
 # records = "postgresql://wattloom@localhost/records"

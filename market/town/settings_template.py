@@ -27,6 +27,23 @@ gateways = $gateways
 gateway_ca = "{GATEWAY_CA}\""""
 
 
+SERVERS: Final = """\
+[servers]                     # where homes, meters and other utilities reach the servers inside the service
+$host # this machine's name; without it they listen only on loopback
+identity_port = $identity_port
+backbone_port = $backbone_port
+hold_node_port = $hold_node_port"""
+
+
+class ServerParameters(NamedTuple):
+    """The host and the ports of the servers inside a market's service."""
+
+    host: str | None = None
+    identity_port: int = 7470
+    backbone_port: int = 7480
+    hold_node_port: int = 7490
+
+
 class NetworkParameters(NamedTuple):
     """The settings of a market that uses a network instead of its own ledger."""
 
@@ -62,6 +79,8 @@ class SettingsTemplate:
         invoices_on: int = 5,
         market: str | None = None,
         co2_g_per_kwh: int | None = None,
+        private_trades: bool = False,
+        servers: ServerParameters | None = None,
     ) -> str:
         """Return the file's text. A parameter has no effect if the template lacks its setting."""
         if network is None:
@@ -70,6 +89,8 @@ class SettingsTemplate:
         else:
             ledger = Template(NETWORK_LEDGER).substitute(gateways=_toml(list(network.gateways)))
             gate_closure_minutes = network.gate_closure_minutes
+        servers = servers or ServerParameters()
+        host = _optional("public_host", servers.host, example="market.example.org")
         language_line = f"{_setting('language', language)} # of invoices, unless a member has another\n"
         return Template(self.template).substitute(
             organisation=organisation,
@@ -85,6 +106,8 @@ class SettingsTemplate:
             kind_comment=KIND_COMMENTS[kind],
             coordination=_setting("coordination", coordination),
             gate_closure_minutes=gate_closure_minutes,
+            private_trades=_setting("private_trades", private_trades),
+            servers=Template(SERVERS).substitute(servers._asdict(), host=host),
             market=_optional("market", market, example="north"),
             co2_g_per_kwh=_optional("co2_g_per_kwh", co2_g_per_kwh, example=200),
         )

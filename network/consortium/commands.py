@@ -276,6 +276,13 @@ def init(
             "organisations with one validator each.",
         ),
     ] = None,
+    organisation: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Member of the network, such as north, instead of --spec. Repeat it for each; they get at "
+            "least four validators together. Default: none."
+        ),
+    ] = None,
     as_json: AsJson = False,
 ) -> None:
     """Create a network on one machine: keys, certificates, genesis and the configuration of every node.
@@ -285,11 +292,18 @@ def init(
     from network.application.findings import plugin_findings
     from network.application.rules import installed_rules
     from network.consortium.create import create_network
-    from network.consortium.spec import load_spec
+    from network.consortium.spec import load_spec, spec_for
 
-    wanted = load_spec(spec)
+    if spec and organisation:
+        fail("--organisation: the file of --spec names the members; give only one of the two")
+    wanted = spec_for(organisation) if organisation else load_spec(spec)
     for warning in wanted.warnings():
         warn(warning)
+    if stoppers := wanted.sole_stoppers():
+        warn(
+            f"each of {', '.join(stoppers)} can stop the ledger alone, because it has at least a third of "
+            "the validators; that ends with four organisations of equal size"
+        )
     plugins = installed_rules().newest_plugins
     for finding in plugin_findings(plugins):
         warn(finding)
@@ -305,6 +319,7 @@ def init(
         typer.echo(json.dumps(facts, indent=2))
         return
     typer.echo(f"network {genesis.chain_id} in {network}: {', '.join(node.name for node in nodes)}")
+    typer.echo(f"{wanted.fewest_stoppers()} of its {len(wanted.members)} organisations can stop the ledger")
     for name, version in plugins.items():
         typer.echo(f"with your own contract {name}, version {version}")
     typer.echo(f"genesis hash {genesis.hash.hex()}")

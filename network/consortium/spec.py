@@ -1,9 +1,10 @@
 """A network as its YAML file describes it; every mistake is reported with its field."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 from ipaddress import ip_address
+from itertools import accumulate
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -141,6 +142,17 @@ class NetworkSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
         """Return the nodes in the order of the file, validators of an organisation first."""
         return [self._planned(index, *one) for index, one in enumerate(self._named())]
 
+    def sole_stoppers(self) -> list[str]:
+        """Return the organisations without whose validators no block is made, if there are other ones."""
+        counts = {member.name: member.validators for member in self.members if member.validators}
+        total = sum(counts.values())
+        return [name for name, count in counts.items() if total <= 3 * count < 3 * total]
+
+    def fewest_stoppers(self) -> int:
+        """Return how many organisations together can stop the ledger, by having a third of the validators."""
+        counts = sorted((member.validators for member in self.members), reverse=True)
+        return next(number for number, held in enumerate(accumulate(counts), 1) if 3 * held >= sum(counts))
+
     def warnings(self) -> list[str]:
         """Return warnings about settings that are acceptable only in development."""
         validators = sum(member.validators for member in self.members)
@@ -184,6 +196,12 @@ HOST = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 def load_spec(path: Path | None) -> NetworkSpec:
     """Read a YAML file, or take the defaults without one; raise `FieldError` naming the field."""
     return spec_of(None if path is None else read_yaml(path))
+
+
+def spec_for(organisations: Sequence[str]) -> NetworkSpec:
+    """Describe a network whose members have equally many validators, and at least four together."""
+    each = -(-SAFE_VALIDATORS // len(organisations))
+    return spec_of({"organisations": [{"name": name, "validators": each} for name in organisations]})
 
 
 def parse_spec(text: str) -> NetworkSpec:

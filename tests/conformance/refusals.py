@@ -82,6 +82,7 @@ NOT_CALLED = {
     "governance:declare_reader": "needs a plug-in with private fields, tests/network/private",
     "governance:withdraw_reader": "as the one above",
     "governance:list_readers": "as the one above",
+    "escrow:register_market_node": "needs a member without a hold node, tests/chaincode/escrow",
     "accounts:expire_deposit": "needs a plug-in, tests/chaincode/plugins",
     "accounts:book_debt_statement": "needs the debt of a day that is over, tests/chaincode/accounts",
     "auction:count_paid": "runs when the trades of a book are paid days later, tests/chaincode/auction",

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from chaincode.api import Page
 from chaincode.escrow.agreements import Agreement, AgreementRef, Deploy
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
+from chaincode.escrow.hold_nodes import RegisteredNodes
 from chaincode.escrow.offers import Offer, Offered, OfferRef, PageOfOffers, PublicOffer
 from chaincode.escrow.records import (
     Exit,
@@ -29,6 +30,7 @@ from chaincode.escrow.records import (
     TermRef,
     Withdraw,
 )
+from chaincode.registry.servers import MemberServers, PageOfServers, ServerContact
 from tests.chaincode.escrow import world
 from tests.chaincode.escrow.world import UNIT, deal
 from tests.conformance.ledgers import ON_SOLO, ORGANISATIONS
@@ -47,11 +49,20 @@ def test_hold_nodes_serve_for_a_term_and_say_what_they_hold(town):
     relay, reader = town.member("relay", "relayer"), town.member("reader")
     term = reader.query("escrow:read_term", TermRef(), Term)
     assert [node.organisation for node in term.nodes] == list(ORGANISATIONS)
+    assert reader.query("escrow:read_hold_nodes", None, RegisteredNodes).nodes == term.nodes
     assert town.member("early").refusal("escrow:open_term").code == "TERM_TOO_EARLY"
     root = HoldRoot(root=world.digest("holds"), commitments=1)
     relay.submit("escrow:record_holds", root)
     recorded = reader.query("escrow:read_hold_root", OrganisationRef(organisation="north"), HoldRootAt)
     assert recorded.hold_root == root
+
+
+def test_a_utility_publishes_its_servers_for_all_members(town):
+    contact = ServerContact(address="north.example:7480", tls_root=b"root")
+    servers = MemberServers(organisation="north", backbone=contact)
+    town.member("publisher", "utility").submit("registry:publish_servers", servers)
+    listed = town.member("finder").query("registry:list_servers", PageOfServers(), Page[MemberServers])
+    assert listed.items == [servers]
 
 
 def test_a_home_pays_for_purses_that_its_bank_signs_without_seeing_them(town, saver):

@@ -15,7 +15,7 @@ from tests.docs.command_server import forking_commands
 from tests.docs.pages import Block, Page
 from wattloom.ports import free_ports, reserve_hundred
 
-PORTS = ("7460", "9460", "7470", "9470", "8470", "8380", "9480", "9481")
+PORTS = ("7460", "9460", "7470", "9470", "8470", "8380", "9480", "9481", "7480", "7490")
 """The ports of gateways, metrics, portal and a home's page; each run takes free ones in their place."""
 
 NETWORK_PORTS = re.compile(r"\b75(\d\d)\b")
@@ -104,6 +104,9 @@ def _expected(blocks: list[Block], said: list[str]) -> Iterator[tuple[Block, str
 
 def _with_free_ports(script: str) -> str:
     script = NEW_MARKET.sub(r"""\g<0>; sed -i '/^address =/s/:[0-9]*"/:7460"/' \1/market.toml""", script)
+    for port in ("7470", "7480", "7490"):  # the pattern keeps the usual port out of the replacements below
+        usual = f"{port[:3]}[0]"
+        script = NEW_MARKET.sub(rf"\g<0>; sed -i 's/_port = {usual}$/_port = {port}/' \1/market.toml", script)
     script = MARKET_ON_NETWORK.sub(
         r"\g<0>; sed -i 's/cents_per_kwh: 24/cents_per_kwh: 25/' \1/tariff.yaml", script
     )

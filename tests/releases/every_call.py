@@ -19,7 +19,7 @@ from chaincode.accounts.records import Amount, Party, Transfer
 from chaincode.api.context import MarketClock
 from chaincode.api.records import decode, encode
 from chaincode.escrow.hold_nodes import KEEP_S, TERM_S
-from chaincode.escrow.records import Exit, Ordered, OrderRef, Reclaim
+from chaincode.escrow.records import Exit, HoldNode, Ordered, OrderRef, Reclaim
 from chaincode.escrow.statements import purpose_of, reclaim_statement
 from chaincode.genesis import GenesisSeat, GenesisState
 from chaincode.governance.authorities import NewAuthority
@@ -161,6 +161,8 @@ def seats(out):
     ledger.submit(*admin, "governance:declare_reader", contact)
     ledger.submit(*admin, "governance:withdraw_reader", {"node": "north-1"})
     ledger.submit(*admin, "governance:retry_timers", {})
+    own = HoldNode(organisation="north", public_key=world.key("node").spki, address="north:7490")
+    ledger.submit("north.utility", "utility", "escrow:register_market_node", own)
     ledger.wait(OFFER_S + 1)
     new = Authority.create("next", organisation="north", not_before_s=ledgers.START_S).certificate
     asked = {"organisation": "north", "ca_certificate": new, "until_s": ledger.now_s + DAY_S}

@@ -150,10 +150,9 @@ def ledger(shell: Shell) -> None:
 
 
 def trades(shell: Shell) -> None:
-    north, south, node = (free_address() for _ in range(3))
-    shell.run(f"negotiate init backbone --server north={north} --server south={south}")
-    for name in ("north", "south"):
-        shell.serve(f"negotiate serve backbone {name}", ready="serves at")
+    north, node = free_address(), free_address()
+    shell.run(f"negotiate init backbone --server north={north}")
+    shell.serve("negotiate serve backbone north", ready="serves at")
     asyncio.run(make_offer("ann", "bob", price_nano_per_wh=150_000))
     shell.record("negotiate list --json", "ann")
 

@@ -217,6 +217,13 @@ def restore(
             "backup, such as valley/organisations/north. All keys are then replaced. Default: none."
         ),
     ] = None,
+    hold_node: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder that the market's hold node has used last, such as old/servers/hold-node; never an "
+            "older copy. Default: the one in the old market's folder, or else the node gets a new key."
+        ),
+    ] = None,
 ) -> None:
     """Bring a market back from a backup, in the place of a machine that is lost.
 
@@ -245,6 +252,7 @@ def restore(
         erased=erased or (),
         keys=keys,
         root=None if authority is None else Authority.load(authority),
+        hold_node=hold_node,
     )
     with show_progress() as shown:
         restored = restoring.restore(file, folder, wishes, tell=shown.show)
@@ -309,6 +317,7 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
     """Say what a restore could not bring back, and what the operator has to do about it."""
     from market.billing.invoicing.numbering import Gap
     from market.office.homes.home_copies import read_copied_homes
+    from market.town.own_servers import hold_node_path
 
     yield from restored.notes
     if isinstance(restored.invoices, Gap):
@@ -317,11 +326,12 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
         yield f"its ledger goes on after block {restored.facts.height}; the old one's later blocks are void"
         yield f"put later meter files into {folder / 'readings'} again, and enter later homes and payments"
         yield "repeat each `deposit --pay-back` since the backup, without sending the money again"
-        if (town := Town(folder)).settings.trading.hold_node:
+        if hold_node_path(town := Town(folder)) is not None:
             with closing(town.records()) as records:
                 later = read_copied_homes(town, {each.home for each in records.households()})
             if homes := ", ".join(f"{name} (meter {meter})" for name, meter in later.items()):
                 yield f"add these homes again, each under its name, to which its purses are charged: {homes}"
+        if town.settings.trading.hold_node:
             yield "restart the hold node: it charges again for the purses that were bought since the backup"
     else:
         yield from _missed_on_network(missed, folder)

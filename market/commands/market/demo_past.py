@@ -30,8 +30,9 @@ from market.replay.town import Replayed
 from market.replay.utilities import Together, serving_hold_nodes
 from market.service.duties.monthly_invoices import write_invoices
 from market.service.market import Market
-from market.service.private_trading import desk_of, keep_trading, offers_private_trades
+from market.service.private_trading import desk_of, keep_trading
 from market.town.agenda import WAITS, Duty, Event, moment_s
+from market.town.own_servers import offers_private_trades
 from wattloom import DAY_S
 from wattloom.supervision import running
 from wattloom.terminal import tell

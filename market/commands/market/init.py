@@ -23,8 +23,11 @@ from market.town.countries import COUNTRIES, CountryProfile
 from market.town.folder import Town
 from market.town.membership import Membership, membership, remote_membership
 from market.town.new_market import first_settings, write_example_prices
+from market.town.own_servers import prepare_hold_node
 from market.town.settings import MarketKind
+from market.town.settings_template import ServerParameters
 from network.client import ClientError
+from network.consortium.spec import check_host
 from wattloom.terminal import fail, warn
 
 SECOND_MARKET: Final = (
@@ -41,7 +44,12 @@ def init(
         str, typer.Option(help="Name of the utility on the ledger, such as north.")
     ] = "town",
     time_zone: Annotated[
-        str, typer.Option(help="Time zone of the market, such as Europe/Berlin; --country has its own.")
+        str,
+        typer.Option(
+            show_default=False,
+            help="Time zone of the market, such as Europe/Berlin. Default: that of --country or --tariff, "
+            "else Europe/Vienna.",
+        ),
     ] = "Europe/Vienna",
     tariff: Annotated[
         str | None,
@@ -96,9 +104,24 @@ def init(
         MarketKind,
         typer.Option(
             help="Kind of market: neighbours share their surplus for a rebate (sharing), or homes trade and "
-            "pay their tariff for the rest (peer-to-peer)."
+            "pay their tariff for the rest (peer-to-peer). A peer-to-peer market plans by ADMM, and has the "
+            "auction and private trades."
         ),
     ] = "sharing",
+    host: Annotated[
+        str | None,
+        typer.Option(
+            help="DNS name or IPv4 address at which homes, meters and other utilities reach this machine, "
+            "such as market.example.org. Default: that of your node in --network, else only this machine."
+        ),
+    ] = None,
+    order_books: Annotated[
+        str | None,
+        typer.Option(
+            metavar="ORGANISATION",
+            help="Utility in whose order books the homes trade, such as north. Default: the market's own.",
+        ),
+    ] = None,
     replace: Annotated[
         bool,
         typer.Option(
@@ -110,8 +133,8 @@ def init(
 ) -> None:
     """Create a market: its settings, its keys, and its own ledger or a connection to a network."""
     profile = _profile(country)
-    if profile and (source := context.get_parameter_source("time_zone")) and source.name == "DEFAULT":
-        time_zone = profile.time_zone
+    if (source := context.get_parameter_source("time_zone")) and source.name == "DEFAULT":
+        time_zone = _usual_time_zone(profile, tariff) or time_zone
     official_split = official_split or (profile is not None and profile.is_official)
     place = None if network is None else membership(network, organisation)
     if gateway:
@@ -119,8 +142,8 @@ def init(
         organisation = place.authority.organisation
         if is_market_authority(place.authority.certificate) and place.rules_version < MARKET_CAS_LIMITED:
             fail(f"--authority: an issuing CA needs rules {MARKET_CAS_LIMITED}; vote for them first")
-    if kind == "peer-to-peer":
-        _check_peer_to_peer(has_treasurer=official_split or profile is not None)
+    if official_split or profile is not None:
+        _refuse_trading_options(kind, host, order_books)
     if tariff is not None:  # before anything is written
         _check_tariff(tariff, time_zone, profile, official_split=official_split)
     is_second = place is not None and place.has_market()
@@ -134,6 +157,8 @@ def init(
         time_zone=time_zone,
         network=None if place is None else place.parameters(),
         kind=kind,
+        servers=_servers(place, kind, host),
+        order_books=order_books,
     )
     town = Town.create(folder, text, now_s=int(time.time()), membership=place)
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
@@ -149,6 +174,8 @@ def init(
         warn(
             f"stop the earlier market, add its homes here, and then run `wattloom market renew-keys {folder}`"
         )
+    if town.settings.trading.private_trades:
+        prepare_hold_node(town)  # now, so that every backup has it
     if tariff is not None:
         (folder / "tariff.yaml").write_bytes(tariff_bytes(tariff))
     if town.mode.has_treasurer:
@@ -163,6 +190,10 @@ def init(
     typer.echo(f"add homes:  wattloom market add-home {folder} NAME --meter NAME-IN-METER-FILES")
     typer.echo(f"or many:    wattloom market import-homes {folder} FILE")
     typer.echo(f"then start: wattloom market serve {folder}")
+    if kind == "peer-to-peer":
+        typer.echo(
+            f"see what ADMM, the auction and private trades still lack: wattloom market status {folder}"
+        )
 
 
 def _profile(country: str | None) -> CountryProfile | None:
@@ -182,11 +213,27 @@ def _remote_membership(gateways: list[str], gateway_ca: Path | None, authority: 
         fail(f"--gateway: {error}", exit_code=1)
 
 
-def _check_peer_to_peer(*, has_treasurer: bool) -> None:
-    if has_treasurer:
-        fail(
-            "--kind peer-to-peer: needs a market that runs all day; leave out --country and --official-split"
-        )
+def _usual_time_zone(profile: CountryProfile | None, tariff: str | None) -> str | None:
+    if profile is not None:
+        return profile.time_zone
+    return None if tariff is None else read_tariff(tariff).time_zone
+
+
+def _refuse_trading_options(kind: MarketKind, host: str | None, order_books: str | None) -> None:
+    given = {"--kind peer-to-peer": kind == "peer-to-peer", "--host": host, "--order-books": order_books}
+    for option in filter(given.get, given):
+        fail(f"{option}: needs a market that runs all day; leave out --country and --official-split")
+
+
+def _servers(place: Membership | None, kind: MarketKind, host: str | None) -> ServerParameters:
+    if host is not None:
+        check_host("--host", host)
+        return ServerParameters(host)
+    if place is None or kind != "peer-to-peer":
+        return ServerParameters()
+    if place.servers is None:
+        fail("--kind peer-to-peer: the other members must reach this machine; name it with --host")
+    return place.servers
 
 
 def _check_tariff(name: str, time_zone: str, profile: CountryProfile | None, *, official_split: bool) -> None:

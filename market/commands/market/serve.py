@@ -1,10 +1,11 @@
 """`wattloom market serve`: run a market."""
 
+import time
 from contextlib import ExitStack, closing, suppress
-from datetime import date
+from datetime import date, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
@@ -12,10 +13,13 @@ from market.commands.market import portal as portal_commands
 from market.replay.practice import PRACTICE
 from market.tariffs.cautions import coarse_peak_caution, current_cautions
 from market.tariffs.errors import TariffError
+from market.town.early_session import EarlySession, read_early_session, write_early_session
 from market.town.folder import Town
 from wattloom import logs
 from wattloom.processes import run_until_stopped
-from wattloom.terminal import fail, tell, warn
+from wattloom.terminal import fail, show_progress, tell, warn
+
+LOOK_S: Final = 0.5
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
@@ -37,9 +41,9 @@ def serve(
 ) -> None:
     """Run the market until interrupted: trade, import readings, and bill, day after day.
 
-    This process plans for all homes, so it holds their data and keys. It steers their devices if
-    market.toml names an MQTT broker. For the web pages add --portal, or on a server run
-    `wattloom market portal` beside it.
+    This process plans for all homes, so it holds their data and keys. It runs the servers for certified
+    meters and private trades, and steers devices if market.toml names an MQTT broker. For the web pages add
+    --portal, or on a server run `wattloom market portal` beside it.
     """
     from market.service.hosting import SilentHouses
     from market.service.serving import serve_market
@@ -80,6 +84,35 @@ def _caution_of_long_slots(town: Town) -> None:
     with suppress(TariffError):
         if coarse := coarse_peak_caution(town.stated_tariff(), town.settings.slot_s, date.max, date.max):
             warn(str(coarse))
+
+
+def session(folder: Folder) -> None:
+    """Let the running market plan tomorrow now, and wait for the result.
+
+    A day is planned only once, so homes that join later that day are not in the plan.
+    """
+    from market.office.today import market_now_s
+
+    town = Town(folder)
+    if not town.settings.has_agenda or town.is_simulated:
+        fail(f"{folder}: is a simulation or bills on demand, so it holds no session on request")
+    stopped = f"{folder}: its service is not running; start it with `wattloom market serve {folder}`"
+    if not town.is_served():
+        fail(stopped, exit_code=1)
+    with closing(town.records()) as records:
+        day = town.settings.calendar.day(market_now_s(town, records)) + timedelta(days=1)
+    write_early_session(town, EarlySession(day=day))
+    with show_progress() as shown:
+        shown.show(f"the homes plan {day}; agents at home have five minutes to join")
+        while (answer := read_early_session(town)) is not None and answer.note is None:
+            if not town.is_served():
+                fail(stopped, exit_code=1)
+            time.sleep(LOOK_S)
+    if answer is None or answer.day != day:
+        fail(f"{folder / 'run'}: cannot be written; run this as the owner of the folder", exit_code=1)
+    if answer.has_failed:
+        fail(f"{day} is not planned: {answer.note}", exit_code=1)
+    typer.echo(f"{day}: {answer.note}")
 
 
 def confirm_clock(folder: Folder) -> None:

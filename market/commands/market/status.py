@@ -26,6 +26,7 @@ from wattloom.terminal import AsJson, fail, show_facts, show_table, warn
 
 if TYPE_CHECKING:
     from market.read_model.views import Views
+    from market.service.health.mechanisms import Mechanism
     from market.town.readings.inbox import FileNote
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
@@ -63,7 +64,9 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
             for each in notes
         ],
     }
+    ready = _mechanisms(town, checks)
     if as_json:
+        facts["mechanisms"] = msgspec.to_builtins(ready)
         show_facts(facts | {"state": worst(checks), "checks": msgspec.to_builtins(checks)}, as_json=True)
     else:
         journal = facts.pop("journal")
@@ -74,6 +77,8 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
         if journal:
             show_table(("due", "duty", "outcome", "note"), [tuple(entry.values()) for entry in journal])
         _show_notes(notes, noted)
+        for each in ready:
+            typer.echo(_printable(f"{each.name.replace('_', ' ')}: {each.state}: {each.sentence}"))
         _show_checks(town, checks)
     raise typer.Exit(1 if worst(checks) is State.FAILING else 0)
 
@@ -107,6 +112,19 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
         with suppress(SQLAlchemyError, WattloomError):  # a check reports it
             facts |= read(town)
     return facts
+
+
+def _mechanisms(town: Town, checks: Sequence[Check]) -> list["Mechanism"]:
+    from sqlalchemy.exc import SQLAlchemyError
+
+    from market.office.today import market_now_s
+    from market.service.health.mechanisms import mechanisms
+
+    try:
+        with closing(town.records()) as records:
+            return mechanisms(town, records, records.households(), checks, market_now_s(town, records))
+    except (SQLAlchemyError, WattloomError):  # a check reports it
+        return []
 
 
 def _start(town: Town) -> str:

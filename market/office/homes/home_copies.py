@@ -15,6 +15,7 @@ from market.holds.errors import HoldNodeUnusable
 from market.holds.folder import HoldFolder
 from market.households.household import Household
 from market.town.folder import Town
+from market.town.own_servers import HOLD_NODE, hold_node_path
 from wattloom.errors import WattloomError
 from wattloom.health import reason_of
 from wattloom.logs import log
@@ -22,13 +23,13 @@ from wattloom.logs import log
 
 @contextmanager
 def hold_database(town: Town) -> Iterator[HoldDatabase]:
-    """Open the database of the hold node that the settings name. May raise `HoldNodeUnusable`."""
-    node = HoldFolder(town.path / town.settings.trading.hold_node)
+    """Open the database of the market's hold node. May raise `HoldNodeUnusable`."""
+    node = HoldFolder(hold_node_path(town) or town.path / HOLD_NODE)
     try:
         with closing(node.database(migrate=False)) as database:
             yield database
     except SQLAlchemyError as error:
-        remedy = "see that `wattloom hold serve` runs there, and is of this release"
+        remedy = "see that the node runs, and is of this release"
         raise HoldNodeUnusable(f"{node.path}: its database cannot be used; {remedy}") from error
 
 
@@ -60,4 +61,4 @@ def read_copied_homes(town: Town, known: Container[str]) -> dict[str, str]:
 
 
 def _has_copies(town: Town) -> bool:
-    return bool(town.settings.trading.hold_node) and not town.settings.ledger.gateways
+    return hold_node_path(town) is not None and not town.settings.ledger.gateways

@@ -21,6 +21,7 @@ from market.portal.key_tree import KeyPath, key_path_of
 from market.portal.language import gettext
 from market.read_model.blocks import Reader
 from market.read_model.search import IndexEntry
+from market.town.own_servers import hold_node_path
 from network.client import Client, ClientError, Refused, list_all
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -138,7 +139,7 @@ def _newest_terms(client: Client) -> list[Term]:
 
 def _read_book(portal: Portal, terms: Sequence[Term]) -> tuple[dict[PurseRef, list[BookEntry]] | None, str]:
     """Return the hold node's commitments by purse, or why they cannot be read."""
-    if not terms or not portal.town.settings.trading.hold_node:
+    if not terms or hold_node_path(portal.town) is None:
         return None, ""
     try:
         with hold_database(portal.town) as database:

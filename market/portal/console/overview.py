@@ -26,6 +26,7 @@ from market.portal.language import gettext
 from market.portal.money.community import DaySurplus, surplus_days
 from market.portal.periods import Period, asked_period, days_of
 from market.portal.trading.price_days import DayPrices, price_days
+from market.service.health.mechanisms import Mechanism, mechanisms
 from network.client import ClientError
 from wattloom.health import Check, State, reason_of, worst
 
@@ -47,6 +48,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     last_billed : the newest day with bills, in a market that bills each morning
     invoice_run : the run that is writing invoices, or was interrupted
     waiting : by kind, how many things wait for a person with the account's permissions
+    mechanisms : whether planning, the auction and private trades are ready
     """
 
     organisation: str
@@ -63,6 +65,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     last_billed: BilledDay | None = None
     invoice_run: RunUnderWay | None = None
     waiting: dict[str, int] = {}
+    mechanisms: list[Mechanism] = []
 
 
 class LogChart(NamedTuple):
@@ -93,12 +96,14 @@ def overview() -> PageResponse[Overview]:
     at_s, market, proposals, problem = None, None, [], ""
     steps, surplus, prices = None, [], []
     billed, run, waiting = None, None, {}
+    readiness = []
     try:
         at_s = int(portal.now_s())
         steps = next_steps(portal.town, portal.records, portal.local(at_s).date())
         market = market_day(portal, day or portal.local(at_s).date())
         if portal.town.mode.opens_days_ahead:
             billed = last_billed_day(portal, portal.local(at_s).date())
+        readiness = mechanisms(portal.town, portal.records, portal.health.homes(), checks, at_s)
         run = run_under_way(portal)
         waiting = waiting_work(portal)
         if period != "day":
@@ -126,6 +131,7 @@ def overview() -> PageResponse[Overview]:
         last_billed=billed,
         invoice_run=run,
         waiting=waiting,
+        mechanisms=readiness,
     )
     folder = shlex.quote(str(portal.town.path.resolve()))
     return show("overview.html", figures, log_chart=log_chart, one_day=timedelta(days=1), folder=folder)

@@ -32,6 +32,7 @@ from market.service.duties.private_trades import declared_trades
 from market.service.private_trading import desk_of, trading_facts
 from market.tariffs.private_energy import PrivateSlot
 from market.town.meter_enrolment import certified_meter
+from market.town.own_servers import hold_node_path
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -145,7 +146,7 @@ def private_figures(site: DeskSite) -> PrivateTrades:
     return PrivateTrades(
         offers=_offers(portal),
         trades=trades,
-        has_hold_node=bool(portal.town.settings.trading.hold_node),
+        has_hold_node=hold_node_path(portal.town) is not None,
         currency=portal.tariff.currency,
         time_zone=portal.town.settings.time_zone,
         desk=desk if desk.may_trade or desk.trades or desk.money.purses_nano else None,

@@ -26,7 +26,13 @@ from market.households.consent import Purpose
 from market.local_time import local_time
 from market.office.partners.charter_words import spot_session_time
 from market.office.partners.charters import CharterError, require_same_units
-from market.service.duties.masked_session import answer_for_hosted, describe, first_terms, passing_deadlines
+from market.service.duties.masked_session import (
+    answer_for_hosted,
+    describe,
+    first_terms,
+    passing_deadlines,
+    prepares_plans,
+)
 from market.service.market import Market
 from market.town.agenda import DutyResult, NoteKind
 from market.transactive.hosted_plan import Beginning, begin_joint
@@ -114,7 +120,7 @@ async def plan_jointly(
     if not session_id or not market.records.day_plans(period.slot_start_s):  # else a crash came after the end
         start = Beginning(await first_terms(market, period, homes=len(homes)))
         many = await asyncio.to_thread(ManyHomes, hosted, failed=failed) if hosted else None
-        if many is not None and market.plans_off_ledger:
+        if many is not None and prepares_plans(market, many):
             keeps_peak = not community.charter.planning.may_raise_peak
             start = await begin_joint(
                 many, parties, start.terms, keeps_peak=keeps_peak, executor=market.executor

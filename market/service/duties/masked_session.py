@@ -30,18 +30,26 @@ from market.service.health.moment import some_of
 from market.service.market import Market
 from market.town.agenda import DutyResult
 from market.town.records import Records
+from market.town.settings import MOST_ADMM_HOMES
 from market.transactive.hosted_plan import Beginning, begin
 from market.transactive.participant import Participant
 from market.transactive.sessions import circle_seats, open_masked
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import Deadline, until_ended
 from market.units import NANO, WH_PER_KWH
+from wattloom.messages import Message, Text
 
 WITHIN_S: Final = 600
 """Time limit for a session's iterations, s; the service's other duties wait for the session."""
 
 TIMEOUT_S: Final = 20.0
 """Real time that agents in other processes get for a step before a replay's clock jumps past it, s."""
+
+TOO_MANY_FOR_ADMM: Final = Message(
+    "the service has prepared the plans, because ADMM on the ledger is too slow for more than %(most)s homes "
+    "with devices",
+    most=MOST_ADMM_HOMES,
+)
 
 _FATES: Final = {
     Fate.SILENT: "fell out, because no answer came in time",
@@ -85,6 +93,7 @@ async def plan_day(
     left_out, agents = agents[most:], agents[:most]
     hosted, beyond = hosted[: MAX_MASKED_HOMES - len(agents)], hosted[MAX_MASKED_HOMES - len(agents) :]
     homes = sorted([*agents, *(party(home.home_id) for home in hosted)])
+    notes: list[Text] = []
     if not market.records.day_plans(period.slot_start_s):  # else they were stored just before a crash
         slots = market.slots_of(day)
         terms = await first_terms(market, period, homes=len(homes))
@@ -93,10 +102,11 @@ async def plan_day(
         many = await asyncio.to_thread(ManyHomes, hosted, failed=failed) if hosted else None
         trading = market.settings.trading
         keeps_peak = not trading.may_raise_peak
-        if many is not None and market.plans_off_ledger:
+        if many is not None and prepares_plans(market, many):
             day_limits = await read_limits(coordinator, market.settings.organisation, slots)
             parties = [party(each.home_id) for each in hosted]
             stated = [each.limits for each in day_limits.groups]
+            notes += [] if market.plans_off_ledger else [TOO_MANY_FOR_ADMM]
             start = await begin(
                 many,
                 parties,
@@ -126,12 +136,19 @@ async def plan_day(
     view = await until_ended(coordinator, session_id, pass_deadline=passing_deadlines(market))
     seats = await circle_seats(coordinator, session_id) if in_circles else []
     results = describe(view, seats, shares=not is_peer_to_peer(period))
-    notes = []
     if left_out:
         notes += [f"a session takes {most} agents at home: {len(left_out)} more only follow the price"]
     if beyond:
         notes += [f"a session takes {MAX_MASKED_HOMES} homes: {len(beyond)} more only follow the price"]
     return DutyResult.join([*results, *map(DutyResult, notes)])
+
+
+def prepares_plans(market: Market, hosted: ManyHomes) -> bool:
+    """Tell whether the service solves the hosted homes' joint plan first, for the ledger to check."""
+    is_too_slow = (
+        market.settings.trading.coordination == "auto" and len(hosted.steered_rows) > MOST_ADMM_HOMES
+    )
+    return market.plans_off_ledger or is_too_slow
 
 
 async def first_terms(market: Market, period: Period, *, homes: int) -> Terms:

@@ -17,6 +17,7 @@ from market.office.homes.home_copies import hold_database
 from market.service.duties.registration import was_registered
 from market.service.market import Market
 from market.town.folder import Town
+from market.town.own_servers import hold_node_path
 from market.town.periods import LATE_DAYS
 from network.client import list_all_async
 from wattloom import DAY_S
@@ -31,7 +32,7 @@ are billed again in one morning.
 @contextmanager
 def declared_trades(town: Town) -> Iterator[DeclaredTrades | None]:
     """Open the trades of the utility's hold node; None if it has none. Raise `HoldNodeUnusable`."""
-    if not town.settings.trading.hold_node:
+    if hold_node_path(town) is None:
         yield None
         return
     with hold_database(town) as database:

@@ -31,6 +31,7 @@ from market.service.health.moment import CheckMoment
 from market.service.views import CATCH_UP, open_views
 from market.town.folder import Town
 from market.town.heartbeat import file_of, read_heartbeat, read_note, write_note
+from market.town.own_servers import hold_node_path
 from market.town.read_model_lag import lag_of
 from market.town.records import Records
 from market.town.records.journal import Entry
@@ -68,7 +69,7 @@ DECLARED: Final = CheckDefinition(
     Part.HOLDS,
     "declared_trades",
     "All homes: bills wait for the hold node's database.",
-    f"{START_DATABASE} If the database is lost, name a new node as `hold_node` in market.toml.",
+    f'{START_DATABASE} If the database is lost, see "Replace a lost database" in the manual.',
 )
 HANGING: Final = CheckDefinition(
     Part.MARKET,
@@ -100,7 +101,9 @@ class Health:
     """The health checks, for a process that keeps its databases open; thread-safe."""
 
     def __init__(self, town: Town, records: Records, views: Views) -> None:
-        self._look = partial(_look, town, lambda: records, lambda: views, SizeCache())
+        cache = SizeCache()
+        self._look = partial(_look, town, lambda: records, lambda: views, cache)
+        self.homes: Final = partial(cache.homes, records)
         self._looking = threading.Lock()
         self._found: list[Check] = []
         self._found_s = 0.0
@@ -157,7 +160,7 @@ def _look(
         views = None
         found.append(VIEWS.failing(reason_of(error)))
     found.append(ACCOUNTS.run(partial(_accounts, town)))
-    if town.settings.trading.hold_node:
+    if hold_node_path(town) is not None:
         found.append(DECLARED.run(partial(_declared, town)))
     moment = CheckMoment(
         town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last, records, cache

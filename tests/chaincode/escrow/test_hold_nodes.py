@@ -1,12 +1,14 @@
 """Organisations run hold nodes for a term; one that is late joins the next."""
 
 import pytest
+from msgspec.structs import replace
 
 from chaincode.api import Forbidden, NotFound
 from chaincode.escrow import hold_nodes
 from chaincode.escrow.errors import TermTooEarly, TooFewHoldNodes
-from chaincode.escrow.hold_nodes import TERM_S
+from chaincode.escrow.hold_nodes import TERM_S, RegisteredNodes
 from chaincode.escrow.records import HoldNode, HoldRoot, HoldRootAt, OrganisationRef, Term, TermRef
+from chaincode.registry.servers import MemberServers
 from chaincode.testing import caller
 from tests.chaincode.escrow.world import ANN, ORGANISATIONS, World, digest, key
 
@@ -63,3 +65,30 @@ def test_a_term_opens_with_the_most_nodes_it_can_have_even_if_there_are_many_mor
     monkeypatch.setattr(hold_nodes, "MAX_NODES", 2)
     world.advance_to(world.time_s + TERM_S)
     assert len(world.call(ANN, "escrow:open_term", None, Term).nodes) == 2
+
+
+def test_a_market_registers_and_replaces_its_own_node_but_never_the_administrators(world):
+    utility, register = caller("north.utility", "utility"), "escrow:register_market_node"
+    with pytest.raises(Forbidden):
+        world.submit(utility, register, node("north"))
+    world.committed.apply({"escrow": {"hold_node/north": None, "hold_node/south": None}})
+    moved = replace(node("north"), address="elsewhere:7490")
+    for each in (node("north"), moved):
+        world.submit(utility, register, each)
+    registered = world.evaluate(ANN, "escrow:read_hold_nodes", None, RegisteredNodes)
+    assert moved in registered.nodes
+    assert registered.missing == ["south"]
+    assert registered.of_markets == ["north"]
+
+    world.submit(caller("north.admin", "consortium-admin"), "escrow:register_hold_node", node("north"))
+    with pytest.raises(Forbidden):
+        world.submit(utility, register, moved)
+
+
+def test_a_utility_cannot_speak_for_the_servers_of_another(world):
+    world.committed.apply({"escrow": {"hold_node/south": None}})
+    utility = caller("north.utility", "utility")
+    with pytest.raises(Forbidden):
+        world.submit(utility, "escrow:register_market_node", node("south"))
+    with pytest.raises(Forbidden):
+        world.submit(utility, "registry:publish_servers", MemberServers(organisation="south"))

@@ -35,11 +35,15 @@ def run(tmp_path, monkeypatch):
 def servers(run):
     """Start the servers of a new backbone; yield their processes by name."""
     ports = free_ports(len(NAMES))
-    options = [f"--server={name}=127.0.0.1:{port}" for name, port in zip(NAMES, ports, strict=True)]
-    run("init", "backbone", *options)
-    command = [sys.executable, "-m", "wattloom", "negotiate", "serve", "backbone"]
+    for name, port in zip(NAMES, ports, strict=True):
+        run("init", name, f"--server={name}=127.0.0.1:{port}")
+    for name in NAMES:
+        run("add", name, *(f"{each}/backbone.yaml" for each in NAMES))
+        assert [each.parent.name for each in Path(name).rglob("*.key")] == [name]
+    Path("backbone").symlink_to("north")
+    command = [sys.executable, "-m", "wattloom", "negotiate", "serve"]
     processes = {
-        name: subprocess.Popen([*command, name], stderr=subprocess.PIPE, text=True) for name in NAMES
+        name: subprocess.Popen([*command, name, name], stderr=subprocess.PIPE, text=True) for name in NAMES
     }
     for name, process in processes.items():
         assert process.stderr.readline().startswith(f"{name} serves at 127.0.0.1:")
@@ -74,7 +78,7 @@ async def test_two_homes_agree_though_a_server_is_killed_on_the_way(run, servers
 
 MISTAKES = {
     "no address": (["init", "b", "--server", "north"], "write NAME=HOST:PORT"),
-    "a name twice": (["init", "b", "--server", "a=h:1", "--server", "a=h:2"], "each name once"),
+    "another's key": (["init", "b", "--server", "a=h:1", "--server", "b=h:2"], "negotiate add"),
     "a name that is none": (["init", "b", "--server", "A/B=h:1"], "must be 1 to 64 of a-z"),
     "no backbone": (["serve", ".", "north"], "backbone.yaml: cannot be read"),
     "no home": (["list", "home"], "cannot be read"),
@@ -89,3 +93,10 @@ def test_a_mistake_is_reported_in_a_sentence(run, arguments, sentence):
 def test_a_server_that_is_not_in_the_list_is_refused(run):
     run("init", "b", "--server", "north=127.0.0.1:7480")
     assert "choose from north" in run("serve", "b", "south", code=2)
+
+
+def test_another_member_cannot_replace_the_address_of_a_listed_server(run):
+    run("init", "own", "--server", "north=127.0.0.1:7480")
+    run("init", "other", "--server", "north=127.0.0.1:7481")
+    assert "is at both" in run("add", "own", "other/backbone.yaml", code=2)
+    assert Backbone.load(Path("own/backbone.yaml")).addresses == {"north": "127.0.0.1:7480"}

@@ -4,13 +4,15 @@ North has three simulated homes with certified meters and no sun. East has an An
 """
 
 import asyncio
+import re
 import threading
-from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, closing, contextmanager
 from datetime import timedelta
 from functools import wraps
 from inspect import iscoroutinefunction
 from unittest.mock import patch
 
+import yaml
 from flask import has_request_context
 from werkzeug.serving import make_server
 
@@ -28,21 +30,24 @@ from market.read_model.views import Views
 from market.replay.holds import administrator, prepare_private_trades, serving_private_trades
 from market.replay.houses import MeasuredHouses
 from market.replay.simulated_meters import certify_homes, example_manufacturer
+from market.service import backbone, hold_node
 from market.service.duties.opening import prepare
 from market.service.duties.private_trades import declared_trades
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.service.private_trading import HostedHome, HostedTraders
+from market.service.private_trading import HostedHome, HostedTraders, trading_facts
 from market.service.run import run
 from market.service.views import open_views
 from market.town.clock import ReplayClock
 from market.town.folder import Town
+from market.town.own_servers import prepare_hold_node
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
 from tests.market.replay.days import JUNE, TARIFF, write_days
 from tests.market.service.town import FIRST, OPENS, start_s
 from tests.market.service.two_markets import endpoint_at, towns
 from tests.market.town.editing import with_kind
-from wattloom.ports import free_address
+from wattloom.ports import free_address, free_ports
+from wattloom.supervision import running
 
 FEE = "  - {name: Grid, part: grid, energy_from: neighbours, cents_per_kwh: 4}\nfeed_in:"
 
@@ -55,11 +60,55 @@ class Killed(Exception):
     """Stands for the end of the service's process."""
 
 
+class OwnServers:
+    """The hold nodes and backbone servers that the markets' services run themselves."""
+
+    def __init__(self, markets, endpoint):
+        self._markets, self._endpoint, self._stack = markets, endpoint, AsyncExitStack()
+        self.starts = 0
+
+    @staticmethod
+    def turn_on(town):
+        ports = dict(zip(("backbone_port", "hold_node_port"), free_ports(2), strict=True))
+        settings = town.path / "market.toml"
+        text = settings.read_text().replace("private_trades = false", "private_trades = true")
+        for name, port in ports.items():
+            text = re.sub(rf"{name} = \d+", f"{name} = {port}", text)
+        settings.write_text(text)
+        node = prepare_hold_node(Town(town.path)).path / "hold.yaml"
+        stated = yaml.safe_load(node.read_text()) | {"amounts_nano": [10**9], "record_s": 1}
+        node.write_text(yaml.safe_dump(stated))
+
+    async def restart(self):
+        await self.aclose()
+        self.starts += 1
+        for market in self._markets:
+            for task in (hold_node.HOLD_NODES, backbone.BACKBONE):
+                market.tasks.report(task.warning("is starting"))
+            tasks = (
+                backbone.keep_publishing(market),
+                backbone.keep_backbone(market),
+                hold_node.keep_hold_node(market, self._endpoint),
+            )
+            await self._stack.enter_async_context(running(*tasks))
+        async with asyncio.timeout(120):
+            while not all(map(self._is_ready, self._markets)):
+                await asyncio.sleep(0.1)
+
+    def _is_ready(self, market):
+        is_failing = any(map(market.tasks.is_failing, (hold_node.HOLD_NODES, backbone.BACKBONE)))
+        return not is_failing and len(trading_facts(market.town).servers) == len(self._markets)
+
+    async def aclose(self):
+        await self._stack.aclose()
+
+
 class Street:
     def __init__(self, north, east, apps):
         self.north, self.east, self.apps, self.clock = north, east, apps, north.clock
         self.traders, self.restarts = [HostedTraders(each) for each in (north, east)], 0
         self.beside = []
+        self.servers = None
 
     async def stop(self):
         for each in self.traders:
@@ -73,6 +122,8 @@ class Street:
         except Killed:
             self.restarts += 1
             await self.stop()
+            if self.servers is not None and self.restarts % 8 == 0:
+                await self.servers.restart()
 
     async def until(self, find):
         """Let the traders work until `find` returns something."""
@@ -157,7 +208,7 @@ class Family:
 
 
 @asynccontextmanager
-async def street(path, kind="sharing"):
+async def street(path, kind="sharing", *, own_servers=False):
     """Yield the street at 08:00 on its first day, when the meters have their keys."""
     clock, now_s = ReplayClock(hour(12, OPENS)), start_s(OPENS)
     data = write_days(path / "data", days=14, homes=4, start=JUNE - timedelta(days=8))
@@ -178,7 +229,13 @@ async def street(path, kind="sharing"):
             settings.write_text(text.replace('coordination = "second-order"', 'coordination = "none"'))
         maker = example_manufacturer(now_s=now_s)
         certify_homes(made[0], now_s=now_s, manufacturer=maker)
-        prepare_private_trades(made, amounts_nano=(10**9,))
+        if own_servers:
+            for module in (backbone, hold_node):
+                stack.enter_context(patch.object(module, "LOOK_S", 1))
+            for each in made:
+                OwnServers.turn_on(each)
+        else:
+            prepare_private_trades(made, amounts_nano=(10**9,))
         endpoint = endpoint_at(made[0], clock)
         markets, apps = [], []
         for each, houses in zip(made, (MeasuredHouses(measured, None), SilentHouses()), strict=True):
@@ -198,8 +255,12 @@ async def street(path, kind="sharing"):
                 "governance:vote", CastVote(number=proposed.result.number, approve=True)
             )
             await prepare(each)
-        await stack.enter_async_context(serving_private_trades(markets, endpoint))
         found = Street(*markets, apps)
+        if own_servers:
+            found.servers = await stack.enter_async_context(aclosing(OwnServers(markets, endpoint)))
+            await found.servers.restart()
+        else:
+            await stack.enter_async_context(serving_private_trades(markets, endpoint))
         stack.push_async_callback(found.stop)
         await found.live_until(hour(8))
         yield found

@@ -56,7 +56,7 @@ def drawn_wh(path, meter):
 
 async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once(tmp_path, monkeypatch):
     noon = hour(12)
-    async with street(tmp_path) as town:
+    async with street(tmp_path, own_servers=True) as town:
         north, east, bea, ann = town.north, town.east, town.family("bea"), town.family("ann")
         link = f"https://east.example/market/private/new?code={ann.code()}"
         bea.offer(link, noon, price_ct="10 ct", name="<Bea>")
@@ -92,6 +92,7 @@ async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once
         )
         auditor = auditor_of(town)
         assert escrow_totals(auditor) == {"held": (1, 800 * 125_000)}
+        await town.servers.restart()  # while the money is held
         await town.live_until(hour(13) + 60)
         await town.until(lambda: bea.trade(noon, is_declared=True) and ann.trade(noon, is_declared=True))
         used_wh = drawn_wh(tmp_path, "h1")
@@ -118,6 +119,7 @@ async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once
         }
         assert steps <= {word for when, *words in seen if when == "after" for word in words}
         assert town.restarts > 30
+        assert town.servers.starts > 4
         monkeypatch.undo()
 
         await town.until(lambda: is_complete(north) and is_complete(east))

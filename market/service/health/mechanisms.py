@@ -1,0 +1,147 @@
+"""Say whether each of the market's three mechanisms is ready, and otherwise what it lacks."""
+
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from typing import Final, Literal
+
+import msgspec
+
+from market.households.household import Household
+from market.town.agenda import Duty, moment_s
+from market.town.folder import Town
+from market.town.own_servers import offers_private_trades
+from market.town.records import Records
+from market.town.settings import MOST_ADMM_HOMES
+from wattloom.health import Check, State
+from wattloom.messages import Message, Remedy, Text, join_messages, message_of
+
+Name = Literal["planning", "auction", "private_trades"]
+
+NEEDS: Final[dict[Name, tuple[str, ...]]] = {
+    "planning": ("market.days",),
+    "auction": ("market.days", "market.order_books"),
+    "private_trades": (
+        "market.hold_nodes",
+        "market.backbone",
+        "market.private-trades",
+        "holds.declared_trades",
+        "holds.duties",
+    ),
+}
+"""The checks that must be ok for each mechanism, besides that of the service."""
+
+
+class Mechanism(msgspec.Struct, frozen=True, kw_only=True):
+    """One mechanism's readiness; `sentence` and `message` say how it runs, or what it lacks."""
+
+    name: Name
+    state: Literal["ready", "not ready", "off"]
+    sentence: str
+    message: Message
+
+
+def mechanisms(
+    town: Town, records: Records, households: Sequence[Household], checks: Sequence[Check], now_s: int
+) -> list[Mechanism]:
+    """Return the readiness of planning, the auction and private trades; nothing if the market has none."""
+    if not town.settings.has_agenda:
+        return []
+    by_key = {each.key: each for each in checks}
+    tomorrow = town.settings.calendar.day(now_s) + timedelta(days=1)
+    homes = [each for each in households if each.trades_on(tomorrow)]
+    return [
+        _planning(town, records, by_key, homes, now_s),
+        _auction(town, by_key, homes),
+        _private_trades(town, by_key),
+    ]
+
+
+def _planning(
+    town: Town, records: Records, checks: Mapping[str, Check], homes: Sequence[Household], now_s: int
+) -> Mechanism:
+    settings = town.settings
+    if settings.trading.coordination == "none":
+        return _off("planning", 'coordination = "auto"')
+    is_peer_to_peer = settings.trading.kind == "peer-to-peer"
+    planning = [each for each in homes if each.agent_orders or not is_peer_to_peer]
+    lacks = _faults("planning", town, checks)
+    today = settings.calendar.day(now_s)
+    last = records.last_of(Duty.SESSION)
+    if len(planning) < 2:
+        lacks.append(_too_few(town, homes, planning))
+    elif now_s > moment_s(today, settings.day.session, settings) and (
+        last is None or settings.calendar.day(last.subject_s) <= today
+    ):
+        remedy = Remedy("plan it now", command=["wattloom", "market", "session", town.path])
+        lacks.append(Message("tomorrow is not planned yet", remedy=remedy))
+    at = settings.day.session
+    if settings.trading.coordination == "second-order":
+        runs = Message("the service plans at %(time)s, and ADMM on the ledger checks the plans", time=at)
+    elif settings.trading.coordination == "admm":
+        runs = Message("ADMM on the ledger plans at %(time)s", time=at)
+    else:
+        runs = Message(
+            "ADMM on the ledger plans at %(time)s; above %(most)s hosted homes with devices, the service "
+            "prepares the plans",
+            time=at,
+            most=MOST_ADMM_HOMES,
+        )
+    return _judged("planning", lacks, runs)
+
+
+def _auction(town: Town, checks: Mapping[str, Check], homes: Sequence[Household]) -> Mechanism:
+    settings = town.settings
+    if settings.trading.kind != "peer-to-peer" and not settings.trading.market:
+        return _off("auction", 'kind = "peer-to-peer"')
+    ordering = [each for each in homes if each.agent_orders]
+    lacks = _faults("auction", town, checks)
+    if len(ordering) < (1 if settings.trading.market else 2):
+        lacks.append(_too_few(town, homes, ordering))
+    runs = Message(
+        "the agents of %(count)s homes order in the books of %(market)s",
+        count=len(ordering),
+        market=settings.market_id,
+    )
+    return _judged("auction", lacks, runs)
+
+
+def _private_trades(town: Town, checks: Mapping[str, Check]) -> Mechanism:
+    if not offers_private_trades(town):
+        return _off("private_trades", "private_trades = true")
+    runs = Message("families can trade privately on their pages")
+    return _judged("private_trades", _faults("private_trades", town, checks), runs)
+
+
+def _faults(name: Name, town: Town, checks: Mapping[str, Check]) -> list[Text]:
+    if not town.is_simulated and not town.is_served():
+        remedy = Remedy("start it", command=["wattloom", "market", "serve", town.path])
+        return [Message("the service is not running", remedy=remedy)]
+    found = (checks.get(key) for key in ("market.service", *NEEDS[name]))
+    return [each.message or each.sentence for each in found if each and each.state is not State.OK]
+
+
+def _too_few(town: Town, homes: Sequence[Household], willing: Sequence[Household]) -> Message:
+    if len(homes) < 2:
+        remedy = Remedy("add homes", command=["wattloom", "market", "import-homes", town.path, "FILE"])
+        return Message("fewer than two homes take part tomorrow", remedy=remedy)
+    return Message(
+        "only %(willing)s of %(all)s families have agreed that their agent orders",
+        willing=len(willing),
+        all=len(homes),
+        remedy=Remedy(
+            "invite them to the portal, which asks them",
+            command=["wattloom", "market", "invite-homes", town.path],
+        ),
+    )
+
+
+def _off(name: Name, line: str) -> Mechanism:
+    message = Message("to turn it on, write %(line)s under [trading] in market.toml", line=line)
+    return Mechanism(name=name, state="off", sentence=str(message), message=message)
+
+
+def _judged(name: Name, lacks: Sequence[Text], runs: Message) -> Mechanism:
+    message = message_of(join_messages(lacks) or runs)
+    return Mechanism(
+        name=name, state="not ready" if lacks else "ready", sentence=str(message), message=message
+    )

@@ -1,0 +1,115 @@
+"""A restore keeps the hold node's surviving database, and never pairs its key with an older one."""
+
+import shutil
+import sqlite3
+from contextlib import closing
+
+import pytest
+
+from market.backup import archive, restoring
+from market.backup.archive import BackupError
+from market.backup.encryption import keys_near
+from market.backup.taking import back_up
+from market.holds.errors import HoldNodeUnusable
+from market.holds.folder import HoldFolder
+from market.town.folder import Town
+from market.town.own_servers import HOLD_NODE, hold_node_path, prepare_hold_node
+from tests.market.backup.towns import restored
+from tests.market.service.town import make_town
+from wattloom.ports import free_ports
+
+pytestmark = pytest.mark.long
+
+
+def sign(node, number):
+    with closing(sqlite3.connect(node / "hold.db")) as database, database:
+        database.execute("INSERT INTO holds VALUES ('p', ?, 1, x'', 1, ?, '', 0, NULL)", (number, 2**40))
+
+
+def signed(node):
+    with closing(sqlite3.connect(node / "hold.db")) as database:
+        return [number for (number,) in database.execute("SELECT number FROM holds ORDER BY number")]
+
+
+@pytest.fixture
+def old(tmp_path):
+    """Return a market whose node has signed number 1 before its backup, and number 2 after it."""
+    settings = make_town(tmp_path / "old").path / "market.toml"
+    text = settings.read_text().replace("private_trades = false", "private_trades = true")
+    settings.write_text(text.replace("= 7490", f"= {free_ports(1)[0]}"))
+    town = Town(settings.parent)
+    node = prepare_hold_node(town)
+    node.make_series_key(1, 10**9)
+    shutil.copytree(node.path, tmp_path / "stale")
+    sign(node.path, 1)
+    file = back_up(town, tmp_path).file
+    sign(node.path, 2)
+    node.make_series_key(2, 10**9)
+    return node.path, node.key().spki, file
+
+
+def test_the_surviving_node_moves_with_its_key_only_once(old, tmp_path):
+    node, key, file = old
+    town, outcome = restored(file, tmp_path / "new")
+    moved = prepare_hold_node(town)
+    assert signed(moved.path) == [1, 2]
+    assert moved.key().spki == key
+    assert moved.series_key(2, 10**9)
+    assert any("has moved here" in note for note in outcome.notes)
+    assert not list(node.glob("hold.key*"))
+
+    again, _ = restored(file, tmp_path / "again")
+    assert prepare_hold_node(again).key().spki != key
+
+
+def test_a_lost_node_gets_a_new_key_and_keeps_the_keys_of_its_purses(old, tmp_path):
+    node, key, file = old
+    series = HoldFolder(node).series_key(1, 10**9).blind_key
+    shutil.rmtree(tmp_path / "old")
+    town, outcome = restored(file, tmp_path / "new")
+    new = prepare_hold_node(town)
+    assert new.key().spki != key
+    assert new.series_key(1, 10**9).blind_key == series
+    assert any("the node has a new key" in note for note in outcome.notes)
+    (tmp_path / "by-hand").mkdir()
+    archive.unpack(file, tmp_path / "by-hand", keys=keys_near(file))
+    assert not (tmp_path / "by-hand" / HOLD_NODE / "hold.key").exists()
+
+
+def test_a_named_folder_is_taken_unless_it_is_older_than_the_backup(old, tmp_path):
+    node, key, file = old
+    saved = node.rename(tmp_path / "saved")
+    with pytest.raises(BackupError, match="older than the backup"):
+        restored(file, tmp_path / "new", hold_node=tmp_path / "stale")
+    town, _ = restored(file, tmp_path / "new", hold_node=saved)
+    assert signed(town.path / HOLD_NODE) == [1, 2]
+    assert prepare_hold_node(town).key().spki == key
+
+
+def test_a_failed_restore_leaves_the_old_node_its_key(old, tmp_path, monkeypatch):
+    node, key, file = old
+
+    def fail(*_):
+        raise BackupError("the disk is full")
+
+    monkeypatch.setattr(restoring.databases, "load", fail)
+    with pytest.raises(BackupError, match="disk is full"):
+        restored(file, tmp_path / "new")
+    assert HoldFolder(node).key().spki == key
+
+
+def test_a_lost_database_or_folder_is_not_replaced_under_the_old_key(old, tmp_path):
+    node, key, _ = old
+    town = Town(tmp_path / "old")
+    (node / "hold.db").unlink()
+    with pytest.raises(HoldNodeUnusable, match="database is lost"):
+        prepare_hold_node(town).database()
+    (node / "hold.key").unlink()
+    new = prepare_hold_node(town)
+    new.database().close()
+    assert new.key().spki != key
+
+    shutil.rmtree(node)
+    assert hold_node_path(town) == node
+    with pytest.raises(HoldNodeUnusable, match="is lost"):
+        prepare_hold_node(town)
