@@ -52,8 +52,11 @@ Its domain may be in any script; the range adds the vowel signs of South and Sou
 """
 
 
-MOST_ADMM_HOMES: Final = 500
-"""Number of hosted homes with devices up to which `coordination = "auto"` iterates on the ledger."""
+MOST_ADMM_HOMES: Final = 2_000
+"""Number of hosted homes with devices up to which `coordination = "auto"` iterates on the ledger.
+
+Above it, a day that needs all 100 iterations nears the time limit of a session on a busy machine.
+"""
 
 
 class SettingsError(WattloomError):

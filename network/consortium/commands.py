@@ -230,6 +230,8 @@ def from_solo_command(
     solo = read_solo(LedgerFolder(ledger))
     folder = network_from_solo(solo, network, spec=wanted, authorities=authorities, tell=tell)
     nodes = ", ".join(node.name for node in folder.nodes())
+    if len({node.settings().organisation for node in folder.nodes()}) > 1:
+        warn("this machine has seen several members' keys; outside of trials, let the others join afterwards")
     typer.echo(f"network {solo.genesis.chain_id} in {network}: {nodes}")
     typer.echo(f"its genesis holds {len(solo.entries)} entries, the ledger's state at height {solo.height}")
     typer.echo(f"genesis hash {folder.genesis().hash.hex()}")

@@ -17,18 +17,22 @@ from wattloom.messages import Message, Remedy, Text, join_messages, message_of
 
 Name = Literal["planning", "auction", "private_trades"]
 
-NEEDS: Final[dict[Name, tuple[str, ...]]] = {
-    "planning": ("market.days",),
-    "auction": ("market.days", "market.order_books"),
-    "private_trades": (
-        "market.hold_nodes",
-        "market.backbone",
-        "market.private-trades",
-        "holds.declared_trades",
-        "holds.duties",
-    ),
+SESSION_TAKES_S: Final = 900
+
+SERVERS: Final = ("market.hold_nodes", "market.backbone")
+"""The checks that a running service always has if it offers private trades."""
+
+MUST_BE_OK: Final[dict[Name, tuple[str, ...]]] = {
+    "planning": (),
+    "auction": (),
+    "private_trades": (*SERVERS, "market.private-trades", "holds.declared_trades", "holds.duties"),
 }
-"""The checks that must be ok for each mechanism, besides that of the service."""
+MUST_NOT_FAIL: Final[dict[Name, tuple[str, ...]]] = {
+    "planning": ("market.service", "market.tariff", "market.days"),
+    "auction": ("market.service", "market.tariff", "market.days", "market.order_books", "market.ordering"),
+    "private_trades": ("market.service",),
+}
+"""The checks whose warnings concern only the past or the far future."""
 
 
 class Mechanism(msgspec.Struct, frozen=True, kw_only=True):
@@ -65,13 +69,9 @@ def _planning(
     is_peer_to_peer = settings.trading.kind == "peer-to-peer"
     planning = [each for each in homes if each.agent_orders or not is_peer_to_peer]
     lacks = _faults("planning", town, checks)
-    today = settings.calendar.day(now_s)
-    last = records.last_of(Duty.SESSION)
     if len(planning) < 2:
         lacks.append(_too_few(town, homes, planning))
-    elif now_s > moment_s(today, settings.day.session, settings) and (
-        last is None or settings.calendar.day(last.subject_s) <= today
-    ):
+    elif _is_unplanned(town, records, planning, now_s):
         remedy = Remedy("plan it now", command=["wattloom", "market", "session", town.path])
         lacks.append(Message("tomorrow is not planned yet", remedy=remedy))
     at = settings.day.session
@@ -116,8 +116,28 @@ def _faults(name: Name, town: Town, checks: Mapping[str, Check]) -> list[Text]:
     if not town.is_simulated and not town.is_served():
         remedy = Remedy("start it", command=["wattloom", "market", "serve", town.path])
         return [Message("the service is not running", remedy=remedy)]
-    found = (checks.get(key) for key in ("market.service", *NEEDS[name]))
-    return [each.message or each.sentence for each in found if each and each.state is not State.OK]
+    if name == "private_trades" and not town.is_simulated and not checks.keys() >= set(SERVERS):
+        return [
+            Message("the service has not started its servers yet; restart it if you have changed a setting")
+        ]
+    failing = [
+        each for key in MUST_NOT_FAIL[name] if (each := checks.get(key)) and each.state is State.FAILING
+    ]
+    not_ok = [each for key in MUST_BE_OK[name] if (each := checks.get(key)) and each.state is not State.OK]
+    return [each.message or each.sentence for each in (*failing, *not_ok)]
+
+
+def _is_unplanned(town: Town, records: Records, planning: Sequence[Household], now_s: int) -> bool:
+    """Tell whether the time of today's session has passed without a plan for tomorrow."""
+    settings = town.settings
+    today = settings.calendar.day(now_s)
+    if town.is_simulated or now_s < moment_s(today, settings.day.session, settings) + SESSION_TAKES_S:
+        return False
+    start_s = settings.slots_of(today + timedelta(days=1)).start
+    if any(each.is_hosted for each in planning):
+        return not records.has_day_plans(start_s)
+    last = records.last_of(Duty.SESSION)
+    return last is None or last.subject_s < start_s
 
 
 def _too_few(town: Town, homes: Sequence[Household], willing: Sequence[Household]) -> Message:

@@ -114,6 +114,10 @@ class PlanRecords(RecordsPart):
         kept = self._day_plans(day_start_s).items()
         return {home: each if isinstance(each, list) else each.plan_wh for home, each in kept}
 
+    def has_day_plans(self, day_start_s: int) -> bool:
+        """Tell whether the hosted homes have planned a day together."""
+        return bool(self._database.rows(_DAY_PLANS.limit(1), day_start_s=day_start_s))
+
     def day_flows(self, day_start_s: int) -> dict[str, list[int]]:
         """Return the net import that hosted homes plan in each slot of a day, Wh."""
         kept = self._day_plans(day_start_s).items()

@@ -20,6 +20,7 @@ from wattloom.cli import app
 from wattloom.ports import free_ports
 
 TARIFF = """name: Own
+source: a test
 currency: EUR
 time_zone: "{zone}"
 valid_from: 2020-01-01
@@ -69,7 +70,7 @@ def status(folder):
 
 def status_once(folder, wanted):
     """Return the status as soon as the named checks and mechanisms have the wanted states."""
-    for _ in range(120):
+    for _ in range(40):
         found = status(folder)
         if all(found.get(name, {}).get("state") == state for name, state in wanted.items()):
             return found
@@ -124,7 +125,8 @@ def test_registering_before_the_ledger_runs_names_the_remedy(folder, monkeypatch
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_one_process_plans_on_its_first_afternoon_and_keeps_its_node_through_a_kill(folder, tmp_path):
-    (tmp_path / "homes.csv").write_text("home,meter\nann,AT1\nbob,AT2\ncarl,AT3\n")
+    homes = [f"{name},AT{number},2020-01-01" for number, name in enumerate(("ann", "bob", "carl"), 1)]
+    (tmp_path / "homes.csv").write_text("\n".join(["home,meter,resident_since", *homes]))
     run("market", "import-homes", folder, tmp_path / "homes.csv", "--write")
     town = Town(folder)
     today = datetime.now(town.settings.zone).replace(hour=0, minute=0, second=0, microsecond=0)
@@ -141,7 +143,7 @@ def test_one_process_plans_on_its_first_afternoon_and_keeps_its_node_through_a_k
 
     servers_are_up = {"market.hold_nodes": "ok", "market.backbone": "ok", "private_trades": "ready"}
     with served(folder) as process:
-        found = status_once(folder, servers_are_up | {"market.days": "ok"})
+        found = status_once(folder, servers_are_up)
         assert "only 0 of 3 families" in found["auction"]["sentence"]
         with closing(town.records()) as records:
             for home in ("ann", "bob", "carl"):

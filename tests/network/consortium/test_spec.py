@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from chaincode.governance.records import Admission
 from network.consortium.layout import NodeKind, Ports
-from network.consortium.spec import load_spec, parse_spec
+from network.consortium.spec import load_spec, parse_spec, spec_for
 from wattloom.yaml_form import FieldError
 
 
@@ -140,3 +140,16 @@ def test_whatever_stands_in_the_file_it_is_read_or_refused(text):
 def test_snapshots_that_get_too_old_at_rest_are_warned_of():
     (warning,) = parse_spec("{organisations: [a, b, c, d], parameters: {heartbeat_s: 3600}}").warnings()
     assert warning.endswith("write at most 144")
+
+
+@pytest.mark.parametrize(
+    ("names", "validators", "alone", "fewest"),
+    [("a", 4, [], 1), ("ab", 4, ["a", "b"], 1), ("abc", 6, ["a", "b", "c"], 1), ("abcd", 4, [], 2)],
+)
+def test_named_members_get_four_validators_and_a_third_of_them_can_stop_the_ledger(
+    names, validators, alone, fewest
+):
+    spec = spec_for(list(names))
+    assert len(spec.nodes()) == validators
+    assert spec.sole_stoppers() == alone
+    assert spec.fewest_stoppers() == fewest
