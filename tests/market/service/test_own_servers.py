@@ -80,7 +80,7 @@ def status_once(folder, wanted):
 
 def newest_term(folder):
     town = Town(folder)
-    with endpoint_of(town).blocking_client(town.member("utility")) as client:
+    with endpoint_of(town).blocking_client(town.member("utility"), patience_s=30) as client:
         return client.evaluate("escrow:read_term", TermRef(), Term)
 
 
