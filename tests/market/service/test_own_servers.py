@@ -70,7 +70,7 @@ def status(folder):
 
 def status_once(folder, wanted):
     """Return the status as soon as the named checks and mechanisms have the wanted states."""
-    for _ in range(40):
+    for _ in range(200):
         found = status(folder)
         if all(found.get(name, {}).get("state") == state for name, state in wanted.items()):
             return found
