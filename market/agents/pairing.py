@@ -245,7 +245,8 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     ------
     mark : changes with each correction
     tariff_nano : the utility's price of the day's metered energy
-    total_nano : what the home pays, with the rebate taken off
+    total_nano : what the ledger bills, with the rebate taken off
+    own_tariff_nano : what the home's own tariff adds to that; empty for nothing. All other figures include it
     services_nano : what the day's services to the grid cost, beside that; negative: they have earned
     on_invoice : what the day adds to the invoice, with VAT
     self_billed : whether the home gets VAT for what it supplies
@@ -269,6 +270,7 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     gain_nano: int | None = None
     gain_by_trading_nano: int | None = None
     peak_wh: list[int] = []
+    own_tariff_nano: list[int] = []
 
 
 class KnownBills(msgspec.Struct, frozen=True, kw_only=True):

@@ -14,7 +14,7 @@ from stdnum.exceptions import InvalidChecksum, ValidationError
 from chaincode.api import Record
 from market.billing.bills.key import BillingError
 from market.billing.choices import Choices, require_order
-from market.billing.home_tariffs import TariffChoices
+from market.billing.home_tariffs import Repricing, TariffChoices
 from market.billing.vat import require_treatments
 from wattloom.form import FieldError, WrongField
 from wattloom.yaml_form import read_form
@@ -170,6 +170,7 @@ class Customer(Record, frozen=True, kw_only=True):
     vat_since : a day of the first month for which `owes_vat` holds; None: all months without an invoice
     vat_treatments : of what a member of an official split sells; they take the place of `owes_vat`
     tariffs : its tariff and its own feed-in price, each from a day on
+    repriced : set by the market when a change of `tariffs` corrects invoices
     joining_fee_paid : set if it is charged no joining fee
     number : its customer or member number; left out: letters show the home's name
     """
@@ -191,6 +192,7 @@ class Customer(Record, frozen=True, kw_only=True):
     vat_since: date | None = None
     vat_treatments: Choices | UnsetType = UNSET
     tariffs: TariffChoices | UnsetType = UNSET
+    repriced: Repricing | UnsetType = UNSET
     joining_fee_paid: bool | UnsetType = UNSET
     number: Annotated[str, Meta(max_length=30)] | UnsetType = UNSET
 

@@ -9,12 +9,14 @@ from typing import Annotated, Final
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
 
+from chaincode.api import Record
 from market.billing.choices import Choice
 from market.tariffs.charges import CENT_PER_KWH, Rate, whole_units
 from market.tariffs.history import joined_tariffs
 from market.tariffs.narrowest import ends_sharing
-from market.tariffs.tariff import Tariff
+from market.tariffs.tariff import NoPrice, Tariff
 from wattloom.form import WrongField
+from wattloom.messages import Message, Remedy
 
 HIGHEST_FEED_IN_CENTS: Final = 1_000
 
@@ -45,6 +47,17 @@ class TariffChoice(Choice, frozen=True, kw_only=True):
         cents = self.feed_in_cents_per_kwh
         return None if cents is UNSET else int(cents * CENT_PER_KWH)
 
+    def with_usual_feed_in(self) -> "TariffChoice":
+        """Return the same choice with the feed-in price of its tariff."""
+        return replace(self, feed_in_cents_per_kwh=UNSET)
+
+
+class Repricing(Record, frozen=True, kw_only=True):
+    """A change of a home's tariff that was entered afterwards, and the first day that it corrects."""
+
+    entered_on: date
+    first: date
+
 
 TariffChoices = Annotated[tuple[TariffChoice, ...], Meta(max_length=100)]
 """In the order of their days."""
@@ -56,6 +69,14 @@ def choice_on(choices: Sequence[TariffChoice] | UnsetType, day: date) -> TariffC
     """Return the choice that applies on a day, without its date."""
     found = next((each for each in reversed(choices or ()) if (each.since or day) <= day), MAIN_TARIFF)
     return replace(found, since=None)
+
+
+def first_difference(
+    one: Sequence[TariffChoice] | UnsetType, other: Sequence[TariffChoice] | UnsetType
+) -> date | None:
+    """Return the first day on which two lists of choices differ; `date.min` if they always have."""
+    days = sorted({each.since or date.min for each in (*(one or ()), *(other or ()))})
+    return next((day for day in days if choice_on(one, day) != choice_on(other, day)), None)
 
 
 def choices_between(
@@ -90,7 +111,12 @@ def _own_tariff(tariff: Tariff, choices: tuple[TariffChoice, ...]) -> Tariff:
 
 
 def _with_choice(tariff: Tariff, choice: TariffChoice) -> Tariff:
-    own = replace(tariff.named(choice.name), tariffs=UNSET)
+    try:
+        own = replace(tariff.named(choice.name), tariffs=UNSET)
+    except WrongField as error:  # it was added later, and needs spot prices that these days lack
+        remedy = Remedy("let the home's tariff begin on a later day")
+        message = Message("the tariff %(name)s cannot price these days", name=choice.name, remedy=remedy)
+        raise NoPrice(message) from error
     if choice.feed_in_cents_per_kwh is UNSET:
         return own
     return replace(own, feed_in=(Rate(cents_per_kwh=choice.feed_in_cents_per_kwh),))

@@ -2,11 +2,13 @@
 
 import json
 from calendar import monthrange
+from contextlib import closing
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any
 
+import msgspec
 import numpy as np
 import typer
 
@@ -21,12 +23,13 @@ from market.tariffs.files import published_name, published_names, read_tariff
 from market.tariffs.invoice_lines import Invoice, InvoiceLine, make_invoice
 from market.tariffs.marketable import has_times_without_gain, require_marketable
 from market.tariffs.mistakes import doubts, ends_soon, spot_unit_doubts
+from market.tariffs.narrowing import find_narrowing, spot_prices_in_files
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, quarters_of
 from market.tariffs.tariff import Tariff, TariffError
 from market.tariffs.unit_slips import require_cents
 from market.units import money
-from wattloom.terminal import AsJson, Commands, fail, show_table, warn
+from wattloom.terminal import AsJson, Commands, fail, harmless, show_table, warn
 
 app = Commands("tariff", help="Check tariff files, show what energy costs, and bill readings.")
 
@@ -98,13 +101,22 @@ def check(
     require_marketable(found)
     require_cents(found, tariff)
     is_official = False
+    today = datetime.now(found.zone).date()
+    narrowing = None
     if town is not None:
-        from market.office.prices.tariff_preview import require_openable  # the service loads slowly
+        from market.office.prices.tariff_preview import (  # the service loads slowly
+            narrowing_in,
+            require_openable,
+        )
         from market.town.folder import Town
 
         market = Town(town)
         require_openable(market, found, today=datetime.now(found.zone).date())
         is_official = market.settings.is_official
+        with closing(market.records()) as records:
+            narrowing = narrowing_in(market, records, found, today)
+    elif found.tariffs:
+        narrowing = find_narrowing(found, today, spot_prices_in_files(found))
     if replaces is not None:
         found.require_same_past(_read_earlier(replaces), until=datetime.now(found.zone).date())
     spot, spot_warnings = _check_spot(found)
@@ -122,6 +134,7 @@ def check(
         days = {"valid_from": found.valid_from, "valid_until": found.valid_until}
         facts = {"tariff": found.name, "charges": len(found.charges), **days, "warnings": warnings}
         facts |= {"spot_prices": spot} if spot else {}
+        facts |= {"narrowing": msgspec.to_builtins(narrowing)} if narrowing else {}
         typer.echo(json.dumps(facts, indent=2, default=str))
         return
     verdict = "can be used, but read the warnings" if warnings else "is fine"
@@ -129,6 +142,8 @@ def check(
     typer.echo(f"{tariff} {verdict}: {found.name}, {len(found.charges)} charges {days_held}")
     if spot:
         typer.echo(f"spot prices: {spot}")
+    for message in narrowing.messages() if narrowing else ():
+        typer.echo(harmless(str(message)))
     for warning in warnings:
         typer.echo(f"warning: {warning}", err=True)
 

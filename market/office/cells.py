@@ -9,6 +9,7 @@ import unicodedata
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import date, timedelta
+from decimal import Decimal
 from typing import Final
 
 from market.data.meter_table.words import fold
@@ -167,6 +168,17 @@ def read_yes(cell: str, column: str) -> bool:
     if (word := fold(cell.casefold())) not in YES | NO:
         raise CellProblem("%(text)s is unclear; write yes or no", column, text=cell)
     return word in YES
+
+
+def unit_problem(cents: Decimal, column: str) -> CellProblem:
+    """Return the error for a price below one cent that was typed without its unit."""
+    return CellProblem(
+        "is less than one cent per kWh; write %(meant)s if you mean that, or confirm it by writing "
+        "%(cents)s ct",
+        column,
+        cents=f"{cents:f}",
+        meant=f"{(100 * cents).normalize():f}",
+    )
 
 
 def printable(text: str) -> str:

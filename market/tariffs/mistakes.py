@@ -74,6 +74,8 @@ def doubts(tariff: Tariff) -> list[str]:
         *_never_due(tariff),
         *_spot_doubts(tariff),
     ]
+    for name, own in tariff.with_names()[1:]:
+        found += [f"{name}: {each}" for each in (*_added_windows(own), *_never_due(own)) if each not in found]
     return [*found, *no_prices(tariff)]
 
 
@@ -182,9 +184,8 @@ def _never_due(tariff: Tariff) -> Iterator[str]:
 
 
 def _spot_doubts(tariff: Tariff) -> Iterator[str]:
-    factors = [
-        rate.spot_factor for rate in (*tariff.charges, *tariff.feed_in) if rate.spot_factor is not None
-    ]
+    rates = [rate for _, own in tariff.with_names() for rate in (*own.charges, *own.feed_in)]
+    factors = [rate.spot_factor for rate in rates if rate.spot_factor is not None]
     if tariff.spot is not None and not factors:
         yield "no line follows the spot prices; give one a spot_factor such as 1"
     if any(factor <= 0 for factor in factors):

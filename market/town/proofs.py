@@ -2,27 +2,40 @@
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from datetime import date
 from typing import Final
 
+import numpy as np
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from chaincode.api import NotFound
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.metering.records import Period
 from chaincode.metering.split_records import SplitBill, SplitBillRef
 from identity import files
-from market.billing.bills.proof import ATTEMPTS, NEXT_BLOCK_S, BillProof, Invoiced, make_proof
+from market.billing.bills.proof import (
+    ATTEMPTS,
+    NEWEST_FORMAT,
+    NEXT_BLOCK_S,
+    BillProof,
+    Invoiced,
+    OwnPrices,
+    make_proof,
+)
 from market.billing.bills.split_proof import SplitProof, split_bill_key
 from market.billing.bills.statement import Statement
+from market.billing.home_tariffs import MAIN_TARIFF, TariffChoice, choices_between
 from market.billing.invoicing.corrections import standing_of
+from market.billing.invoicing.months import months_later
 from market.billing.invoicing.off_ledger_days import OUTSIDE
 from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.tariffs.sealed import seal
 from market.tariffs.spot import SpotPrices
+from market.tariffs.tariff import Tariff
 from market.town.folder import Town
 from market.town.price_corrections import read_corrections
 from network.client import AsyncClient, Client, ClientError, NotAnswered, Refused, whole
@@ -55,17 +68,26 @@ def sealed_tariff(town: Town, day: date, spot: SpotPrices | None) -> str:
 
 
 def prove_bills(
-    town: Town, endpoint: Endpoint, statements: Sequence[Statement], *, patience_s: float = 10.0
+    town: Town,
+    endpoint: Endpoint,
+    statements: Sequence[Statement],
+    *,
+    choices: Sequence[TariffChoice] = (),
+    patience_s: float = 10.0,
 ) -> BillProof:
     """Return the proof of a home's billed days; each gateway is asked, because only some may be archives.
+
+    `choices` are the home's tariffs.
 
     Raises
     ------
     ClientError : no gateway gives it
     """
+    periods = dict[date, Period]()
 
     def tariff_of(period: Period) -> str:
         day = local_time(period.slot_start_s, town.settings.zone).date()
+        periods[day] = period
         return sealed_tariff(town, day, None if period.provisional else town.spot_prices)
 
     failures = []
@@ -79,10 +101,38 @@ def prove_bills(
                 clock=endpoint.clock,
             )
             with client, closing(town.records()) as records:
-                return make_proof(client, statements, tariff_of, known=read_lineage(town), copies=records)
+                proof = make_proof(client, statements, tariff_of, known=read_lineage(town), copies=records)
         except ClientError as error:
             failures.append(error)
+        else:
+            return _with_own_prices(town, proof, periods, choices)
     raise failures[0]
+
+
+def _with_own_prices(
+    town: Town, proof: BillProof, periods: Mapping[date, Period], choices: Sequence[TariffChoice]
+) -> BillProof:
+    """Name the home's tariffs in a proof, unless all homes had the same prices."""
+    own = choices_between(choices, min(periods), max(periods))
+    opened = {day: town.tariffs.of_day(day) or town.stated_tariff() for day in periods}
+    is_outside = any(each.statement.outside for each in proof.periods)
+    has_others = any(_has_other_prices(town, opened[day], period) for day, period in periods.items())
+    if own == (MAIN_TARIFF,) and not is_outside and not has_others:
+        return proof
+    later = {each.name for each in own if each.name and not all(it.find(each.name) for it in opened.values())}
+    added = []
+    if later:
+        whole = town.with_later_tariffs(town.tariff(before=months_later(max(periods), 1)))
+        added = [named for name in sorted(later) if (named := whole.find(name))]
+    return replace(proof, format=NEWEST_FORMAT, own_prices=OwnPrices(choices=own, added=tuple(added)))
+
+
+def _has_other_prices(town: Town, tariff: Tariff, period: Period) -> bool:
+    """Tell whether a day was opened with named tariffs, or with the own feed-in price of some home."""
+    if tariff.tariffs:
+        return True
+    prices = tariff.with_spot(None if period.provisional else town.spot_prices).prices(period.starts())
+    return bool((prices.feed_in < np.array(period.surplus_nano_per_wh.values)).any())
 
 
 def prove_split(town: Town, endpoint: Endpoint, home: str, month: date) -> SplitProof | None:

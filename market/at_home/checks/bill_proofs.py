@@ -74,8 +74,11 @@ def _differences(shown: SettledDay, proven: ProvenDay, currency: str) -> Iterato
     slots = proven.slots()
     if currency != proven.tariff.currency:
         yield f"the ledger's currency is {proven.tariff.currency}"
-    if shown.total_nano != slots.total_nano.tolist():
+    ledger_nano = proven.ledger_slots().total_nano
+    if shown.total_nano != ledger_nano.tolist():
         yield "the amounts of single slots differ"
+    if (shown.own_tariff_nano or [0] * ledger_nano.size) != (slots.total_nano - ledger_nano).tolist():
+        yield "the amounts by the home's own tariff differ"
     if shown.metered_wh != slots.metered_wh.tolist():
         yield "the energy differs"
     # A peak charge may exempt the energy from neighbours.

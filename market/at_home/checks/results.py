@@ -123,6 +123,7 @@ def digest_of(bill: SettledDay | None) -> str:
     if bill is None:
         return ""
     rows = [bill.metered_wh, bill.total_nano, bill.rebate_nano, bill.peak_wh]
+    rows += [bill.own_tariff_nano] if bill.own_tariff_nano else []  # so that earlier verdicts still hold
     amounts = [bill.tariff_nano, bill.services_nano, bill.on_invoice, bill.self_billed]
     return sha256(msgspec.json.encode([bill.day, bill.start_s, rows, amounts])).hexdigest()
 

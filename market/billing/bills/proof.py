@@ -13,6 +13,7 @@ from datetime import date
 from typing import Annotated, Final, Literal, NamedTuple, TypeVar
 
 from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import replace
 
 from chaincode.api import NotFound, Record
 from chaincode.api.records import MalformedRecord, decode, encode
@@ -40,8 +41,10 @@ from market.billing.bills.archive import COMMUNITY, Copies, ProvenRow, not_copie
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import ServicePayment, moves_money
 from market.billing.bills.statement import Statement, compare
+from market.billing.home_tariffs import TariffChoices, choices_between, own_tariff
 from market.billing.invoicing.home_month import HomeMonth, bill_month
 from market.local_time import Ints, local_time
+from market.tariffs.charges import NamedTariff
 from market.tariffs.errors import TariffError
 from market.tariffs.history import followed_by
 from market.tariffs.invoice_lines import rounded_upwards, with_producer_vat
@@ -61,7 +64,7 @@ SERVICES: Final = "services"
 
 MAX_PERIODS: Final = 31
 
-NEWEST_FORMAT: Final = 6
+NEWEST_FORMAT: Final = 7
 
 ATTEMPTS, NEXT_BLOCK_S = 10, 0.5
 
@@ -73,6 +76,7 @@ UNSEALED: Final = (
     "utility states them"
 )
 OFF_LEDGER: Final = "it has amounts that the ledger has not billed, so its total is as the utility states it"
+ADDED_LATER: Final = "the home's tariff was entered afterwards, so its prices are as the utility states them"
 RULES_1: Final = "billed under rules 1: the file cannot prove that the home had no further trades"
 
 
@@ -108,8 +112,21 @@ class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
     off_ledger: bool = False
 
 
+class OwnPrices(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """What a proof adds in a market whose homes have different prices.
+
+    Fields
+    ------
+    choices : the home's tariffs on the proof's days; none for the main tariff
+    added : those of its named tariffs that were entered after some of the days had been opened
+    """
+
+    choices: TariffChoices = ()
+    added: Annotated[tuple[NamedTariff, ...], Meta(max_length=100)] = ()
+
+
 FORMAT: Final = 6
-"""The format of a new proof."""
+"""The format of a new proof without `OwnPrices`, which agents of release 0.10.0 can still check."""
 
 
 class BillProof(Record, frozen=True, kw_only=True):
@@ -119,12 +136,13 @@ class BillProof(Record, frozen=True, kw_only=True):
     """
 
     kind: Literal["bill-proof"] = "bill-proof"
-    format: Literal[1, 2, 3, 4, 5, 6] = 1
+    format: Literal[1, 2, 3, 4, 5, 6, 7] = 1
     total_nano: int | None = None
     invoice: Invoiced | None = None
     periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MAX_PERIODS)]
     state: StateProof
     archived: list[ProvenRow] | UnsetType = UNSET
+    own_prices: OwnPrices | UnsetType = UNSET
 
 
 class ProvenBill(Record, frozen=True, kw_only=True):
@@ -150,6 +168,8 @@ class ProofResult(Record, frozen=True, kw_only=True):
     invoice_cents : the total with VAT, fixed and peak charges: of `invoice`'s days, else of all
     wrong : sentences, each about something that does not hold; figures are None if they prevent them
     unproven : sentences about what the file cannot show
+    tariffs : the home's tariffs as its utility states them, if homes have different prices
+    outside : the days on which it stayed outside the market, if any
     """
 
     party_id: str
@@ -165,10 +185,12 @@ class ProofResult(Record, frozen=True, kw_only=True):
     invoice_cents: int | None
     wrong: list[str]
     unproven: list[str]
+    tariffs: TariffChoices | UnsetType = UNSET
+    outside: list[date] | UnsetType = UNSET
 
 
 class Examined(NamedTuple):
-    """The result of checking a proof, with the verified records and the priced tariff of each period."""
+    """The result of checking a proof, with each period's verified records and the home's own tariff."""
 
     result: ProofResult
     billed: list[BilledPeriod]
@@ -329,7 +351,7 @@ def examine_proof(proof: BillProof, genesis_hash: bytes) -> Examined:
     try:
         header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
         state = {each.key: each.value for each in proof.state.values if each.contract in (METERING, SERVICES)}
-        found = _Findings(state)
+        found = _Findings(state, proof.own_prices or None)
         found.take_archived(proof)  # or the roots of their archives
         _require_order([each.statement for each in proof.periods])  # (2) one home, and no period twice
         for period in proof.periods:
@@ -337,14 +359,25 @@ def examine_proof(proof: BillProof, genesis_hash: bytes) -> Examined:
         month = None if found.wrong else found.month(date.min, date.max)  # (4) at the tariff's prices
         invoice = proof.invoice
         invoice_cents = None if month is None else found.total_cents(invoice, month)
+        pairs = zip(found.tariffs, found.bills, strict=True)
+        own = [found.own_tariff(tariff, bill.day, bill.day) or tariff for tariff, bill in pairs]
     except (ChainError, TariffError) as error:
         raise ProofInvalid(str(error)) from error
-    total_nano = None if month is None else month.reconciliation.trades_nano + month.reconciliation.bills_nano
+    total_nano = ledger_nano = None
+    if month is not None:
+        ledger_nano = month.reconciliation.trades_nano + month.reconciliation.bills_nano
+        total_nano = ledger_nano + month.reconciliation.own_tariff_nano
     wrong = found.wrong + ([] if month is None else list(month.wrong))
-    wrong += _false_claims(proof, total_nano, invoice_cents)  # (5) and come to what the home was shown
+    # (5) and come to what the home was shown, which is the ledger's amount or that by its own tariff
+    wrong += _false_claims(
+        proof, ledger_nano if proof.total_nano == ledger_nano else total_nano, invoice_cents
+    )
     unproven = [f"{_named(days)}: {sentence}" for sentence, days in found.unproven.items()]
     if invoice is not None and invoice.off_ledger:
         unproven.append(f"invoice {invoice.number}: {OFF_LEDGER}")
+    if proof.own_prices and proof.own_prices.added:
+        unproven.append(ADDED_LATER)
+    days = [bill.day for bill in found.bills]
     result = ProofResult(
         party_id=proof.periods[0].statement.party_id,
         chain_id=header.chain_id,
@@ -359,9 +392,11 @@ def examine_proof(proof: BillProof, genesis_hash: bytes) -> Examined:
         invoice_cents=invoice_cents,
         wrong=wrong,
         unproven=unproven,
+        tariffs=choices_between(proof.own_prices.choices, days[0], days[-1]) if proof.own_prices else UNSET,
+        outside=[day for day, it in zip(days, found.billed, strict=True) if it.statement.outside] or UNSET,
     )
     spot = FixedPrices(found.spot)
-    return Examined(result, found.billed, [tariff.with_spot(spot) for tariff in found.tariffs])
+    return Examined(result, found.billed, [tariff.with_spot(spot) for tariff in own])
 
 
 @dataclass(slots=True)
@@ -369,6 +404,7 @@ class _Findings:
     """Checks the periods of a proof and collects the results; `state` has the proven values by key."""
 
     state: dict[str, str]
+    own_prices: OwnPrices | None
     billed: list[BilledPeriod] = field(default_factory=list)
     bills: list[ProvenBill] = field(default_factory=list)
     tariffs: list[Tariff] = field(default_factory=list)
@@ -425,6 +461,8 @@ class _Findings:
         self.wrong += [f"{day}: {sentence}" for sentence in check.wrong]
         if statement.two_way_wh and not tariff.bill_both_registers:
             self.wrong.append(f"{day}: both registers are billed, although the tariff nets them")
+        if statement.outside and self.own_prices is None:
+            self.wrong.append(f"{day}: the home is left outside the market, but the proof names no tariff")
         for sentence, holds in ((UNSEALED, not period.tariff_digest), (RULES_1, not bill.tx_id)):
             if holds:
                 self.unproven.setdefault(sentence, []).append(day)
@@ -450,7 +488,18 @@ class _Findings:
         for at in chosen[1:]:
             if self.tariffs[at] != self.tariffs[at - 1]:
                 tariff = followed_by(tariff, self.tariffs[at], self.bills[at].day)
-        return bill_month(tariff.with_spot(FixedPrices(self.spot)), [self.billed[at] for at in chosen])
+        tariff = tariff.with_spot(FixedPrices(self.spot))
+        own = self.own_tariff(tariff, self.bills[chosen[0]].day, self.bills[chosen[-1]].day)
+        return bill_month(tariff, [self.billed[at] for at in chosen], own)
+
+    def own_tariff(self, tariff: Tariff, first: date, last: date) -> Tariff | None:
+        """Return the home's tariff on some days; None if there is only one. May raise `NoPrice`."""
+        if self.own_prices is None and not tariff.tariffs:
+            return None
+        own = self.own_prices or OwnPrices()
+        added = [named for named in own.added if tariff.find(named.name) is None]
+        whole = replace(tariff, tariffs=(*(tariff.tariffs or ()), *added)).with_sources_of(tariff)
+        return own_tariff(whole, own.choices, first, last)
 
     def total_cents(self, invoice: Invoiced | None, whole: HomeMonth) -> int | None:
         """Return the expected total of an invoice, or of `whole` without one; None if it cannot be proven."""

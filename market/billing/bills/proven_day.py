@@ -7,6 +7,7 @@ import numpy as np
 
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.itemised import ItemisedBills, itemised_bills
+from market.billing.bills.own_bills import own_bills
 from market.billing.bills.proof import BillProof, ProofInvalid, examine_proof
 from market.billing.invoicing.home_month import delivered_of, with_registers
 from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
@@ -45,7 +46,11 @@ class ProvenDay:
         return -sum(payment.promise.paid_nano for payment in self.billed.served)
 
     def slots(self) -> ItemisedBills:
-        """Return the energy and money of each slot."""
+        """Return the energy and money of each slot, by the home's own tariff."""
+        return own_bills(self.billed, self.tariff)
+
+    def ledger_slots(self) -> ItemisedBills:
+        """Return the energy and money of each slot, as the ledger has billed them."""
         billed = self.billed
         return itemised_bills(billed.period, billed.sums, billed.statement.energy(billed.trades))
 

@@ -111,6 +111,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
         shared with other utilities' homes; unset if there was none
     trades, peer_to_peer : from format 8 on, set on a day with trades, and on a day of a peer-to-peer market
     two_way_wh : the part of both `from_utility_wh` and `to_utility_wh` that netting would cancel, if any
+    outside : set if the home stayed outside the market
     late_sums_nano : what the invoice adds, if the day's bill names older sums than the final ones
     """
 
@@ -132,6 +133,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
     peer_to_peer: bool | UnsetType = UNSET
     two_way_wh: int | UnsetType = UNSET
     late_sums_nano: int | UnsetType = UNSET
+    outside: bool | UnsetType = UNSET
 
     @property
     def reading(self) -> tuple[int, int]:
@@ -252,6 +254,10 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod], own: Tariff | Non
     days = _days_of(
         tariff, delivered, slots, on_ledger.total_nano, traded_wh, estimated, signed, peer_to_peer
     )
+    outside = {
+        local_time(it.period.slot_start_s, tariff.zone).date() for it in billed if it.statement.outside
+    }
+    days = (structs.replace(day, outside=True) if day.day in outside else day for day in days)
     return HomeMonth(
         party_id=billed[0].bill.party_id,
         delivered=delivered,

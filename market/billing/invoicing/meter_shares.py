@@ -14,6 +14,7 @@ from fractions import Fraction
 import msgspec
 
 from market.billing.customers import Customer
+from market.billing.home_tariffs import choices_between
 from market.billing.invoicing.fixed_prices import with_fixed_prices
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone, with_changed_invoice
 from market.billing.invoicing.issued import IssuedInvoice
@@ -136,6 +137,11 @@ def with_reasons(correction: IssuedInvoice, before: IssuedInvoice, month: date) 
         }
     labels = {share.home: share.label for share in (*old, *new) if share.home in changed}
     is_repriced = before.reconciliation.corrected_nano != correction.reconciliation.corrected_nano
+    old_choices, new_choices = (
+        choices_between(each.customer.tariffs, correction.first, correction.last)
+        for each in (before, correction)
+    )
+    is_repriced |= old_choices != new_choices
     return msgspec.structs.replace(
         correction,
         changed_meters=tuple(labels.values()) or msgspec.UNSET,

@@ -207,6 +207,10 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
         yield words.say("Signed by your certified meter: %(days)s.", days=days)
     if days := words.days(issued.tariff_days):
         yield words.say("Billed by the tariff alone: %(days)s.", days=days)
+    if days := words.days(each.day for each in issued.days if each.outside):
+        yield words.say(
+            "Your home took no part in sharing or trading, and pays its tariff: %(days)s.", days=days
+        )
     if days := words.days(issued.late_price_days):
         yield words.say("Billed by the exchange's prices, which came late: %(days)s.", days=days)
     if late_cents := to_cents(issued.reconciliation.late_sums_nano):

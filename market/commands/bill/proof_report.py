@@ -10,6 +10,7 @@ from chaincode.api.records import encode
 from identity import files
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
 from market.billing.bills.split_proof import SplitProof, SplitVerdict, check_split_proof
+from market.billing.home_tariffs import TariffChoice
 from market.local_time import name_days
 from market.tariffs.invoice_lines import to_cents
 from market.units import money
@@ -115,6 +116,9 @@ def _lines(verdict: ProofResult) -> list[tuple[str, str]]:
         ("ledger", f"{verdict.chain_id}, after block {verdict.height}, signed {signed:%Y-%m-%d %H:%M} UTC"),
         ("bills", str(first) if first == last else f"{len(bills)} from {first} to {last}"),
     ]
+    lines += [("tariff", _in_words(each)) for each in verdict.tariffs or ()]
+    if verdict.outside:
+        lines.append(("outside market", ", ".join(name_days(verdict.outside))))
     if joint := [bill.day for bill in bills if bill.is_joint]:
         lines.append(("joint rebate", ", ".join(name_days(joint))))
     if corrected := [bill for bill in bills if bill.version > (2 if bill.is_joint else 1)]:
@@ -134,6 +138,15 @@ def _lines(verdict: ProofResult) -> list[tuple[str, str]]:
         lines.append((name, f"{total} with VAT, fixed and peak charges"))
     lines += [("not proven", each) for each in verdict.unproven]
     return lines + ([("WRONG", each) for each in verdict.wrong] or [("found", "right")])
+
+
+def _in_words(choice: TariffChoice) -> str:
+    words = choice.name or "the main tariff"
+    if choice.feed_in_cents_per_kwh is not msgspec.UNSET:
+        words += f" with {choice.feed_in_cents_per_kwh:f} cents per kWh for feed-in"
+    if choice.since:
+        words += f" from {choice.since}"
+    return f"{words}; compare that with your contract"
 
 
 def _amount(cents: int, currency: str) -> str:

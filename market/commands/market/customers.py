@@ -200,7 +200,8 @@ def customer(
             if result.changed and not write:
                 tell("--write saves it")
             return
-        facts = home_cells(household) | cells_of(customer_of(town, records, home))
+        found = customer_of(town, records, home)
+        facts = home_cells(household) | cells_of(found, is_member=town.mode.has_member_terms)
     invoices = open_items(town.invoices, home)
     if as_json:
         show_json(facts | {"invoices": invoices})

@@ -25,6 +25,7 @@ def proof(
 
     from market.commands.bill.proof_report import write_proof  # loads the tariffs and the client
     from market.commands.tariff import days_of
+    from market.office.customers.lookup import tariff_choices
     from market.town.ledger import endpoint_of
     from market.town.proofs import latest_invoice, prove_bills, prove_split
     from network.client import NotAnswered
@@ -46,10 +47,11 @@ def proof(
     start_s, end_s = (town.settings.slots_of(first + timedelta(days=more)).start for more in (0, days))
     with closing(town.records()) as records:
         statements = records.statements(start_s, end_s, home=home)
+        choices = tariff_choices(town, records, home).get(home, ())
     if not statements:
         fail(f"{home} has no bill in {period}; see wattloom market bills {folder}")
     try:
-        found = prove_bills(town, endpoint_of(town), statements)
+        found = prove_bills(town, endpoint_of(town), statements, choices=choices)
     except NotAnswered as error:
         fail(f"the ledger gives no proof; is `wattloom market serve {folder}` running? {error}", exit_code=1)
     write_proof(replace(found, invoice=latest_invoice(town, home, first) if days > 1 else None), to)

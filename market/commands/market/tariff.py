@@ -45,6 +45,8 @@ def change_tariff(
         show_table(("from", "what", "so far", "new"), rows)
     else:
         typer.echo("it changes no price")
+    for message in found.narrowing.messages() if found.narrowing else ():
+        typer.echo(harmless(str(message)))
     if found.recent is not None:
         typer.echo(_compared(found.recent, found.currency))
     if found.replaces is not None:

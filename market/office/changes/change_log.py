@@ -25,6 +25,7 @@ from identity.service.folder import MANUFACTURERS
 from market.billing.bills.inside_prices import inside_history
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
+from market.billing.home_tariffs import TariffChoice
 from market.billing.invoicing.issued import IssuedInvoice
 from market.households.household import Household
 from market.local_time import local_time
@@ -92,8 +93,8 @@ def log_homes(
     changes = {}
     for name in {**homes, **people}:
         old, new = people.get(name, (None, None))
-        before = cells_of(old)
-        after = cells_of(new)
+        before = cells_of(old, is_member=town.mode.has_member_terms)
+        after = cells_of(new, is_member=town.mode.has_member_terms)
         if name in homes:
             before |= _home_texts(town, change.before.get(name))
             after |= _home_texts(town, homes[name])
@@ -483,7 +484,12 @@ def _home_texts(town: Town, home: Household | None) -> dict[str, str]:
 def _file_texts(customer: Customer | None) -> dict[str, str]:
     if customer is None:
         return {}
-    return cells_of(customer) | {name: str(getattr(customer, name) or "") for name in DAYS}
+    # Without own feed-in prices and homes that stay outside, the cells are those that earlier releases saw.
+    has_names_only = all(
+        each == TariffChoice(name=each.name, since=each.since) for each in customer.tariffs or ()
+    )
+    cells = cells_of(customer, is_member=has_names_only)
+    return cells | {name: str(getattr(customer, name) or "") for name in DAYS}
 
 
 def _days_of(texts: Texts) -> dict[str, str]:

@@ -2,12 +2,13 @@
 
 import re
 from collections.abc import Callable, Iterator
+from datetime import date
 from typing import Any, Final
 
 import stdnum.bic
 import stdnum.iban
 from msgspec import UNSET
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from market.billing.bank.addresses import country_code
 from market.billing.customers import Customer, Language, Mandate, plain_iban
@@ -24,6 +25,7 @@ from market.office.cells import (
     read_yes,
 )
 from market.office.customers.member_cells import member_cells, read_member_cells
+from market.office.customers.tariff_cells import read_tariff_cells, tariff_cells
 from market.town.mail import ascii_address
 
 LONGEST_LINE, MAX_LINES = 70, 5
@@ -37,11 +39,17 @@ FIVE_DIGITS: Final = frozenset({"DE", "ES", "FI", "FR", "IT"})
 
 
 def customer_from(
-    cells: Cells, before: Customer | None = None, *, language: Language = Language.ENGLISH
+    cells: Cells,
+    before: Customer | None = None,
+    *,
+    language: Language = Language.ENGLISH,
+    is_member: bool = True,
+    undated_since: date | None = None,
 ) -> Customer:
     """Build a customer from cells; a blank cell clears its field, and a missing cell keeps it.
 
-    A new customer whose cells name no language gets `language`.
+    A new customer whose cells name no language gets `language`. A member of an official split has other cells
+    for its tariff than a home; a change of a home's that names no first day begins on `undated_since`.
 
     Raises
     ------
@@ -63,6 +71,9 @@ def customer_from(
     with noting(problems):
         fields["mandate"] = _mandate({**known, **cells}, fields["mandate"])
     read_member_cells(cells, fields, problems, is_new=before is None)
+    if not is_member:
+        with noting(problems):
+            fields["tariffs"] = read_tariff_cells(cells, fields["tariffs"] or (), undated_since) or UNSET
     if fields["mandate"] and not fields["iban"] and all(each.column != "iban" for each in problems):
         problems.append(CellProblem("a mandate needs its IBAN; add it, or empty the mandate's cells", "iban"))
     if problems:
@@ -72,7 +83,7 @@ def customer_from(
     return Customer(**fields)
 
 
-def cells_of(customer: Customer | None) -> dict[str, str]:
+def cells_of(customer: Customer | None, *, is_member: bool = False) -> dict[str, str]:
     """Return the cells from which `customer_from` makes the same customer; blank cells for None."""
     if customer is None:
         return dict.fromkeys(cells_of(Customer(name="")), "")
@@ -95,8 +106,12 @@ def cells_of(customer: Customer | None) -> dict[str, str]:
         "owes_vat": "yes" if customer.owes_vat else "no",
         "vat_since": str(customer.vat_since or ""),
         "customer_number": customer.number or "",
-        **member_cells(customer),
+        **(member_cells(customer) if is_member else _home_terms(customer)),
     }
+
+
+def _home_terms(customer: Customer) -> dict[str, str]:
+    return member_cells(replace(customer, tariffs=UNSET)) | tariff_cells(customer.tariffs)
 
 
 def _name(cells: Cells, before: str) -> str:

@@ -23,6 +23,7 @@ from market.office.cells import CellProblem, day_of, printable
 from market.office.customers.damage import as_seen, damage_of, doubts_of_cells
 from market.office.customers.member_cells import OF_NEW_MEMBERS
 from market.office.customers.member_list import as_own_table
+from market.office.customers.tariff_cells import FEED_IN
 
 MAX_ROWS: Final = 100_000
 """Enough for 30,000 homes with three rows each: for former tenants, or for several metering points."""
@@ -90,12 +91,21 @@ MEMBER_HEADINGS: Final = {
 }
 """The further columns of a market that bills by the official split."""
 
+TARIFF_HEADINGS: Final = {
+    "tariff": "tarif, tariff name, tarifname",
+    "feed_in_cents_per_kwh": "feed-in price, feed-in cents, feed-in tariff, einspeisepreis, einspeisetarif, "
+    "einspeisevergütung, rückliefertarif",
+    "shares": "takes part, nimmt teil",
+    "tariff_since": "tariff from, tarif seit, tarif ab",
+}
+"""The further columns of a market that supplies its homes in full."""
+
 DAYS: Final = (
     *("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since"),
-    *("member_tariff_since", "vat_treatment_since", "resident_since"),
+    *("member_tariff_since", "vat_treatment_since", "resident_since", "tariff_since"),
 )
 IDS: Final = ("home", "meter", "feed_in_meter", "mandate_reference", "vat_id", "customer_number")
-VALUES: Final = (*DAYS, "connection_kw", "owes_vat", "joining_fee_paid", "cents_per_kwh")
+VALUES: Final = (*DAYS, "connection_kw", "owes_vat", "joining_fee_paid", "cents_per_kwh", FEED_IN, "shares")
 """The columns that are read by a cell's value; all others are read by its displayed text."""
 
 _DIRECTION: Final = frozenset({"energierichtung", "richtung", "energydirection", "direction"})
@@ -119,6 +129,11 @@ _SWISS: Final = {
     _key(each): column for column, others in SWISS_HEADINGS.items() for each in others.split(", ")
 }
 _OF_MEMBERS: Final = {_key(e): column for column, other in MEMBER_HEADINGS.items() for e in (column, other)}
+_OF_HOMES: Final = {
+    _key(heading): column
+    for column, others in TARIFF_HEADINGS.items()
+    for heading in (column, *others.split(", "))
+}
 _OF_POINTS: Final = {
     **dict.fromkeys(("tariff", "tarif"), "tariff"),
     **dict.fromkeys(_DIRECTION, "direction"),
@@ -226,7 +241,7 @@ def _lines(blocks: Iterable[Block]) -> Iterator[Line]:
 def _table(
     lines: Iterator[Line], by_point: bool, most_rows: int, meters_suffice: bool, areas: str
 ) -> HomeTable | None:
-    known = _COLUMNS | _OF_MEMBERS if by_point else _COLUMNS
+    known = _COLUMNS | (_OF_MEMBERS if by_point else _OF_HOMES)
     for _, header in islice(lines, HEADER_WITHIN_LINES):
         keys = [_key(cell[:100]) for cell in header]
         columns = [known.get(key, "") for key in keys]

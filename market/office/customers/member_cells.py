@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
 
-from market.billing.choices import Choice, chosen, with_choice
+from market.billing.choices import Choice, with_choice
 from market.billing.customers import Customer
-from market.billing.home_tariffs import TariffChoice
+from market.billing.home_tariffs import TariffChoice, first_difference
 from market.billing.vat import TREATMENTS, is_foreign
 from market.office.cells import CellProblem, Cells, noting, read_day, read_text, read_yes
 from market.tariffs.tariff import Tariff
@@ -57,11 +57,8 @@ def doubts_of_member(customer: Customer, before: Customer | None) -> Iterator[Ce
 
 
 def changes_billed_tariff(customer: Customer, before: Customer | None, free: date) -> bool:
-    """Tell whether a member gets another tariff for any day before `free`."""
-    if before is None:
-        return False
-    starts = {each.since or date.min for it in (customer, before) for each in it.tariffs or ()}
-    return any(chosen(customer.tariffs, day) != chosen(before.tariffs, day) for day in starts if day < free)
+    """Tell whether a customer gets another tariff for any day before `free`."""
+    return before is not None and (first_difference(before.tariffs, customer.tariffs) or date.max) < free
 
 
 def changes_billed_price(

@@ -41,6 +41,7 @@ from market.office.customers.member_cells import (
     unknown_tariffs,
 )
 from market.office.customers.second_person import has_four_eyes
+from market.office.customers.tariff_cells import EARLIER_TARIFFS, TARIFF_COLUMNS
 from market.office.homes.doubts import (
     LONG_IDS,
     doubts_of_customer,
@@ -53,7 +54,14 @@ from market.office.homes.leavers import rows_by_point
 from market.office.homes.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
 from market.office.homes.other_meters import TIMEOUT_S, add_further_meter, further_meters
 from market.office.homes.roster import ImportRoster
+from market.office.homes.tariff_changes import (
+    feed_in_doubts,
+    first_uninvoiced_day,
+    mark_days_due,
+    with_repricing,
+)
 from market.office.invoice_runs.progress import mark_preview_outdated
+from market.office.invoice_runs.report import ask_for_run
 from market.tariffs.tariff import TariffError
 from market.town.folder import Town
 from market.town.periods import NameTaken, PeriodChange, named
@@ -171,12 +179,13 @@ def import_homes(
         if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):
             if plan.corrects_prices and not is_approved and has_four_eyes(town):
                 raise ApprovalNeeded(town, _ask_approval(records, table, plan.result, by or command_user()))
-            people = {name: (plan.customers_before[name], each) for name, each in plan.customers.items()}
+            people = plan.people()
 
             def log(transaction: Transaction, change: PeriodChange) -> None:
                 transaction.put_points(plan.points)
                 log_homes(town, by or command_user(), people, transaction, change)
                 log_points(transaction.log, by or command_user(), plan.point_changes)
+                mark_days_due(town, transaction, people, today)
 
             with writing(town.invoices, patience_s=TIMEOUT_S) if plan.further else nullcontext():
                 town.change_periods(
@@ -186,6 +195,8 @@ def import_homes(
                     add_further_meter(town, records, meter, member, today=today, by=by or command_user())
             plan.result.is_applied = True
             mark_preview_outdated(town)
+            if plan.corrects_prices and town.mode.bills_automatically and town.invoices.is_dir():
+                ask_for_run(town)
     return plan.result
 
 
@@ -221,7 +232,7 @@ def editable_home_columns(town: Town) -> tuple[str, ...]:
 
 def customer_columns(town: Town) -> list[str]:
     """Return the columns that an edit of one customer may change."""
-    return [*cells_of(None), *(MEMBER_COLUMNS if town.mode.has_member_terms else ())]
+    return [*cells_of(None), *(MEMBER_COLUMNS if town.mode.has_member_terms else TARIFF_COLUMNS)]
 
 
 def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes:
@@ -229,7 +240,7 @@ def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes
     customers = homes_customers(town, records)
     if town.mode.has_metering_points:
         by_point = (
-            {"home": home, **point_cells(each), **cells_of(customers.get(home))}
+            {"home": home, **point_cells(each), **cells_of(customers.get(home), is_member=True)}
             for home, points in records.points().items()
             for each in points
         )
@@ -242,7 +253,9 @@ def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes
     )
     trading = town.settings.trading
     has_orders = trading.kind == "peer-to-peer" or trading.market
-    return write_table((*COLUMNS, "agent_orders") if has_orders else COLUMNS, rows, separator=separator)
+    columns = (*COLUMNS, "agent_orders") if has_orders else COLUMNS
+    has_tariffs = any(each.tariffs for each in customers.values())
+    return write_table((*columns, *TARIFF_COLUMNS) if has_tariffs else columns, rows, separator=separator)
 
 
 def template(*, separator: str = ",", by_point: bool = False) -> bytes:
@@ -267,11 +280,13 @@ class _GoodRow:
     customer_before: Customer | None
     points: Sequence[FieldChange] = ()
 
-    def fields(self) -> list[FieldChange]:
+    def fields(self, *, is_member: bool) -> list[FieldChange]:
         """Return the columns that differ."""
-        before = (home_cells(self.before) if self.before else {}) | cells_of(self.customer_before)
-        after = home_cells(self.home) | cells_of(self.customer)
+        before = home_cells(self.before) if self.before else {}
+        before |= cells_of(self.customer_before, is_member=is_member)
+        after = home_cells(self.home) | cells_of(self.customer, is_member=is_member)
         columns = (*COLUMNS[1:], *MEMBER_COLUMNS, *(f"{each}_before" for each in CHOICES))
+        columns += (*TARIFF_COLUMNS, EARLIER_TARIFFS)
         changed = (FieldChange(column, before.get(column, ""), after.get(column, "")) for column in columns)
         return [each for each in changed if each.before != each.after] + list(self.points)
 
@@ -298,6 +313,7 @@ class _ImportPlan:
         self._roster = ImportRoster(
             town, records, today, named={row.cells.get("home", "") for row in table.rows}
         )
+        self._customers_at_first = dict(self._roster.customers)
         self.points: dict[str, list[MeteringPoint]] = {}
         self.point_changes: dict[str, Sequence[FieldChange]] = {}
         self._points_before = records.points()
@@ -306,8 +322,11 @@ class _ImportPlan:
         self._language = Language(town.settings.language)
         # A treasurer bills a quarter after it has ended, so a new member may have left already.
         self._unbilled_from = town.earliest_day(today) if town.mode.bills_days_on_request else None
-        has_terms = town.mode.has_member_terms
-        self._prices_free_from = town.mode.first_free_day(town, records) if has_terms else date.min
+        self._is_member = town.mode.has_member_terms
+        if self._is_member:
+            self._prices_free_from = town.mode.first_free_day(town, records)
+        else:
+            self._prices_free_from = first_uninvoiced_day(town, records) or date.min
         self.corrects_prices = False
         if table.by_point or self._mode.has_metering_points:
             of_points, others = rows_by_point(table, self._points_before, self._roster.customers)
@@ -341,6 +360,22 @@ class _ImportPlan:
             raise NameTaken(home=taken[0])
         changed = [replace(named(known, name), **fields) for name, fields in self._changes.items()]
         return [*changed, *self._added]
+
+    def people(self) -> dict[str, tuple[Customer | None, Customer]]:
+        """Return the new and the changed customers, before and after."""
+        return {name: (self.customers_before[name], each) for name, each in self.customers.items()}
+
+    def _customer(self, row: Row, before: Customer | None) -> Customer:
+        """Return a row's customer. A home's tariff changes invoiced months only if the row names the day."""
+        free = self._prices_free_from
+        customer = customer_from(
+            row.cells,
+            before,
+            language=self._language,
+            is_member=self._is_member,
+            undated_since=free if before and free > date.min else None,
+        )
+        return customer if self._is_member else with_repricing(customer, before, free, self._today)
 
     def _find_further_meters(self, town: Town) -> list[tuple[Household, str]]:
         """Return the new homes that are a member's further meter, each with that member, and say so."""
@@ -402,7 +437,7 @@ class _ImportPlan:
             problems += roster.problems_of_home(home, before) if home != before else ()
         with noting(problems):
             if customer_before or _names_a_customer(row.cells):
-                customer = customer_from(row.cells, customer_before, language=self._language)
+                customer = self._customer(row, customer_before)
                 problems += roster.problems_of_mandate(name, customer) if customer != customer_before else ()
                 stored = customer_before.vat_treatments if customer_before else ()
                 problems += foreign_treatments(customer.vat_treatments, stored, self._currency)
@@ -427,7 +462,7 @@ class _ImportPlan:
             yield needs_price_permission("cents_per_kwh")
         before = self._roster.customers.get(home) or Customer(name="")
         if customer is not None and (customer.tariffs or ()) != (before.tariffs or ()):
-            yield needs_price_permission("member_tariff")
+            yield needs_price_permission("member_tariff" if self._is_member else "tariff")
 
     def _member(
         self, name: str, before: Household | None, points: Sequence[MeteringPoint] | None
@@ -444,7 +479,7 @@ class _ImportPlan:
     def _keep(self, source: Row, row: _GoodRow, short: Sequence[CellProblem]) -> None:
         line, home, customer, name = source.line, row.home, row.customer, row.home.home
         self._lines[name] = line
-        if not (fields := row.fields()):
+        if not (fields := row.fields(is_member=self._is_member)):
             self.result.unchanged.append(name)
             return
         # An xls file has the same doubt in every row of a column; its first row stands for all.
@@ -483,7 +518,12 @@ class _ImportPlan:
             yield from doubts_of_customer(
                 row.customer, row.customer_before, today=self._today, in_francs=self._currency == FRANCS
             )
-            yield from doubts_of_member(row.customer, row.customer_before)
+            if self._is_member:
+                yield from doubts_of_member(row.customer, row.customer_before)
+            elif changes_billed_tariff(row.customer, row.customer_before, self._prices_free_from):
+                yield CellProblem(
+                    "lies in a month that is invoiced, so invoices are corrected", "tariff_since"
+                )
             yield from doubts_of_letter(self._records, row.home.home, row.customer, row.customer_before)
             if row.before is None and (other := self._roster.namesake(row.customer)):
                 yield CellProblem(
@@ -499,6 +539,7 @@ class _ImportPlan:
         names |= {one.name for each in self.customers.values() for one in each.tariffs or ()}
         with suppress(TariffError):
             yield from unknown_tariffs(town.stated_tariff(), names)
+        yield from feed_in_doubts(town, self._customers_at_first, self.people(), self._today)
         for heading in self._table.ignored:
             yield CellProblem("the column %(heading)s is not imported", heading=heading)
         gets_english = self._language is Language.ENGLISH and "language" not in self._table.headings
@@ -535,5 +576,5 @@ def _names_a_customer(cells: Cells) -> bool:
     return any(
         cell
         for column, cell in cells.items()
-        if column not in (*HOME_COLUMNS, "language", "owes_vat", "joining_fee_paid")
+        if column not in (*HOME_COLUMNS, "language", "owes_vat", "joining_fee_paid", "shares")
     )

@@ -78,6 +78,7 @@ async def choose_months(
         months = sorted(
             {*months, *months_to_correct(town.path, last.today, last.through), *_reweighted(folder, last)}
         )
+        months = sorted({*months, *_repriced(customers, last, town.first_invoiced_day())})
     gap = require_resumed(folder)
     await asyncio.to_thread(apply_restored_decisions, town, office.records)
     late = office.records.open_corrections()
@@ -102,6 +103,16 @@ def _reweighted(folder: Path, last: RunReport) -> Iterator[date]:
         while month <= last.through and weights.entered_on >= months_later(last.today, -MONTHS):
             yield month
             month = months_later(month, 1)
+
+
+def _repriced(customers: Customers, last: RunReport, first_day: date) -> Iterator[date]:
+    """Yield the invoiced months for which a home's tariff was changed lately, as `months_to_correct` does."""
+    changes = [each.repriced for each in customers.homes.values() if each.repriced]
+    recent = (each.first for each in changes if each.entered_on >= months_later(last.today, -MONTHS))
+    month = max(min(recent, default=date.max), first_day).replace(day=1)
+    while month <= last.through:
+        yield month
+        month = months_later(month, 1)
 
 
 def _usual_months(through: date, last: RunReport | None, customers: Customers) -> list[date]:

@@ -7,7 +7,7 @@ from decimal import Decimal
 from msgspec.structs import replace
 
 from market.billing.bills.key import SharingKey
-from market.office.cells import BadCells, CellProblem
+from market.office.cells import BadCells, CellProblem, unit_problem
 from market.tariffs.tariff import Tariff
 from market.town.folder import Town
 from market.town.own_prices import is_example, unconfirmed_example, unconfirmed_example_key, unconfirmed_slips
@@ -40,17 +40,6 @@ def with_confirmed(
     if problems:
         raise BadCells(problems)
     return replace(tariff, confirmed_cents=tuple(confirmed)) if confirmed else tariff
-
-
-def unit_problem(cents: Decimal, column: str) -> CellProblem:
-    """Return the error for a price below one cent that was typed without its unit."""
-    return CellProblem(
-        "is less than one cent per kWh; write %(meant)s if you mean that, or confirm it by writing "
-        "%(cents)s ct",
-        column,
-        cents=f"{cents:f}",
-        meant=f"{(100 * cents).normalize():f}",
-    )
 
 
 def _example_problem(cents: Decimal, column: str) -> CellProblem:

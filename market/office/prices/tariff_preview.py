@@ -3,6 +3,7 @@
 import dataclasses
 import hashlib
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
 
@@ -12,11 +13,13 @@ from msgspec.structs import replace
 
 from identity import files
 from market.billing.bills.key import make_period
+from market.billing.home_tariffs import own_tariff
 from market.billing.invoicing.home_month import with_registers
 from market.households.household import Household
 from market.households.readings import metered
 from market.local_time import Ints
 from market.office.changes.change_log import changing_tariff, command_user, line_label
+from market.office.customers.lookup import own_feed_in, tariff_choices
 from market.office.invoice_runs.months import MorePrices
 from market.office.invoice_runs.tariff_entry import (
     first_day,
@@ -28,11 +31,13 @@ from market.office.prices.tariff_text import parse_tariff
 from market.office.today import market_today
 from market.tariffs.cautions import coarse_peak_caution
 from market.tariffs.files import published_names
+from market.tariffs.history import with_added_tariffs
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.marketable import require_marketable
 from market.tariffs.mistakes import doubts, ends_soon
+from market.tariffs.narrowing import YEAR_DAYS, Narrowing, find_narrowing, spot_prices_in_files
 from market.tariffs.stored_prices import Stage
-from market.tariffs.tariff import LINES, Tariff, TariffError
+from market.tariffs.tariff import LINES, NoPrice, Tariff, TariffError
 from market.town.agenda import AHEAD
 from market.town.folder import SETTINGS, Town
 from market.town.own_prices import require_own_prices
@@ -87,6 +92,7 @@ class TariffPreview(msgspec.Struct, frozen=True, kw_only=True):
     first : the day from which it holds; after `valid_from` if earlier days are opened or invoiced
     replaces : the name of a change that waits, and that will not hold then
     recent : None if no recent day is billed
+    narrowing : None if all homes have the same prices
     digest : of the text and its effect; an entry with it is made only if both are still the same
     """
 
@@ -100,6 +106,7 @@ class TariffPreview(msgspec.Struct, frozen=True, kw_only=True):
     warnings: list[str]
     digest: str
     is_applied: bool = False
+    narrowing: Narrowing | None = None
 
 
 def enter_tariff(
@@ -159,6 +166,7 @@ def enter_tariff(
         recent=_recent_bills(town, records, _as_on(tariff, changes[-1].first if changes else first), today),
         warnings=[*doubts(tariff), *ends_soon(tariff, today), *([str(coarse)] if coarse else [])],
         digest=hashlib.sha256(msgspec.json.encode([text, first, changes, replaces])).hexdigest(),
+        narrowing=narrowing_in(town, records, tariff, first),
     )
     if not apply or digest not in (None, preview.digest):
         return preview
@@ -166,6 +174,21 @@ def enter_tariff(
         files.replace(file, text, mode=file.stat().st_mode & 0o777 if file.exists() else files.PUBLIC)
     follow_tariff_file(town, today)
     return replace(preview, is_applied=True)
+
+
+def narrowing_in(town: Town, records: Records, tariff: Tariff, day: date) -> Narrowing | None:
+    """Return what narrows a market's prices under a tariff, by its homes and its recent spot prices."""
+    if not town.mode.supplies_grid_energy:
+        return None
+    own_nano_per_wh = own_feed_in(town, records, tariff, day)
+    spot = dict[date, Ints]()
+    if tariff.spot and (tariff.tariffs or own_nano_per_wh is not None):
+        stored = {
+            each: town.spot_prices.read(each) for each in town.spot_prices.days(Stage.FINAL)[-YEAR_DAYS:]
+        }
+        spot = {each: found.nano_per_wh for each, found in stored.items() if found}
+        spot = spot or spot_prices_in_files(tariff)
+    return find_narrowing(tariff, day, spot, own_nano_per_wh)
 
 
 def require_openable(town: Town, tariff: Tariff, *, today: date) -> None:
@@ -239,14 +262,22 @@ def _terms(tariff: Tariff, lines: list[tuple[range, str, str]], day: int) -> dic
 
 def _lines(tariff: Tariff) -> list[tuple[range, str, str]]:
     """Return the days, the label and the other fields of each line."""
+    lists = [("", part, getattr(tariff, part)) for part in LINES]
     lines = []
-    for part in LINES:
-        for line in getattr(tariff, part):
+    for named in tariff.tariffs or ():
+        lists += [(f"{named.name}, ", part, own) for part, own in named.lists().items()]
+        every_day = range(tariff.first, date.max.toordinal())
+        lines.append((every_day, f"{named.name}, shares", "false" if named.shares is False else "true"))
+        lines += [
+            (every_day, f"{named.name}, {part}", "none") for part, own in named.lists().items() if not own
+        ]
+    for prefix, part, own in lists:
+        for line in own:
             fields = {name: value for name, value in msgspec.to_builtins(line.undated()).items() if value}
             fields = {
                 name: value for name, value in fields.items() if value != "0" or name == "cents_per_kwh"
             }
-            what = line_label(part, {name: fields.pop(name) for name in _NAMING if name in fields})
+            what = prefix + line_label(part, {name: fields.pop(name) for name in _NAMING if name in fields})
             written = ", ".join(f"{name}: {value}" for name, value in fields.items())
             lines.append((range(line.first, line.end), what, written))
     return lines
@@ -258,7 +289,11 @@ def _as_on(tariff: Tariff, day: date) -> Tariff:
     lines = {
         part: tuple(each.undated() for each in getattr(tariff, part) if each.covers(on)) for part in LINES
     }
-    return replace(tariff, valid_from=date(2000, 1, 1), valid_until=None, **lines)
+    named = []
+    for each in tariff.tariffs or ():
+        own = {part: tuple(it.undated() for it in old if it.covers(on)) for part, old in each.lists().items()}
+        named.append(replace(each, **own))
+    return replace(tariff, valid_from=date(2000, 1, 1), valid_until=None, tariffs=tuple(named), **lines)
 
 
 def _two_way_wh(town: Town, records: Records, household: Household, days: list[date]) -> Ints:
@@ -280,8 +315,9 @@ def _recent_bills(town: Town, records: Records, tariff: Tariff, today: date) -> 
     prices = MorePrices(kept, late=late)
     households = {household.home: household for household in records.households()}
     homes = sorted(households)
-    old = town.tariff(before=today).with_spot(prices)
+    old = with_added_tariffs(town.tariff(before=today), tariff, today).with_spot(prices)
     new = tariff.with_spot(prices)
+    choices = tariff_choices(town, records)
     totals = []
     days = set[date]()
     for home in homes[:: -(-len(homes) // MAX_HOMES) or 1]:
@@ -305,7 +341,9 @@ def _recent_bills(town: Town, records: Records, tariff: Tariff, today: date) -> 
             proposed = delivered
             if new.bill_both_registers:
                 proposed = delivered.with_two_way(new, _two_way_wh(town, records, households[home], own))
-            totals.append([make_invoice(old, billed).total_cents, make_invoice(new, proposed).total_cents])
+            with suppress(NoPrice):  # an invoice run names a home whose tariff is unknown
+                both = [own_tariff(each, choices.get(home, ()), own[0], own[-1]) for each in (old, new)]
+                totals.append([each.total_cents for each in map(make_invoice, both, (billed, proposed))])
     if not totals:
         return None
     before, after = np.array(totals).T

@@ -17,6 +17,7 @@ from market.office.customers.home_table import HomeTable
 from market.office.customers.lookup import customer_of, homes_customers
 from market.office.customers.member_cells import CHOICES, MEMBER_COLUMNS
 from market.office.customers.second_person import waiting_for_approval
+from market.office.customers.tariff_cells import EARLIER_TARIFFS, TARIFF_COLUMNS
 from market.office.homes.importing import (
     HOME_COLUMNS,
     ImportResult,
@@ -37,8 +38,8 @@ from market.town.records.points import MeteringPoint
 bp = Blueprint("customers", __name__)
 
 Cell = Annotated[str, Meta(max_length=400)]
-OF_CUSTOMER: Final = tuple(dict.fromkeys((*cells_of(None), *MEMBER_COLUMNS)))
-EARLIER_CHOICES: Final = tuple(f"{column}_before" for column in CHOICES)
+OF_CUSTOMER: Final = tuple(dict.fromkeys((*cells_of(None), *MEMBER_COLUMNS, *TARIFF_COLUMNS)))
+EARLIER_CHOICES: Final = (*(f"{column}_before" for column in CHOICES), EARLIER_TARIFFS)
 
 _CREATING: Final = threading.Lock()
 """Customers are created in turn, because the previews of two requests would choose the same home name."""
@@ -164,7 +165,8 @@ def change_customer(home: str, body: CustomerChange) -> Response:
     """
     town = the_portal().town
     editable = (*editable_home_columns(town), *customer_columns(town))
-    stored = home_cells(_household(home)) | cells_of(customer_of(town, the_portal().records, home))
+    customer = customer_of(town, the_portal().records, home)
+    stored = home_cells(_household(home)) | cells_of(customer, is_member=town.mode.has_member_terms)
     read_only = {*stored, *EARLIER_CHOICES}.difference(editable)
     cells = _cells(body, (*editable, *read_only))
     if changed := [name for name in cells if name in read_only and cells[name] != stored.get(name, "")]:
@@ -223,7 +225,8 @@ def _records_of(homes: Sequence[Household]) -> list[CustomerRecord]:
     return [
         CustomerRecord(
             home=each.home,
-            fields=home_cells(each) | cells_of(customers.get(each.home)),
+            fields=home_cells(each)
+            | cells_of(customers.get(each.home), is_member=portal.town.mode.has_member_terms),
             metering_points=points.get(each.home, []),
             iban_awaits_approval=each.home in unapproved,
         )

@@ -12,6 +12,7 @@ from chaincode.api.records import encode
 from market.agents.pairing import SettledDay
 from market.billing.bills.proof import BillProof, ProofInvalid
 from market.billing.bills.proven_day import ProvenDay
+from market.office.customers.lookup import tariff_choices
 from market.portal.context import Portal
 from market.read_model.records import BillRecord
 from market.tariffs.errors import TariffError
@@ -66,17 +67,31 @@ def with_proofs(
         if _is_changing(shown, bill, proven):
             continue
         proofs[shown.day] = msgspec.Raw(encode(proof))
-        # Late prices, a new rate of VAT or a move change this amount, and the ledger knows none of them.
-        if not proven.wrong and shown.on_invoice != proven.on_invoice(self_billed=shown.self_billed):
-            days[shown.day] = replace(shown, on_invoice=None)
+        if not proven.wrong:
+            days[shown.day] = _as_proven(shown, proven)
     return list(days.values()), proofs
+
+
+def _as_proven(shown: SettledDay, proven: ProvenDay) -> SettledDay:
+    """Leave out what late prices, a new rate of VAT or a move have changed, which no proof shows."""
+    slots = proven.slots()
+    added_nano = slots.total_nano - proven.ledger_slots().total_nano
+    is_proven = shown.on_invoice == proven.on_invoice(self_billed=shown.self_billed)
+    return replace(
+        shown,
+        tariff_nano=int(slots.tariff_nano.sum()),
+        rebate_nano=slots.rebate_nano.tolist(),
+        own_tariff_nano=added_nano.tolist() if added_nano.any() else [],
+        on_invoice=shown.on_invoice if is_proven else None,
+    )
 
 
 def _prove(portal: Portal, home: str, bill: BillRecord) -> BillProof:
     statements = portal.records.statements(bill.slot_start_s, bill.slot_start_s + 1, home=home)
     if not statements:
         raise ProofInvalid("its statement has just been removed")
-    return prove_bills(portal.town, portal.ledger(), statements, patience_s=PATIENCE_S)
+    choices = tariff_choices(portal.town, portal.records, home).get(home, ())
+    return prove_bills(portal.town, portal.ledger(), statements, choices=choices, patience_s=PATIENCE_S)
 
 
 def _is_changing(shown: SettledDay, bill: BillRecord, proven: ProvenDay) -> bool:

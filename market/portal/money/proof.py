@@ -12,6 +12,7 @@ from chaincode.api.records import encode
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
 from market.billing.bills.split_proof import SplitProof, check_split_proof
 from market.billing.invoicing.documents import invoices_of
+from market.office.customers.lookup import tariff_choices
 from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
@@ -145,7 +146,10 @@ def _prove(asked: Checked) -> BillProof | None:
     stored = portal.records.statements(starts[0], starts[-1] + 1, home=home)
     statements = [each for each in stored if each.slot_start_s in starts] or abort(404)
     try:
-        proof = prove_bills(portal.town, portal.ledger(), statements, patience_s=signing.TIMEOUT_S)
+        choices = tariff_choices(portal.town, portal.records, home).get(home, ())
+        proof = prove_bills(
+            portal.town, portal.ledger(), statements, choices=choices, patience_s=signing.TIMEOUT_S
+        )
     except (ClientError, TariffError) as error:
         log.warning("no proof of a bill", period=asked.period, reason=str(error))
         return None

@@ -10,6 +10,7 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.bank.items import OpenItem, open_items
 from market.billing.customers import Customer, Language
+from market.billing.home_tariffs import stays_outside
 from market.billing.vat import TREATMENTS, is_foreign
 from market.billing.wording import Wording
 from market.households.household import FormerMeter, Household
@@ -61,6 +62,7 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
     invited_on: date | None
     resident_since: date | None
     order_status: OrderStatus | None
+    stays_outside: bool
 
 
 @bp.get("/office/homes/<name>", endpoint="show")
@@ -148,13 +150,15 @@ def opened_home(name: str) -> Household:
 def _form_of(customer: Customer | None) -> dict[str, str]:
     if customer is None:
         return cells_of(None) | {"language": the_portal().town.settings.language}
-    return cells_of(customer) | {"address": "\n".join(customer.address)}
+    is_member = the_portal().town.mode.has_member_terms
+    return cells_of(customer, is_member=is_member) | {"address": "\n".join(customer.address)}
 
 
 def _figures(home: Household) -> CustomerPage:
     portal = the_portal()
     name = home.home
     invoices = open_items(portal.town.invoices, name)
+    customer = customer_of(portal.town, portal.records, name)
     midnight_s = portal.slots_of(portal.today()).start
 
     def day_of(at_s: int | None) -> date | None:
@@ -162,7 +166,7 @@ def _figures(home: Household) -> CustomerPage:
 
     return CustomerPage(
         home=name,
-        customer=customer_of(portal.town, portal.records, name),
+        customer=customer,
         state=state_of(home, portal.today()),
         since=home.since,
         until=home.until,
@@ -178,4 +182,14 @@ def _figures(home: Household) -> CustomerPage:
         invited_on=day_of(portal.accounts.invited_homes().get(name)),
         resident_since=home.resident_since or None,
         order_status=statuses_of([home]).get(name),
+        stays_outside=_stays_outside(customer),
     )
+
+
+def _stays_outside(customer: Customer | None) -> bool:
+    portal = the_portal()
+    if customer is None or not customer.tariffs or portal.town.mode.has_member_terms:
+        return False
+    with suppress(TariffError):
+        return stays_outside(portal.town.with_later_tariffs(portal.tariff), customer.tariffs, portal.today())
+    return False

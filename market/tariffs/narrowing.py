@@ -1,0 +1,145 @@
+"""Say which tariffs narrow a market's prices, and in how many hours they leave nothing to share."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+import numpy as np
+
+from market.local_time import Ints, day_start_s, local_time
+from market.tariffs.cautions import nearest_day
+from market.tariffs.charges import CENT_PER_KWH
+from market.tariffs.narrowest import narrowest_of, prices_in_market
+from market.tariffs.sources import PriceSource
+from market.tariffs.spot import QUARTER_S, quarters_of
+from market.tariffs.tariff import SlotPrices, Tariff
+from market.tariffs.times import Calendar
+from wattloom.messages import Message
+
+YEAR_DAYS: Final = 365
+QUARTERS_PER_HOUR: Final = 4
+
+
+class Narrower(msgspec.Struct, frozen=True, kw_only=True):
+    """What one tariff does to the spread of the main tariff, from which neighbours gain.
+
+    Fields
+    ------
+    tariff : its name; empty for the homes' highest own feed-in price
+    narrowed_hours, mean_cents : in how many hours it narrows the spread, and by how much then, per kWh
+    closed_hours : in how many of them it leaves nothing to share
+    """
+
+    tariff: str
+    narrowed_hours: int
+    mean_cents: float
+    closed_hours: int
+
+
+class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
+    """The effect of all tariffs that take part, over a year or over the days with known spot prices.
+
+    Fields
+    ------
+    hours, closed_hours : all hours that were compared, and those in which nothing can be shared
+    at_fallback : whether the fallback price stands in for spot prices, so that real ones may close more hours
+    """
+
+    hours: int
+    closed_hours: int
+    narrowers: list[Narrower]
+    at_fallback: bool
+
+    def messages(self) -> list[Message]:
+        """Return a sentence for each tariff that narrows the prices, and one for the whole market."""
+        found = [
+            Message(
+                "%(tariff)s narrows the prices in %(hours)s hours, by %(cents)s cents per kWh on average, "
+                "and leaves nothing to share in %(closed)s of them",
+                tariff=each.tariff or Message("the highest own feed-in price of a home"),
+                hours=each.narrowed_hours,
+                cents=f"{each.mean_cents:.2f}",
+                closed=each.closed_hours,
+            )
+            for each in self.narrowers
+        ]
+        found.append(
+            Message(
+                "nothing can be shared in %(closed)s of %(hours)s hours; shares: false keeps a tariff "
+                "outside the market",
+                closed=self.closed_hours,
+                hours=self.hours,
+            )
+        )
+        if self.at_fallback:
+            found.append(
+                Message("no spot prices are known yet; low ones will leave nothing to share in more hours")
+            )
+        return found
+
+
+def find_narrowing(
+    tariff: Tariff, day: date, spot: Mapping[date, Ints], own_feed_in_nano_per_wh: int | None = None
+) -> Narrowing | None:
+    """Compare the tariffs as they stand on a day; None if there is only one. `spot` has known spot prices."""
+    if not tariff.tariffs and own_feed_in_nano_per_wh is None:
+        return None
+    day = nearest_day(tariff, day)
+    inside = tuple(each for each in tariff.tariffs or () if each.narrows(day))
+    follows_spot = msgspec.structs.replace(tariff, tariffs=inside).follows_spot(day)
+    calendar = _calendar(tariff, day, spot if follows_spot else {})
+    prices = prices_in_market(tariff, calendar)
+    main = prices.pop("")
+    if own_feed_in_nano_per_wh is not None:
+        prices[""] = replace(main, feed_in=np.full_like(main.feed_in, own_feed_in_nano_per_wh))
+    usual = _spread(main)
+    narrowers = []
+    for name, own in prices.items():
+        spread = _spread(narrowest_of([main, own]))
+        if (is_narrowed := spread < usual).any():
+            narrower = Narrower(
+                tariff=name,
+                narrowed_hours=_hours(is_narrowed.sum()),
+                mean_cents=round(float((usual - spread)[is_narrowed].mean()) / CENT_PER_KWH, 2),
+                closed_hours=_hours((is_narrowed & (spread == 0)).sum()),
+            )
+            narrowers.append(narrower)
+    return Narrowing(
+        hours=_hours(usual.size),
+        closed_hours=_hours((_spread(narrowest_of([main, *prices.values()])) == 0).sum()),
+        narrowers=narrowers,
+        at_fallback=follows_spot and not spot,
+    )
+
+
+def spot_prices_in_files(tariff: Tariff) -> dict[date, Ints]:
+    """Return the whole days in a tariff's own files of spot prices; a server is not asked."""
+    source = tariff.spot_prices
+    if not isinstance(source, PriceSource) or source.is_url:
+        return {}
+    series, _, _ = source.read_files()
+    days = {local_time(at_s, tariff.zone).date() for at_s in series}
+    quarters = {day: quarters_of(day, tariff.zone) for day in days}
+    whole = {day: own for day, own in quarters.items() if all(at_s in series for at_s in own)}
+    return {day: np.array([series[at_s] for at_s in own], dtype=np.int64) for day, own in whole.items()}
+
+
+def _calendar(tariff: Tariff, day: date, spot: Mapping[date, Ints]) -> Calendar:
+    """Return the quarter hours of the newest days with spot prices, or else of a year, all dated `day`."""
+    if days := sorted(spot)[-YEAR_DAYS:]:
+        calendar = Calendar.of(np.concatenate([quarters_of(each, tariff.zone) for each in days]), tariff.zone)
+        calendar = replace(calendar, spot=np.concatenate([spot[each] for each in days]))
+    else:
+        start_s, end_s = (day_start_s(day + timedelta(days=more), tariff.zone) for more in (0, YEAR_DAYS))
+        calendar = Calendar.of(range(start_s, end_s, QUARTER_S), tariff.zone)
+    return replace(calendar, day=np.full_like(calendar.day, day.toordinal()))
+
+
+def _spread(prices: SlotPrices) -> Ints:
+    return np.asarray(np.maximum(prices.utility - prices.neighbours - prices.feed_in, 0))
+
+
+def _hours(quarters: int | np.integer) -> int:
+    return -(-int(quarters) // QUARTERS_PER_HOUR)
