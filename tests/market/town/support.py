@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from identity.credentials import load_roots
 from market.endpoint import Endpoint
+from market.office.customers.lookup import tariff_choices
 from market.town.proofs import prove_bills
 
 METERS = {"ann": "AT1", "bob": "AT2", "cleo": "AT3"}
@@ -18,7 +19,8 @@ def endpoint_of(market):
 
 async def prove(market, home):
     statements = market.records.statements(0, 2**40, home=home)
-    return await asyncio.to_thread(prove_bills, market.town, endpoint_of(market), statements)
+    choices = tariff_choices(market.town, market.records).get(home, ())
+    return await asyncio.to_thread(prove_bills, market.town, endpoint_of(market), statements, choices=choices)
 
 
 def with_state(proof, **changes):
