@@ -1,7 +1,7 @@
 """A month's invoices as a live service writes them: the run's CPU and memory, and the service's CPU.
 
-`python -m benchmarks.invoices 10000 [--months 3]`. The service bills made-up readings in quarter hours on a
-solo ledger. The invoices are then compared with amounts that are computed here, in floats.
+`python -m benchmarks.invoices 10000 [--months 3] [--tariffs 20]`. The service bills made-up readings in
+quarter hours on a solo ledger. The invoices are then compared with amounts that are computed here, in floats.
 """
 
 import asyncio
@@ -11,6 +11,7 @@ import tempfile
 import time
 from contextlib import closing, suppress
 from datetime import date, timedelta
+from itertools import cycle
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -44,11 +45,19 @@ homes:
 """
 CUSTOMER = (
     "  {0}: {{name: {0}, address: [Road 1], iban: AT611904300234573201,"
-    " mandate: {{reference: M-{0}, signed_on: 2024-01-05}}}}\n"
+    " mandate: {{reference: M-{0}, signed_on: 2024-01-05}}{1}}}\n"
 )
+NAMED_TARIFF = """\
+  - name: T{0}
+    charges:
+      - {{name: Energy, part: energy, energy_from: utility, cents_per_kwh: 5{0}.5}}
+      - {{name: Energy, part: energy, energy_from: utility, cents_per_kwh: 5{0}, hours: "22:00-06:00"}}
+      - {{name: Local grid, part: grid, energy_from: neighbours, cents_per_kwh: 10}}
+"""
+"""It is dearer than the main tariff, so the ledger's amounts are the same with any number of tariffs."""
 
 
-def make_town(folder: Path, names: list[str]) -> Town:
+def make_town(folder: Path, names: list[str], tariffs: int = 1) -> Town:
     """Return a town with customers, whose market opens on the day before `FIRST`."""
     settings = TEMPLATE.substitute(
         organisation="town",
@@ -59,8 +68,11 @@ def make_town(folder: Path, names: list[str]) -> Town:
         address="127.0.0.1:0",
     )
     town = Town.create(folder, settings, now_s=day_start_s(FIRST - timedelta(days=1), time_zone("+01:00")))
-    (folder / "tariff.yaml").write_text(TARIFF, encoding="utf-8")
-    (folder / "customers.yaml").write_text("".join([UTILITY, *map(CUSTOMER.format, names)]), encoding="utf-8")
+    named = "".join(map(NAMED_TARIFF.format, range(1, tariffs)))
+    (folder / "tariff.yaml").write_text(TARIFF + (named and f"tariffs:\n{named}"), encoding="utf-8")
+    choices = ["", *(f", tariffs: [{{name: T{number}}}]" for number in range(1, tariffs))]
+    customers = map(CUSTOMER.format, names, cycle(choices))
+    (folder / "customers.yaml").write_text("".join([UTILITY, *customers]), encoding="utf-8")
     return town
 
 
@@ -117,9 +129,9 @@ def compare(town: Town, homes: int, months: int) -> None:
             raise SystemExit(f"invoice {invoice.number} is not for {own_nano:.0f} nano")
 
 
-async def _run(folder: Path, homes: int, months: int) -> None:
+async def _run(folder: Path, homes: int, months: int, tariffs: int) -> None:
     names = [f"home{number:05}" for number in range(homes)]
-    town = make_town(folder, names)
+    town = make_town(folder, names, tariffs)
     clock = ReplayClock(town.settings.slots_of(FIRST).start - 3_600)
     with closing(town.records()) as records:
         async with running_ledger(town, clock) as endpoint:
@@ -129,8 +141,11 @@ async def _run(folder: Path, homes: int, months: int) -> None:
                 await register(market, names)
                 records.put_households(Household(home=name, meter=name, since=FIRST) for name in names)
                 for month in range(months):
+                    before_s = time.process_time()
                     await bill_month(market, names, first := months_later(FIRST, month))
+                    day_s = (time.process_time() - before_s) / len(days_of(first))
                     figures = await measure_run(market, Invoicing(town, endpoint.addresses), first)
+                    figures |= {"tariffs": tariffs, "day_bills_cpu_s": round(day_s, 3)}
                     typer.echo(json.dumps({"homes": homes, "month": month + 1} | figures))
             finally:
                 await market.close()
@@ -140,10 +155,11 @@ async def _run(folder: Path, homes: int, months: int) -> None:
 def main(
     homes: Annotated[int, typer.Argument(min=3, help="Number of homes.")] = 200,
     months: Annotated[int, typer.Option(min=1, help="Months to invoice; a run checks the last three.")] = 1,
+    tariffs: Annotated[int, typer.Option(min=1, max=100, help="Number of tariffs that the homes have.")] = 1,
 ) -> None:
     """Print the figures as JSON, a line for each month."""
     with tempfile.TemporaryDirectory(prefix="wattloom-bench-") as scratch:
-        asyncio.run(_run(Path(scratch) / "town", homes, months))
+        asyncio.run(_run(Path(scratch) / "town", homes, months, tariffs))
 
 
 if __name__ == "__main__":

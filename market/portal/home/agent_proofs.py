@@ -79,6 +79,7 @@ def _as_proven(shown: SettledDay, proven: ProvenDay) -> SettledDay:
     is_proven = shown.on_invoice == proven.on_invoice(self_billed=shown.self_billed)
     return replace(
         shown,
+        metered_wh=slots.metered_wh.tolist(),
         tariff_nano=int(slots.tariff_nano.sum()),
         rebate_nano=slots.rebate_nano.tolist(),
         own_tariff_nano=added_nano.tolist() if added_nano.any() else [],
@@ -97,5 +98,7 @@ def _prove(portal: Portal, home: str, bill: BillRecord) -> BillProof:
 def _is_changing(shown: SettledDay, bill: BillRecord, proven: ProvenDay) -> bool:
     """Tell whether a correction or a payment has reached only some of records, ledger and read model."""
     is_same_bill = proven.billed.bill.version == bill.version and proven.services_nano == shown.services_nano
-    is_same_reading = list(proven.billed.statement.metered_wh) == shown.metered_wh
+    is_same_reading = shown.metered_wh in (
+        each.metered_wh.tolist() for each in (proven.slots(), proven.ledger_slots())
+    )
     return not (is_same_bill and is_same_reading) or bool(proven.billed.mismatch())

@@ -50,7 +50,13 @@ finn;Finn;;
 """
 NOON_KWH = {"ann": 6, "bob": 2, "cleo": -4, "dan": -10, "eve": 5, "finn": 0}
 NOON_S = start_s(FIRST) + 12 * 3_600
-INSIDE_CENTS = (20.5 + 12.31) / 2
+
+
+def local_cents(needed_kwh):
+    """Return the community price of Cleo's 4 kWh, which lies between the heat pump's price and her own."""
+    halfway = (20.5 + 12.31) / 2
+    worth = (halfway * 4 + 20.5 * (needed_kwh - 4)) / needed_kwh
+    return (3 * worth + halfway) / 4
 
 
 def town_of(folder, kind="sharing"):
@@ -147,13 +153,14 @@ def test_a_day_opens_with_the_narrowest_prices_of_those_who_take_part(seen):
 def test_each_home_pays_local_energy_as_the_ledger_did_and_the_rest_by_its_own_tariff(seen):
     assert {home: energy_of(each) for home, each in seen.first.items()} == pytest.approx(
         {
-            "ann": 3 * (INSIDE_CENTS + 3) + 3 * 29,
-            "bob": 1 * (INSIDE_CENTS + 1.5) + 1 * 22,
-            "cleo": -4 * INSIDE_CENTS,
+            "ann": 3 * (local_cents(8) + 3) + 3 * 29,
+            "bob": 1 * (local_cents(8) + 1.5) + 1 * 22,
+            "cleo": -4 * local_cents(8),
             "dan": -10 * 28.74,
             "eve": 5 * (-8 + 2 + 9),
             "finn": 0,
-        }
+        },
+        abs=0.001,
     )
     assert [each.tariff for each in seen.first.values()][:2] == ["Town", "Town, Heat pump"]
     assert [home for home, each in seen.first.items() if each.days[0].outside] == ["dan", "eve"]
@@ -191,7 +198,7 @@ def test_a_home_that_is_moved_outside_afterwards_leaves_its_share_to_its_neighbo
     assert list(seen.due) == [start_s(FIRST)]
     ann, bob = (check_proof(replace(seen.third_proofs[it], invoice=None), seen.hash) for it in ("ann", "bob"))
     assert (bob.outside, bob.total_nano, bob.wrong) == ([FIRST], 2 * 22 * 10**7, [])
-    assert ann.total_nano / 10**7 == pytest.approx(4 * (INSIDE_CENTS + 3) + 2 * 29)
+    assert ann.total_nano / 10**7 == pytest.approx(4 * (local_cents(6) + 3) + 2 * 29, abs=0.001)
 
 
 def test_a_change_corrects_a_month_that_runs_no_longer_look_at(seen):

@@ -45,7 +45,7 @@ def test_a_first_day_can_be_corrected_in_both_directions_and_a_change_taken_back
 def test_a_change_without_a_day_leaves_invoiced_months_alone(records, take, monkeypatch):
     take(f"{HEADING}ann;Ann;Heat pump;;;\n", apply=True)
     monkeypatch.setattr("market.office.homes.tariff_changes.invoiced_through", lambda *_: date(2024, 6, 1))
-    assert said(take("home;tariff\nann;Dynamic\n", apply=True).warnings) == []
+    assert said(take("home;address;tariff\nann;Road 1;Dynamic\n", apply=True).warnings) == []
     assert choices_of(records) == [("Heat pump", None, True, ""), ("Dynamic", None, True, "2024-07-01")]
     assert said(take("home;tariff_since\nann;2024-06-20\n").warnings) == [
         "2 tariff_since: lies in a month that is invoiced, so invoices are corrected"
@@ -83,6 +83,6 @@ def test_a_clerk_needs_the_permission_for_prices(take):
     ],
 )
 def test_the_preview_says_what_a_price_does_to_the_neighbours(take, cells, warning):
-    warnings = said(take(f"{HEADING}ann;Ann;{cells}\n").warnings)
+    warnings = said(take(f"address;{HEADING}Road 1;ann;Ann;{cells}\n").warnings)
     assert len(warnings) == bool(warning)
     assert warning in "".join(warnings)
