@@ -18,6 +18,7 @@ from market.data.tables.table import DataError
 from market.office.cells import SCIENTIFIC, CellProblem, read_id, read_text, rounded
 from market.office.customers.home_cells import read_connection_kw
 from market.office.customers.home_table import HomeTable, NoHomeTable, Row, read_home_table
+from market.office.customers.tariff_cells import TARIFF_COLUMNS
 
 METER_COLUMNS: Final = ("meter", "feed_in_meter")
 TOTAL_LABELS: Final = ("total", "totals", "sum", "summe", "gesamt", "gesamtergebnis")
@@ -116,7 +117,8 @@ def read_customers(file: Path, area_column: str = "") -> CustomerList:
         headings = ", ".join([*table.ignored, *table.headings.values()])
         finding = f"has no column {area_column}, or has several"
         raise DataError(file=file, problem=finding, remedy=f"give --areas one of its headings: {headings}")
-    customers = CustomerList(file, [each for each in table.ignored if each != heading], area_column=heading)
+    unused = [*table.ignored, *(table.headings[each] for each in TARIFF_COLUMNS if each in table.headings)]
+    customers = CustomerList(file, [each for each in unused if each != heading], area_column=heading)
     spellings: dict[str, str] = {}
     for row in table.rows:
         if row.cells.get("meter", "").rstrip(":").casefold() in TOTAL_LABELS:

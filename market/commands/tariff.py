@@ -11,6 +11,7 @@ from typing import Annotated, Any
 import msgspec
 import numpy as np
 import typer
+from msgspec.structs import replace
 
 from market.billing.bills.inputs import alone, two_way_wh, warn_of_netting
 from market.commands import meter_file_options as options
@@ -32,6 +33,10 @@ from market.units import money
 from wattloom.terminal import AsJson, Commands, fail, harmless, show_table, warn
 
 app = Commands("tariff", help="Check tariff files, show what energy costs, and bill readings.")
+
+Named = Annotated[
+    str, typer.Option(help='One of the file\'s named tariffs, such as "Heat pump". Default: the main one.')
+]
 
 COLUMNS = ("from_utility", "on_neighbours", "feed_in")
 LINE_COLUMNS = ("what", "quantity", "unit", "price", "amount")
@@ -180,6 +185,13 @@ def _check_source(tariff: Tariff, source: PriceSource) -> tuple[str, list[str]]:
     return summary, warnings
 
 
+def _read_named(name_or_file: str, name: str) -> Tariff:
+    """Read a file's main tariff, or one of its named ones, without the others."""
+    whole = read_tariff(name_or_file)
+    found = whole.named(name)
+    return replace(found, tariffs=msgspec.UNSET).with_sources_of(whole)
+
+
 def _read_earlier(name_or_file: str) -> Tariff:
     """Read the tariff to be replaced, even if it has a mistake for which a new file is refused."""
     try:
@@ -189,9 +201,9 @@ def _read_earlier(name_or_file: str) -> Tariff:
 
 
 @app.command()
-def show(tariff: AnyTariff, at: Day = None, as_json: AsJson = False) -> None:
+def show(tariff: AnyTariff, at: Day = None, named: Named = "", as_json: AsJson = False) -> None:
     """Show what a kWh costs at each hour of a day, without VAT."""
-    found = read_tariff(tariff)
+    found = _read_named(tariff, named)
     day = datetime.now(found.zone).date() if at is None else at.date()
     warn_of_end(tariff, day)
     hours = prices_of_day(found, day)
@@ -253,6 +265,7 @@ def bill(
             help="Home to show with all lines of its bill, such as ann. Default: totals of all homes."
         ),
     ] = None,
+    named: Named = "",
     as_json: AsJson = False,
     connection_kw: options.Connections = None,
     layout: options.Layouts = None,
@@ -270,7 +283,7 @@ def bill(
 
     A home with faulty or missing readings is left out and named in a warning.
     """
-    terms = read_tariff(tariff)
+    terms = _read_named(tariff, named)
     require_cents(terms, tariff)
     first, days = days_of(period)
     warn_of_end(tariff, first)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from market.billing.home_tariffs import HIGHEST_FEED_IN_CENTS, MAIN_TARIFF, TariffChoice
 from market.office.cells import CellProblem, Cells, read_day, read_text, read_yes, unit_problem
+from market.tariffs.tariff import Tariff
 from market.tariffs.unit_slips import is_below_one_cent
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
@@ -36,6 +37,22 @@ def tariff_cells(choices: Sequence[TariffChoice] | UnsetType) -> dict[str, str]:
         EARLIER_TARIFFS: ", ".join(map(_in_short, earlier)),
     }
     return {column: cell for column, cell in cells.items() if cell}
+
+
+def with_known_tariff(
+    cells: dict[str, str], tariff: Tariff, before: Sequence[TariffChoice] | UnsetType
+) -> dict[str, str]:
+    """Return a row's cells with a blank for the main tariff's name; refuse an unknown name."""
+    name = read_text(cells.get("tariff", ""), "tariff", longest=100)
+    if not name or tariff.find(name) or (before and before[-1].name == name):
+        return cells
+    if name.casefold() == tariff.name.casefold():
+        return cells | {"tariff": ""}
+    raise CellProblem(
+        "the tariff file has no tariff %(name)s; add it under tariffs, or empty the cell for the main tariff",
+        "tariff",
+        name=name,
+    )
 
 
 def read_tariff_cells(

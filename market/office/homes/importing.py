@@ -41,7 +41,7 @@ from market.office.customers.member_cells import (
     unknown_tariffs,
 )
 from market.office.customers.second_person import has_four_eyes
-from market.office.customers.tariff_cells import EARLIER_TARIFFS, TARIFF_COLUMNS
+from market.office.customers.tariff_cells import EARLIER_TARIFFS, TARIFF_COLUMNS, with_known_tariff
 from market.office.homes.doubts import (
     LONG_IDS,
     doubts_of_customer,
@@ -307,9 +307,10 @@ class _ImportPlan:
         self._table = table
         self._today = today
         self._say = say
-        self._currency = ""
+        self._tariff = None
         with suppress(TariffError):
-            self._currency = town.stated_tariff().currency
+            self._tariff = town.stated_tariff()
+        self._currency = self._tariff.currency if self._tariff else ""
         self._roster = ImportRoster(
             town, records, today, named={row.cells.get("home", "") for row in table.rows}
         )
@@ -368,8 +369,11 @@ class _ImportPlan:
     def _customer(self, row: Row, before: Customer | None) -> Customer:
         """Return a row's customer. A home's tariff changes invoiced months only if the row names the day."""
         free = self._prices_free_from
+        cells = row.cells
+        if self._tariff and not self._is_member:
+            cells = with_known_tariff(cells, self._tariff, before.tariffs if before else ())
         customer = customer_from(
-            row.cells,
+            cells,
             before,
             language=self._language,
             is_member=self._is_member,

@@ -29,6 +29,7 @@ from market.office.prices.editing import (
 )
 from market.office.prices.price_doubts import may_lack_suppliers_vat
 from market.office.prices.price_kinds import is_for_all
+from market.office.prices.tariff_preview import narrowing_in
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
@@ -148,9 +149,15 @@ def assign() -> ResponseReturnValue:
 def _preview(plan: PricePlan) -> str:
     page = _page()
     loses_comments = "text" not in request.form and not page.is_example and has_comments(page.text)
-    warnings = doubts(plan.tariff)
-    warnings += ends_soon(plan.tariff, the_portal().today())
-    return _again(faults={}, plan=plan, warnings=warnings, loses_comments=loses_comments)
+    portal = the_portal()
+    narrowing = narrowing_in(portal.town, portal.records, plan.tariff, portal.today())
+    warnings = [*doubts(plan.tariff), *ends_soon(plan.tariff, portal.today())]
+    return _again(
+        faults={},
+        plan=plan,
+        warnings=[*warnings, *(narrowing.messages() if narrowing else ())],
+        loses_comments=loses_comments,
+    )
 
 
 def _again(**words: object) -> str:

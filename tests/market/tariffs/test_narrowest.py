@@ -128,6 +128,12 @@ def test_the_narrowing_names_each_tariff_and_counts_the_hours_without_sharing(re
     assert find_narrowing(read(ONE_TARIFF), JUNE, {}) is None
 
 
+def test_tariff_show_takes_a_named_tariff_and_needs_no_spot_prices_for_it(read, tmp_path):
+    read(TARIFFS)
+    command = ["tariff", "show", str(tmp_path / "tariff.yaml"), "--at", str(JUNE), "--named", "heat pump"]
+    assert "22.0000" in CliRunner().invoke(cli.app, command).output
+
+
 def test_tariff_check_says_which_tariff_narrows_the_prices(read, tmp_path):
     zone = read(DYNAMIC_INSIDE).zone
     (tmp_path / "prices.csv").write_text(table({JUNE: SPOT_CENTS * 10}, zone))

@@ -59,6 +59,7 @@ def test_a_change_without_a_day_leaves_invoiced_months_alone(records, take, monk
         (";1000;;", "feed_in_cents_per_kwh: 1000 is no price"),
         (";0,1231;;", "feed_in_cents_per_kwh: is less than one cent per kWh; write 12.31"),
         (";;perhaps;", "shares: perhaps is unclear"),
+        ("Typo;;;", "tariff: the tariff file has no tariff Typo; add it"),
         ("Dynamic;;;soon", "tariff_since: "),
     ],
 )
@@ -76,7 +77,7 @@ def test_a_clerk_needs_the_permission_for_prices(take):
     [
         (";28,74;;", "28.74 cents would end sharing for everybody, so homes with it stay outside"),
         (";12,31;;", "12.31 cents raises the market's from 8.03"),
-        ("Typo;;;", "the tariff file has no tariff Typo"),
+        ("TOWN;;;", ""),
         (";12,31;no;", ""),
         ("Dynamic;12,31;;", ""),
         (";7;;", ""),

@@ -1,0 +1,41 @@
+"""Staff give a home its tariff in the form, and see what a new tariff does to the market's prices."""
+
+# ruff: noqa: F811 - fixtures of other files
+
+import pytest
+
+from market.portal.people.accounts import Role
+from tests.market.portal.conftest import hidden_fields
+from tests.market.portal.customer_forms import town  # noqa: F401 - a fixture
+
+NAMED = """
+tariffs:
+  - name: Heat <b>pump</b>
+    charges: [{name: Energy, part: energy, energy_from: utility, cents_per_kwh: 15}]
+"""
+
+
+@pytest.fixture
+def staff(sign_in):
+    return sign_in("", Role.STAFF)
+
+
+def test_the_form_saves_a_tariff_and_a_feed_in_price_that_keeps_the_home_outside(town, portal, staff):
+    file = town.path / "tariff.yaml"
+    file.write_text(file.read_text() + NAMED)
+    form = {"name": "Ann", "tariff": "Heat <b>pump</b>", "feed_in_cents_per_kwh": "40,5", "shares": ""}
+    preview = staff.post("/office/homes/ann", data=form | {"tariff_since": ""})
+    assert "would end sharing for everybody" in preview.text
+    assert staff.post("/office/homes/ann", data=hidden_fields(preview) | form).status_code == 303
+    [choice] = portal.records.customers()["ann"].tariffs
+    assert (choice.name, choice.feed_in_nano_per_wh) == ("Heat <b>pump</b>", 405_000)
+    page = staff.get("/office/homes/ann").text
+    assert "stays outside, and pays its tariff alone" in page
+    assert "<b>pump" not in page
+
+
+def test_the_preview_of_a_tariff_lists_a_named_tariffs_prices_and_how_it_narrows_the_market(town, staff):
+    text = (town.path / "tariff.yaml").read_text() + NAMED
+    page = staff.post("/office/tariff", data={"text": text}, headers={"Accept-Language": "de"}).text
+    assert "engt die Preise in 8760 Stunden ein, im Mittel um 8.12 Cent" in page
+    assert "Heat &lt;b&gt;pump&lt;/b&gt;, charges Energy" in page
