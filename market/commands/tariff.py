@@ -310,8 +310,8 @@ def bill(
         connections_kw=connections_kw,
         for_bills=True,
     )
-    named = {meter.home_id for meter in measured.homes} | set(measured.faults)
-    for unknown in sorted(set(connections_kw) - named):
+    named_homes = {meter.home_id for meter in measured.homes} | set(measured.faults)
+    for unknown in sorted(set(connections_kw) - named_homes):
         warn(f"--connection-kw {unknown}: {readings} has no such home")
     for sentence in measured.notes:
         warn(sentence)

@@ -65,14 +65,15 @@ class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
             )
             for each in self.narrowers
         ]
-        found.append(
-            Message(
+        total = Message("energy can be shared in all %(hours)s hours", hours=self.hours)
+        if self.closed_hours:
+            total = Message(
                 "nothing can be shared in %(closed)s of %(hours)s hours; shares: false keeps a tariff "
                 "outside the market",
                 closed=self.closed_hours,
                 hours=self.hours,
             )
-        )
+        found.append(total)
         if self.at_fallback:
             found.append(
                 Message("no spot prices are known yet; low ones will leave nothing to share in more hours")

@@ -84,7 +84,7 @@ def feed_in_doubts(
             if price is not None and not stays_outside(tariff, [choice.with_usual_feed_in()], day):
                 homes_by_price.setdefault((price, day), []).append(home)
     for (price, day), homes in sorted(homes_by_price.items()):
-        values = {"cents": _cents(price), "home": homes[0], "count": len(homes)}
+        values = {"cents": _cents(price), "home": homes[0], "count": str(len(homes))}
         if ends_sharing(tariff, day, price):
             yield CellProblem(
                 "a feed-in price of %(cents)s cents would end sharing for everybody, so homes with it stay "

@@ -16,7 +16,7 @@ from market.billing.bills.key import SharingKey, make_period
 from market.billing.invoicing.corrected_prices import PriceCorrection
 from market.billing.invoicing.months import DAY, days_of, months_later
 from market.billing.invoicing.numbering import writing
-from market.office.cells import BadCells, CellProblem, Cells, noting, read_day
+from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, unit_problem
 from market.office.changes.change_log import log_action
 from market.office.invoice_runs.progress import forget_preview
 from market.office.invoice_runs.split_bills import kept_tariff
@@ -30,7 +30,7 @@ from market.office.prices.editing import (
     read_first_day,
     save_plan,
 )
-from market.office.prices.price_doubts import unit_problem, with_confirmed
+from market.office.prices.price_doubts import with_confirmed
 from market.office.prices.price_kinds import read_price
 from market.tariffs.marketable import require_marketable
 from market.tariffs.price_lines import INSIDE, PER_KWH, Price, PriceKey, prices_of, prices_on

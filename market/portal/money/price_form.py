@@ -8,7 +8,7 @@ from typing import Final
 from flask import request
 
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
-from market.office.prices.price_doubts import unit_problem
+from market.office.cells import unit_problem
 from market.portal.context import the_portal
 from market.portal.form_fields import CENTS, FormError, read_number
 from market.portal.formats import cents_unit

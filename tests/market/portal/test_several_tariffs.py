@@ -32,6 +32,7 @@ def test_the_form_saves_a_tariff_and_a_feed_in_price_that_keeps_the_home_outside
     page = staff.get("/office/homes/ann").text
     assert "stays outside, and pays its tariff alone" in page
     assert "<b>pump" not in page
+    assert 'name="tariff_since" type="date" value=""' in page
 
 
 def test_the_preview_of_a_tariff_lists_a_named_tariffs_prices_and_how_it_narrows_the_market(town, staff):
