@@ -49,9 +49,10 @@ from market.replay.practice.customers import UTILITY, iban_of
 from market.replay.run import Simulation, simulating
 from market.replay.simulated_meters import certify_homes
 from market.service.hosting import SilentHouses
+from market.service.meters.simulated import simulated_folder
 from market.town.agenda import DONE, Duty, Event, moment_s
 from market.town.folder import SIMULATED, Town
-from market.town.meter_enrolment import MarketIdentityFolder, device_folder
+from market.town.meter_enrolment import MarketIdentityFolder
 from market.town.settings import TEMPLATE
 from wattloom.logs import configure
 from wattloom.rpc.server import ANY_PORT
@@ -135,7 +136,7 @@ class World:
         self._market = simulation.market
         self._town = simulation.market.town
         [certified] = self._market.records.certified_meters()
-        self._meter = RunningMeter(device_folder(self._town, certified.lfdi))
+        self._meter = RunningMeter(simulated_folder(self._town, certified.lfdi))
         self._cpu_s = defaultdict[str, list[float]](list)
         self._since_s = 0.0
 

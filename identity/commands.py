@@ -150,8 +150,13 @@ def create_manufacturer(
 @app.command("issue-meter")
 def issue_meter(
     manufacturer: Annotated[Path, typer.Argument(help="Folder of the manufacturer's CA, such as ca/acme.")],
-    serial: Annotated[
-        str, typer.Option(help="Serial number of the meter, such as m-1: up to 64 of a-z, 0-9 and '-'.")
+    serials: Annotated[
+        list[str],
+        typer.Option(
+            "--serial",
+            help="Serial number of the meter, such as m-1: up to 64 of a-z, 0-9 and '-'. Repeat it for "
+            "several meters, which each get a folder of that name in --out.",
+        ),
     ],
     out: OutFolder,
     manufactured_at: Annotated[
@@ -169,9 +174,12 @@ def issue_meter(
     """Create a meter's key and its manufacturer's certificate."""
     made_at_s = _now_s() if manufactured_at is None else to_seconds(manufactured_at.replace(tzinfo=UTC))
     authority = Authority.load(manufacturer / INTERMEDIATE, password=read_passphrase(passphrase_file))
-    meter = authority.issue_meter(serial, manufactured_at_s=made_at_s, days=days)
-    meter.save(out, password=read_passphrase(key_passphrase_file))
-    typer.echo(f"meter {meter.lfdi}: {out / 'meter.pem'}; keep {out / 'meter.key'} to yourself")
+    meters = {each: authority.issue_meter(each, manufactured_at_s=made_at_s, days=days) for each in serials}
+    key_passphrase = read_passphrase(key_passphrase_file)
+    for serial, meter in meters.items():
+        folder = out if len(serials) == 1 else out / serial
+        meter.save(folder, password=key_passphrase)
+        typer.echo(f"meter {meter.lfdi}: {folder / 'meter.pem'}; keep {folder / 'meter.key'} to yourself")
 
 
 @app.command("show")

@@ -283,6 +283,9 @@ STANDBY_BATCHES: Final = 9
 SERVERS_PUBLISHED: Final = 9
 """A utility registers its market's hold node, and publishes its backbone server and identity service."""
 
+EARLY_EPOCHS: Final = 9
+"""A ledger that has never had keys for receipts can open an epoch that begins within ten minutes."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

@@ -4,10 +4,11 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from chaincode.api import Context, Record
+from chaincode.api import Context, InvalidArgument, Record
 from chaincode.existence import keys, witnesses
-from chaincode.existence.errors import EpochNotReady
+from chaincode.existence.errors import EpochNotReady, TooFewWitnesses
 from chaincode.existence.records import (
+    EarlyStart,
     Epoch,
     EpochRef,
     Newest,
@@ -17,8 +18,19 @@ from chaincode.existence.records import (
     TreeRequest,
     VouchedTree,
 )
+from chaincode.governance.records import ExistenceRules
 from chaincode.governance.rules import existence_rules
 from identity.existence.receipts import draw_seed, draw_witnesses
+
+EARLY_REQUEST_S, EARLY_PUBLISH_S = 180, 420
+"""The longest waiting times of an early epoch, s. A meter takes a step each minute, and needs three steps to
+ask a witness, get its answer and report silence.
+"""
+
+EARLY_ATTEMPTS = 3
+"""How many of a ledger's first epochs can be early. Without a limit, a registrar whose witness refuses
+to sign could repeat the draw until it has all signers.
+"""
 
 PRUNED_AT_ONCE = 1_000
 """Maximum number of an expired epoch's records that one block deletes."""
@@ -42,16 +54,79 @@ def open_epoch(ctx: Context) -> Epoch:
     """
     # READ
     rules = existence_rules(ctx)
-    newest = ctx.state.find(keys.NEWEST, Newest)
-    before = None if newest is None else load_epoch(ctx, newest.number)
+    before = _find_newest(ctx)
     # CHECK
+    _require_begun(ctx, before)
+    # WRITE
+    return _open(ctx, rules, before)
+
+
+def open_early_epoch(ctx: Context) -> Epoch:
+    """Open an epoch that begins within ten minutes, on a ledger that has never had a tree.
+
+    Only the waiting times are shorter: witnesses are drawn, and trees are signed, as in any epoch. The epoch
+    before it, which has no trees, ends when this one begins.
+
+    Raises
+    ------
+    EpochNotReady : the epoch that was opened last has not begun
+    InvalidArgument : a tree has been published, or the first three epochs have been opened
+    TooFewWitnesses : fewer meters have enlisted than must sign a tree
+    """
+    # READ
+    rules = existence_rules(ctx)
+    before = _find_newest(ctx)
+    start = read_early_start(ctx)
+    # CHECK
+    _require_begun(ctx, before)
+    if not start.is_allowed:
+        raise InvalidArgument(
+            reason=f"only the first {EARLY_ATTEMPTS} epochs can be early, and only until a tree is published"
+        )
+    if start.witnesses < start.needed:
+        number = 1 if before is None else before.number + 1
+        raise TooFewWitnesses(epoch=number, needed=start.needed, drawn=start.witnesses)
+    # WRITE
+    request_s = min(rules.request_s, EARLY_REQUEST_S)
+    publish_s = min(rules.publish_s, EARLY_PUBLISH_S)
+    if before is not None:
+        before = replace(before, ends_at_s=min(before.ends_at_s, ctx.block_time_s + request_s + publish_s))
+        save_epoch(ctx, before)
+    return _open(ctx, replace(rules, request_s=request_s, publish_s=publish_s), before)
+
+
+def read_early_start(ctx: Context) -> EarlyStart:
+    """Show whether the next epoch may be an early one, and whether enough witnesses have enlisted for it."""
+    before = _find_newest(ctx)
+    opened = 0 if before is None else before.number
+    tallies = (load_tally(ctx, number) for number in range(1, opened + 1))
+    is_allowed = opened < EARLY_ATTEMPTS and not any(each.published for each in tallies)
+    places = _places(ctx)
+    served = [] if before is None else witnesses.with_served_keys(ctx, before.witnesses)
+    fresh = sum(places.values()) - sum(each.organisation in places for each in served)
+    return EarlyStart(is_allowed=is_allowed, witnesses=fresh, needed=existence_rules(ctx).needed)
+
+
+def _find_newest(ctx: Context) -> Epoch | None:
+    newest = ctx.state.find(keys.NEWEST, Newest)
+    return None if newest is None else load_epoch(ctx, newest.number)
+
+
+def _require_begun(ctx: Context, before: Epoch | None) -> None:
     if before is not None and ctx.block_time_s < before.starts_at_s:
         raise EpochNotReady(epoch=before.number, after_s=before.starts_at_s - 1)
-    # WRITE
-    if before is not None:
-        witnesses.retire_witnesses(ctx, before.witnesses)
+
+
+def _places(ctx: Context) -> dict[str, int]:
+    """Return the length of each member organisation's roll of witnesses."""
+    rolls = ((key.partition("/")[2], roll.places) for key, roll in ctx.state.range(Roll, "roll"))
+    return {organisation: places for organisation, places in rolls if witnesses.is_member(ctx, organisation)}
+
+
+def _open(ctx: Context, rules: ExistenceRules, before: Epoch | None) -> Epoch:
     starts_at_s = ctx.block_time_s + rules.request_s + rules.publish_s
     if before is not None:
+        witnesses.retire_witnesses(ctx, before.witnesses)
         starts_at_s = max(starts_at_s, before.ends_at_s)
     epoch = Epoch(
         number=1 if before is None else before.number + 1,
@@ -79,10 +154,7 @@ def draw(ctx: Context, request: EpochRef) -> None:
     witnesses.strike_off_distrusted(ctx)
     # READ
     epoch = load_epoch(ctx, request.number)
-    rolls = ((key.partition("/")[2], roll.places) for key, roll in ctx.state.range(Roll, "roll"))
-    places = {
-        organisation: places for organisation, places in rolls if witnesses.is_member(ctx, organisation)
-    }
+    places = _places(ctx)
     # WRITE
     seed = draw_seed(ctx.block.chain_id, epoch=epoch.number, block_hash=ctx.block_hash)
     drawn = draw_witnesses(seed, places=places, number=epoch.to_draw)

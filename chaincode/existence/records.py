@@ -72,6 +72,20 @@ class Newest(Record, frozen=True, kw_only=True):
     number: EpochNumber
 
 
+class EarlyStart(Record, frozen=True, kw_only=True):
+    """Whether the next epoch can be an early one.
+
+    Fields
+    ------
+    is_allowed : the ledger has never had a tree, and has an attempt left
+    witnesses, needed : how many meters are on the rolls with a key that has not served, and how many must be
+    """
+
+    is_allowed: bool
+    witnesses: int
+    needed: int
+
+
 class Tally(Record, frozen=True, kw_only=True):
     """How many trees of an epoch each organisation's meters have asked for, and how many are published.
 

@@ -3,7 +3,7 @@
 Meters' signatures are checked here too.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -174,15 +174,21 @@ def witness_at(ctx: Context, organisation: str, place: int) -> Drawn:
     return Drawn(lfdi=lfdi, organisation=organisation, blind_key=blind_key)
 
 
+def with_served_keys(ctx: Context, drawn: Iterable[Drawn]) -> Iterator[Witness]:
+    """Yield those of an epoch's witnesses that are still on the roll with the key that was drawn."""
+    for witness_draw in drawn:
+        witness = find_witness(ctx, witness_draw.lfdi)
+        if witness is not None and witness.blind_key == witness_draw.blind_key:
+            yield witness
+
+
 def retire_witnesses(ctx: Context, drawn: Iterable[Drawn]) -> None:
     """Take drawn witnesses off the roll, unless they have enlisted with a new key.
 
     Witnesses sign blindly, so if one used the same key in a second epoch, old signatures would count again.
     """
-    for witness_draw in drawn:
-        witness = find_witness(ctx, witness_draw.lfdi)
-        if witness is not None and witness.blind_key == witness_draw.blind_key:
-            _strike_off(ctx, witness)
+    for witness in with_served_keys(ctx, drawn):  # read one by one, because each removal moves another
+        _strike_off(ctx, witness)
 
 
 def strike_off_distrusted(ctx: Context) -> None:

@@ -67,6 +67,10 @@ class Host(Protocol):
         """Take a meter's reading or tree. May raise `ServiceRefusal`."""
         ...
 
+    async def sign_receipts(self, request: wire.SignReceiptsRequest) -> wire.SignReceiptsResponse:
+        """Take a meter's report, and return its open requests for receipts. May raise `ServiceRefusal`."""
+        ...
+
     async def witness_key(self, lfdi: bytes) -> bytes | None:
         """Return a witness meter's public key from the ledger; it may belong to another organisation."""
         ...
@@ -292,6 +296,14 @@ class IdentityService:
         if self._host is None:
             raise NotServed
         return await self._host.deliver(request)
+
+    async def SignReceipts(self, request: wire.SignReceiptsRequest) -> wire.SignReceiptsResponse:  # noqa: N802
+        """Pass a meter's receipts to the market, and return the market's requests for more."""
+        self._limit_rate()
+        if self._host is None:
+            raise NotServed
+        require_length("lfdi", request.lfdi, LFDI_BYTES)
+        return await self._host.sign_receipts(request)
 
     async def _admit(self, order: CertificateOrder) -> None:
         lfdi = order.name.removeprefix(member_name(""))

@@ -51,5 +51,10 @@ def answering(nonce: bytes, request: wire.SignExistenceRequest) -> bytes:
     return _statement("answer", nonce, request.lfdi, sha256(b"".join(answers)).digest())
 
 
+def reporting(nonce: bytes, lfdi: bytes, report: bytes) -> bytes:
+    """Return the bytes that a meter signs to submit its receipts and fetch the requests for more."""
+    return _statement("receipts", nonce, lfdi, sha256(report).digest())
+
+
 def _statement(kind: str, nonce: bytes, *fields: bytes) -> bytes:
     return _LABEL.format(kind).encode() + sha256(nonce).digest() + b"".join(fields)

@@ -1007,3 +1007,65 @@ class DeliverResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DeliverResponse: _TypeAlias = DeliverResponse  # noqa: Y015
+
+@_typing.final
+class SignReceiptsRequest(_message.Message):
+    """A meter's regular call to its own market. docs/reference/meter-receipts.md"""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NONCE_FIELD_NUMBER: _builtins.int
+    LFDI_FIELD_NUMBER: _builtins.int
+    REPORT_FIELD_NUMBER: _builtins.int
+    SIGNATURE_FIELD_NUMBER: _builtins.int
+    nonce: _builtins.bytes
+    """of the last answer; empty in the first call"""
+    lfdi: _builtins.bytes
+    """20 bytes: the meter"""
+    report: _builtins.bytes
+    """JSON: its unused keys by epoch, and the receipts that it has just signed"""
+    signature: _builtins.bytes
+    """64 bytes: by its manufacturer key, over all of the above"""
+    def __init__(
+        self,
+        *,
+        nonce: _builtins.bytes = ...,
+        lfdi: _builtins.bytes = ...,
+        report: _builtins.bytes = ...,
+        signature: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["lfdi", b"lfdi", "nonce", b"nonce", "report", b"report", "signature", b"signature"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SignReceiptsRequest: _TypeAlias = SignReceiptsRequest  # noqa: Y015
+
+@_typing.final
+class SignReceiptsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NONCE_FIELD_NUMBER: _builtins.int
+    ACCEPTED_FIELD_NUMBER: _builtins.int
+    REQUESTS_FIELD_NUMBER: _builtins.int
+    nonce: _builtins.bytes
+    """for the meter's next call"""
+    accepted: _builtins.bool
+    """false if the call had another nonce; repeat it with this one"""
+    requests: _builtins.bytes
+    """JSON: the receipts that the market waits for; empty unless accepted"""
+    def __init__(
+        self,
+        *,
+        nonce: _builtins.bytes = ...,
+        accepted: _builtins.bool = ...,
+        requests: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "nonce", b"nonce", "requests", b"requests"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SignReceiptsResponse: _TypeAlias = SignReceiptsResponse  # noqa: Y015

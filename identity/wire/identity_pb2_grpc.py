@@ -109,6 +109,11 @@ class IdentityStub:
                 request_serializer=identity_dot_wire_dot_identity__pb2.DeliverRequest.SerializeToString,
                 response_deserializer=identity_dot_wire_dot_identity__pb2.DeliverResponse.FromString,
                 _registered_method=True)
+        self.SignReceipts = channel.unary_unary(
+                '/wattloom.identity.v1.Identity/SignReceipts',
+                request_serializer=identity_dot_wire_dot_identity__pb2.SignReceiptsRequest.SerializeToString,
+                response_deserializer=identity_dot_wire_dot_identity__pb2.SignReceiptsResponse.FromString,
+                _registered_method=True)
 
 
 class IdentityServicer:
@@ -219,6 +224,13 @@ class IdentityServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SignReceipts(self, request, context):
+        """Hands a meter's receipts and its count of keys to the market, and returns the receipts still asked of it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_IdentityServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -296,6 +308,11 @@ def add_IdentityServicer_to_server(servicer, server):
                     servicer.Deliver,
                     request_deserializer=identity_dot_wire_dot_identity__pb2.DeliverRequest.FromString,
                     response_serializer=identity_dot_wire_dot_identity__pb2.DeliverResponse.SerializeToString,
+            ),
+            'SignReceipts': grpc.unary_unary_rpc_method_handler(
+                    servicer.SignReceipts,
+                    request_deserializer=identity_dot_wire_dot_identity__pb2.SignReceiptsRequest.FromString,
+                    response_serializer=identity_dot_wire_dot_identity__pb2.SignReceiptsResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -703,6 +720,33 @@ class Identity:
             '/wattloom.identity.v1.Identity/Deliver',
             identity_dot_wire_dot_identity__pb2.DeliverRequest.SerializeToString,
             identity_dot_wire_dot_identity__pb2.DeliverResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SignReceipts(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/wattloom.identity.v1.Identity/SignReceipts',
+            identity_dot_wire_dot_identity__pb2.SignReceiptsRequest.SerializeToString,
+            identity_dot_wire_dot_identity__pb2.SignReceiptsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -61,6 +61,8 @@ class IdentityStub:
     """Hands in a witness's blind signatures, if any, and returns what is still asked of it."""
     Deliver: _grpc.UnaryUnaryMultiCallable[_identity_pb2.DeliverRequest, _identity_pb2.DeliverResponse]
     """Hands a signed reading or a signed tree to the market in which the service runs."""
+    SignReceipts: _grpc.UnaryUnaryMultiCallable[_identity_pb2.SignReceiptsRequest, _identity_pb2.SignReceiptsResponse]
+    """Hands a meter's receipts and its count of keys to the market, and returns the receipts still asked of it."""
 
 @_typing.type_check_only
 class IdentityAsyncStub(IdentityStub):
@@ -95,6 +97,8 @@ class IdentityAsyncStub(IdentityStub):
     """Hands in a witness's blind signatures, if any, and returns what is still asked of it."""
     Deliver: _aio.UnaryUnaryMultiCallable[_identity_pb2.DeliverRequest, _identity_pb2.DeliverResponse]  # type: ignore[assignment]
     """Hands a signed reading or a signed tree to the market in which the service runs."""
+    SignReceipts: _aio.UnaryUnaryMultiCallable[_identity_pb2.SignReceiptsRequest, _identity_pb2.SignReceiptsResponse]  # type: ignore[assignment]
+    """Hands a meter's receipts and its count of keys to the market, and returns the receipts still asked of it."""
 
 class IdentityServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -216,5 +220,13 @@ class IdentityServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_identity_pb2.DeliverResponse, _abc.Awaitable[_identity_pb2.DeliverResponse]]:
         """Hands a signed reading or a signed tree to the market in which the service runs."""
+
+    @_abc_1.abstractmethod
+    def SignReceipts(
+        self,
+        request: _identity_pb2.SignReceiptsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identity_pb2.SignReceiptsResponse, _abc.Awaitable[_identity_pb2.SignReceiptsResponse]]:
+        """Hands a meter's receipts and its count of keys to the market, and returns the receipts still asked of it."""
 
 def add_IdentityServicer_to_server(servicer: IdentityServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

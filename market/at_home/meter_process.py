@@ -26,10 +26,11 @@ from market.meter import vouching
 from market.meter.addresses import Address, ServiceAddress
 from market.meter.counting import FilteredCounter
 from market.meter.errors import AlreadyRead, MeterError, MeterUnusable
-from market.meter.meter import STATE_FILE, Meter
+from market.meter.meter import STATE_FILE, Meter, counter_path
 from market.meter.reader_fields import ReaderFields, ReaderSettings
 from market.meter.register_filter import MAX_POWER_KW, ReaderFault, ReaderLimits, RegisterMessage
 from market.meter.registers import BRIDGED_S
+from market.meter.reports import REPORTS_EVERY_S
 from market.meter.running import RunningMeter, open_epochs, open_meter
 from network.client import Client
 from wattloom.errors import WattloomError
@@ -63,6 +64,7 @@ def _task(name: str, does: str) -> Task:
 COUNTING: Final = _task("meter_counting", "reads registers, and signs days")
 DELIVERING: Final = _task("meter_delivering", "delivers signed days")
 CERTIFYING: Final = _task("meter_certifying", "has its trees certified, and witnesses")
+RECEIPTING: Final = _task("meter_receipts", "signs the receipts that its market asks for")
 FOLLOWING: Final = _task("meter_following", "watches receipts for keys that another has used")
 
 
@@ -76,6 +78,7 @@ class MeterSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     max_power_kw : registers that grow faster than this have jumped, and their day is not signed
     allow_standstill : whether days are signed on which both registers stand still, as in an empty flat
     allow_coarse_registers : whether days are signed although the registers count in large steps
+    receipts_for_market : whether the market may ask for receipts; an agent at home needs only the folder
     reader : the reader's own topic and fields; None if it publishes Wattloom's messages
     """
 
@@ -89,6 +92,7 @@ class MeterSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     max_power_kw: Annotated[float, Meta(gt=0, le=100_000)] = MAX_POWER_KW
     allow_standstill: bool = False
     allow_coarse_registers: bool = False
+    receipts_for_market: bool = True
     reader: ReaderSettings | None = None
 
 
@@ -116,6 +120,7 @@ async def run_meter(folder: Path, *, password: str | None = None) -> None:
         async with running(
             tasks.repeat(DELIVERING, partial(asyncio.to_thread, process.deliver), every_s=1),
             tasks.repeat(CERTIFYING, partial(asyncio.to_thread, process.certify), every_s=ROUND_S),
+            tasks.repeat(RECEIPTING, partial(asyncio.to_thread, process.answer), every_s=REPORTS_EVERY_S),
         ):
             await tasks.repeat(COUNTING, partial(asyncio.to_thread, process.count), every_s=1)
 
@@ -136,6 +141,12 @@ class _MeterProcess:
             if meter.chain_id != settings.chain_id:
                 raise MeterUnusable(
                     f"{folder}: was prepared for the ledger {meter.chain_id}, not {settings.chain_id}"
+                )
+            if meter.discarded:
+                log.warning(
+                    "the folder was restored, or moved without its rollback counter, so the meter signs no "
+                    "receipts until it has new keys",
+                    counter=str(counter_path(folder)),
                 )
         self._services = [stack.enter_context(each.connect(folder)) for each in settings.services]
         self._counter = FilteredCounter()
@@ -252,6 +263,15 @@ class _MeterProcess:
         except WattloomError:
             self._deliver_at_s = time.monotonic() + ROUND_S / 6
             raise
+
+    def answer(self) -> None:
+        """Sign the receipts that the meter's own market asks for. No other service may ask for any."""
+        if self._identity is None:
+            return
+        if not self._settings.receipts_for_market:
+            self._meter.decline_receipts(self._services[0])
+        elif receipts := self._meter.sign_receipts(self._services[0]):
+            log.info("receipts are signed", receipts=receipts)
 
     def certify(self) -> None:
         """Work towards this meter's certificate of existence, and act as a witness for other meters."""

@@ -320,6 +320,10 @@ class Meter:
         """Return how many receipts the meter can still sign in an epoch."""
         return self._store.left(epoch)
 
+    def left_by_epoch(self, most: int) -> dict[int, int]:
+        """Return `left` for the last `most` epochs for which the meter has a tree."""
+        return {epoch: self.left(epoch) for epoch in self._store.newest_epochs(most)}
+
     def heed(self, receipts: Iterable[Received]) -> int:
         """Discard an epoch's key trees if the ledger has a receipt that somebody else signed with them.
 

@@ -1,4 +1,4 @@
-"""A meter's routine work: enrol, sign each day, get its key trees certified, and witness for other meters.
+"""A meter's routine work: enrol, sign days and receipts, get its trees certified, and witness for others.
 
 Each step is safe to repeat. The folder is open only during a step, so the home's agent can ask for receipts
 in between.
@@ -15,18 +15,20 @@ import msgspec
 from chaincode.api import AlreadyExists, NotFound
 from chaincode.api.records import encode
 from chaincode.existence.errors import RequestsClosed
-from chaincode.existence.records import Epoch, TreeRequestView
+from chaincode.existence.records import Epoch, Spend, TreeRequestView
 from identity import files
 from identity.client import IdentityClient
 from identity.client import Refused as RefusedByService
 from identity.credentials import ClientIdentity, MeterIdentity, SigningKey
 from identity.device_chains import valid_from_s
 from identity.parsing import parse
+from identity.service.statements import reporting
 from identity.wire import identity_pb2 as wire
 from market.meter import vouching
-from market.meter.errors import MeterError
+from market.meter.errors import AlreadyReceipted, MeterError, NoKeyLeft
 from market.meter.meter import Meter
 from market.meter.outbox import QueuedTree
+from market.meter.reports import REPORTED_EPOCHS, MeterReport, ReceiptRequest
 from network.client import Client, Refused
 from wattloom import DAY_S
 from wattloom.logs import log
@@ -95,6 +97,8 @@ class RunningMeter:
         self._answered: set[int] = set()
         self._delivered: dict[int, tuple[int, set[str]]] = {}
         self._enlisted_in: tuple[int, bool] | None = None
+        self._reporting = threading.Lock()
+        self._nonce = b""
 
     def open(self) -> Meter:
         """Open the meter's folder."""
@@ -161,6 +165,58 @@ class RunningMeter:
                         (folder / f"{start_s}{SENT}").rename(folder / f"{start_s}{WAITING}")
             file.rename(file.with_suffix(SENT))
         return taken
+
+    def sign_receipts(self, service: IdentityClient) -> int:
+        """Report the keys left to the market, and sign the receipts that it asks for; return how many.
+
+        A request stays open until the meter has read all of its time. If the answer is lost, the market asks
+        again and gets the same receipt. Any thread may call this.
+        """
+        with self._reporting:
+            asked = self._report(service, self._report_of([]))
+            signed = [receipt for each in asked if (receipt := self._sign_receipt(each)) is not None]
+            if signed:
+                self._report(service, self._report_of(signed))
+        return len(signed)
+
+    def decline_receipts(self, service: IdentityClient) -> None:
+        """Tell the market only that the meter runs, and that it signs no receipts for the market."""
+        with self._reporting:
+            self._report(service, MeterReport(declines=True))
+
+    def _report_of(self, signed: list[Spend]) -> MeterReport:
+        with self.open() as meter:
+            return MeterReport(keys_left=meter.left_by_epoch(REPORTED_EPOCHS), receipts=signed)
+
+    def _report(self, service: IdentityClient, report: MeterReport) -> list[ReceiptRequest]:
+        lfdi = bytes.fromhex(self.lfdi)
+        content = msgspec.json.encode(report)
+        for _ in range(2):  # after either side has restarted, the first call only fetches a nonce
+            signature = self._identity.sign(reporting(self._nonce, lfdi, content))
+            request = wire.SignReceiptsRequest(
+                nonce=self._nonce, lfdi=lfdi, report=content, signature=signature
+            )
+            answer = service.call(service.stub.SignReceipts, request)
+            self._nonce = answer.nonce
+            if answer.accepted:
+                return _read_requests(answer.requests)
+        raise MeterError("another process reports to the market with this meter's key; stop it")
+
+    def _sign_receipt(self, request: ReceiptRequest) -> Spend | None:
+        try:
+            with self.open() as meter:
+                return meter.receipt_up_to(
+                    epoch=request.epoch,
+                    subject=bytes.fromhex(request.subject),
+                    most_wh=request.most_wh,
+                    received=range(request.starts_at_s, request.ends_at_s),
+                    contract="escrow",
+                )
+        except NoKeyLeft:  # the report tells the market
+            return None
+        except AlreadyReceipted as error:
+            log.warning("a receipt is not signed", meter=self.lfdi, reason=str(error))
+            return None
 
     def has_work_in(self, epoch: Epoch) -> bool:
         """Tell whether `certify` may have any work to do for an epoch in its current state."""
@@ -239,6 +295,13 @@ class RunningMeter:
 
     def _as_witness(self) -> "closing[vouching.WitnessMeter]":
         return closing(vouching.WitnessMeter(self.folder, self.lfdi, password=self._password))
+
+
+def _read_requests(content: bytes) -> list[ReceiptRequest]:
+    try:
+        return msgspec.json.decode(content, type=list[ReceiptRequest])
+    except (msgspec.DecodeError, UnicodeError) as error:
+        raise MeterError(f"the market's requests for receipts cannot be read: {error}") from None
 
 
 def _stage(epochs: Sequence[OpenEpoch]) -> tuple[int, bool]:

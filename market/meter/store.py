@@ -299,6 +299,11 @@ class MeterStore:
         """Return how many keys of an epoch may still sign."""
         return len(self._free(epoch))
 
+    def newest_epochs(self, most: int) -> list[int]:
+        """Return the last epochs for which the meter has a tree that is not discarded."""
+        query = "SELECT DISTINCT epoch FROM tree WHERE NOT discarded ORDER BY epoch DESC LIMIT ?"
+        return [row[0] for row in self._db.execute(query, (most,))]
+
     def _free(self, epoch: int) -> list[tuple[KeptTree, int]]:
         used = set(self._db.execute("SELECT tree, place FROM used WHERE epoch = ?", (epoch,)))
         published = self._published()

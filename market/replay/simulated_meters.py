@@ -7,8 +7,9 @@ from pathlib import Path
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose, Status
 from identity.certificates import BACKDATE_S, Authority
 from market.meter.meter import Meter
+from market.service.meters.simulated import simulated_folder
 from market.town.folder import Town
-from market.town.meter_enrolment import device_folder, enrol_meters, manufacturers_of, trust_manufacturer
+from market.town.meter_enrolment import enrol_meters, manufacturers_of, trust_manufacturer
 from network.consortium import governance
 from network.consortium.layout import NetworkFolder
 
@@ -34,7 +35,7 @@ def certify_homes(
         for home in [each.home for each in records.households()] if names is None else names:
             serial = f"{town.settings.organisation}-{home}"[-64:].lstrip("-")
             meter = maker.issue_meter(serial, manufactured_at_s=now_s)
-            meter.save(folder := device_folder(town, meter.lfdi))
+            meter.save(folder := simulated_folder(town, meter.lfdi))
             Meter.prepare(folder, chain_id=town.settings.chain_id)
             chains[home] = meter.chain
         enrol_meters(town, records, chains, now_s=now_s)

@@ -48,7 +48,7 @@ from market.service.renewal import (
 )
 from market.town.folder import KEY_DAYS, METER_ADMIN, PAIRING, Town
 from market.town.key_faults import NEXT, NEXT_OWN
-from market.town.meter_enrolment import DEVICES
+from market.town.meter_enrolment import SIMULATED_METERS
 from network.client import AsyncClient
 from wattloom import DAY_S
 
@@ -124,8 +124,8 @@ async def recertify(town: Town, endpoint: Endpoint, root: Authority) -> dict[str
                 return name, await _give_new_keys(town, renewal, name, by_name.get(name))
 
         outcomes = dict(await asyncio.gather(*map(renew, [*_officers(town, homes), *by_name])))
-        for pattern in ("client.key", "client.pem"):  # meters on this machine then enrol again
-            for file in town.path.glob(f"{DEVICES}/*/{pattern}"):
+        for pattern in ("client.key", "client.pem"):  # simulated meters then enrol again
+            for file in town.path.glob(f"{SIMULATED_METERS}/*/{pattern}"):
                 file.unlink()
         renewal.save_authority()  # last, because the old CA's files show that this is unfinished
     for note in town.keys.glob(f"*/{TAKEN_BACK_NOTE}"):

@@ -16,7 +16,6 @@ from market.agents.private.desk import PRIVATE, AskedOrder, PrivateTradeStore
 from market.agents.private.facts import TradingFacts
 from market.agents.private.held import plan_again
 from market.agents.private.purses import TradingHome
-from market.agents.private.receipts import MeterReceipts
 from market.agents.private.sale_outlook import SaleOutlook, read_outlook
 from market.agents.private.trader import STEP_S, PrivateTrader, Turns
 from market.billing.invoicing.numbering import GAP
@@ -115,8 +114,9 @@ class HostedHome:
         )
 
     async def has_meter(self) -> bool:
-        """Tell whether the home's meter is certified, is reachable, and has a key left for a receipt."""
-        return await (await self._meter()).can_sign()
+        """Tell whether the home's meter is certified, runs, and has a key left for a receipt."""
+        household = self.market.records.household(self.home)
+        return household is not None and await self.market.meters.can_sign(household)
 
     async def receipt(self, subject: str, most_wh: int, delivery: range) -> Spend | None:
         """Return the meter's receipt; None if it has not signed yet or the time is outside the tenancy."""
@@ -124,13 +124,7 @@ class HostedHome:
         days = map(self.market.day, (delivery.start, delivery.stop - 1))
         if household is None or not all(map(household.takes_part, days)):
             return None
-        return await (await self._meter()).sign(subject, most_wh, delivery)
-
-    async def _meter(self) -> MeterReceipts:
-        market = self.market
-        household = self.market.records.household(self.home)
-        folder = None if household is None else await market.meters.reach(household)
-        return MeterReceipts(folder, market.utility, market.clock.seconds())
+        return await self.market.meters.receipt(household, subject, most_wh, delivery)
 
 
 class HostedTraders:

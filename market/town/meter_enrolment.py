@@ -41,8 +41,8 @@ if TYPE_CHECKING:
 IDENTITY: Final = "identity"
 """The identity service's folder in the market folder."""
 
-DEVICES: Final = "meters"
-"""The folder of meters that run on the market's machine, each under its LFDI."""
+SIMULATED_METERS: Final = "meters"
+"""The folder of a simulation's meters, each under its LFDI. A real market never opens a meter's folder."""
 
 USUAL_ADDRESS: Final = "127.0.0.1:7470"
 
@@ -257,11 +257,6 @@ def homes_of_meters(households: Iterable[Household], today: date) -> dict[str, H
     return {
         each.meter: each for each in sorted(coming, key=lambda each: each.since or date.min, reverse=True)
     }
-
-
-def device_folder(town: Town, lfdi: str) -> Path:
-    """Return the folder of a meter that runs on the market's machine."""
-    return town.path / DEVICES / lfdi
 
 
 def relayer(town: Town) -> ClientIdentity:

@@ -87,6 +87,8 @@ NOT_CALLED = {
     "accounts:book_debt_statement": "needs the debt of a day that is over, tests/chaincode/accounts",
     "auction:count_paid": "runs when the trades of a book are paid days later, tests/chaincode/auction",
     "auction:drop_day": "runs eight days after delivery, tests/chaincode/auction",
+    "existence:open_early_epoch": "needs a ledger that has never had a tree, tests/chaincode/existence",
+    "existence:read_early_start": "as the one above",
     "escrow:cancel_order": "an organisation has a day to sign, tests/chaincode/escrow",
     "escrow:reclaim": "needs a term of hold nodes that is over, tests/chaincode/escrow",
     "escrow:forget_term": "runs a year after a term, tests/chaincode/escrow",

@@ -1,4 +1,4 @@
-"""The buyer's receipt, from a reference meter whose folder is on the agent's machine."""
+"""The receipts of an agent at home, from a reference meter whose folder is on the same machine."""
 
 import asyncio
 from collections.abc import Callable

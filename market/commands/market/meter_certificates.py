@@ -4,21 +4,29 @@ import json
 from contextlib import closing
 from datetime import datetime
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
+from chaincode.governance.messages import AddManufacturer, Status
 from identity import files
-from identity.credentials import load_pem, load_roots
+from identity.credentials import ClientIdentity, load_pem, load_roots
+from identity.passphrases import PassphraseFile, read_passphrase
+from market.local_time import local_time
 from market.meter.register_filter import MAX_POWER_KW
 from market.office.changes.change_log import changing_manufacturers, command_user
-from market.office.homes.meter_administration import enrol_from_file, meter_rows, revoke_by_clerk
+from market.office.homes.meter_administration import MeterRow, enrol_from_files, meter_rows, revoke_by_clerk
 from market.town import meter_enrolment as enrolment
-from market.town.folder import Town
+from market.town.folder import METER_ADMIN, Town
 from market.town.ledger import endpoint_of
-from wattloom.terminal import AsJson, fail, show_json, show_table, tell
+from market.town.manufacturer_vote import is_trusted, vote_for_manufacturer
+from network.client import NotAnswered
+from network.consortium import governance
+from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
+VOTE_PATIENCE_S: Final = 10
 
 
 def trust_manufacturer(
@@ -27,53 +35,124 @@ def trust_manufacturer(
         Path,
         typer.Argument(help="Root or intermediate CA (PEM) of the manufacturer, such as ca/acme/ca.pem."),
     ],
+    admin: Annotated[
+        Path | None,
+        typer.Option(
+            "--as",
+            help="Key folder of the organisation's consortium-admin, who votes on a network, such as "
+            "valley/organisations/north/admin. Default: the market's own, if its CA can certify one.",
+        ),
+    ] = None,
+    passphrase_file: PassphraseFile = None,
 ) -> None:
     """Trust the meters of a manufacturer.
 
-    With the first one, `wattloom market serve` also runs the identity service; it needs no restart.
+    With the first one, `wattloom market serve` also runs the identity service; it needs no restart. On a
+    network, this proposes the manufacturer and votes for it. The other members run the same command to vote.
     """
     town = Town(folder)
+    voter = None if admin is None else ClientIdentity.load(admin, password=read_passphrase(passphrase_file))
+    root = load_pem(certificate)[0]
     with closing(town.records()) as records, changing_manufacturers(town, records, command_user()):
-        name = enrolment.trust_manufacturer(town, load_pem(certificate)[0])
+        name = enrolment.trust_manufacturer(town, root)
     typer.echo(f"meters of {name} can be enrolled")
     if town.settings.ledger.gateways:
-        tell("on a ledger of several organisations, their members must vote for the manufacturer, too")
+        try:
+            _vote(town, AddManufacturer(manufacturer=name, root_certificate=root), voter)
+        except NotAnswered as error:
+            warn(f"the members must still vote for {name}; run this again once the ledger answers: {error}")
+
+
+def _vote(town: Town, action: AddManufacturer, voter: ClientIdentity | None) -> None:
+    ledger = endpoint_of(town)
+    name = action.manufacturer
+    with ledger.blocking_client(town.member("utility"), patience_s=VOTE_PATIENCE_S) as client:
+        if is_trusted(client, name):
+            return
+    if voter is None and town.has_issuing_authority():
+        warn(f"the members must still vote for {name}; run this again with --as and your administrator's key")
+        return
+    voter = voter or enrolment.late_officer(town, METER_ADMIN, "consortium-admin")
+    with ledger.blocking_client(voter, patience_s=VOTE_PATIENCE_S) as client:
+        view = vote_for_manufacturer(client, town.settings.organisation, action)
+    typer.echo(governance.outcome(view))
+    if view.proposal.status is Status.OPEN:
+        tell("the other members vote with this command, or: wattloom network vote")
 
 
 def enrol_meter(
     folder: Folder,
-    name: Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")],
-    certificate: Annotated[
-        Path,
-        typer.Argument(help="The meter's certificates from its manufacturer, such as meters/1/meter.pem."),
+    meters: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="[HOME] CERTIFICATE...",
+            help="Each meter's certificates from its manufacturer, after the name of its home, such as "
+            "home0001 meters/1/meter.pem. Leave out the name if the meter's serial number is the home's "
+            "meter ID.",
+        ),
     ],
 ) -> None:
-    """Enrol a home's newest meter as a certified one; the days that it signs are then billed by it."""
+    """Enrol homes' newest meters as certified ones; the days that they sign are then billed by them.
+
+    If one meter is refused, none is enrolled.
+    """
     town = Town(folder)
-    if not certificate.is_file():
-        fail(f"{certificate}: is no file; name the meter's meter.pem")
+    certificates = _with_homes(meters)
     with closing(town.records()) as records:
-        meter = enrol_from_file(town, records, name, certificate, command_user())
-    typer.echo(
-        f"the meter {meter.meter} of {name} is {meter.serial} of {meter.manufacturer}, LFDI {meter.lfdi}"
-    )
+        enrolled = enrol_from_files(town, records, certificates, command_user())
+    for home, meter in enrolled.items():
+        typer.echo(
+            f"the meter {meter.meter} of {home} is {meter.serial} of {meter.manufacturer}, LFDI {meter.lfdi}"
+        )
+
+
+def _with_homes(words: list[str]) -> list[tuple[str | None, Path]]:
+    """Pair each certificate's file with the word before it, unless that is a file too."""
+    certificates: list[tuple[str | None, Path]] = []
+    home = None
+    for position, word in enumerate(words, start=1):
+        if Path(word).is_file():
+            certificates.append((home, Path(word)))
+            home = None
+        elif home is None and position < len(words) and "/" not in word:
+            home = word
+        else:
+            fail(f"{word}: is no file; name the meter's meter.pem")
+    return certificates
 
 
 def meter_settings(
     folder: Folder,
-    meter: Annotated[Path, typer.Argument(help="Folder with the meter's meter.key, such as meters/1.")],
+    meters: Annotated[
+        list[Path], typer.Argument(help="Folders that each have a meter's meter.pem, such as meters/1.")
+    ],
     mqtt_host: Annotated[
         str, typer.Option(help="Host of the MQTT broker that has the meter's registers, such as localhost.")
     ],
 ) -> None:
-    """Write meter.toml and the market's TLS roots into a meter's folder, for `wattloom meter run`."""
+    """Write meter.toml and the market's TLS roots into meters' folders, for `wattloom meter run`.
+
+    A folder needs no secret key yet, so you can copy these files to the meter afterwards.
+    """
     town = Town(folder)
     if not enrolment.has_identity_service(town):
         fail(f"{folder}: trusts no manufacturer; run `wattloom market trust-manufacturer` first")
-    if not (meter / "meter.key").exists():
-        fail(f"{meter}: has no meter.key; name the folder that `wattloom identity issue-meter` has made")
-    if (file := meter / "meter.toml").exists():
-        fail(f"{file}: exists already; edit it, or remove it first")
+    for meter in meters:
+        if not (meter / "meter.pem").exists():
+            fail(f"{meter}: has no meter.pem; name the folder that `wattloom identity issue-meter` has made")
+        if (file := meter / "meter.toml").exists():
+            fail(f"{file}: exists already; edit it, or remove it first")
+    contents = _settings_files(town, mqtt_host)
+    for meter in meters:
+        for name, content in contents.items():
+            files.replace(meter / name, content, mode=files.PUBLIC)
+        typer.echo(
+            f"{meter / 'meter.toml'} is written; check its addresses, then: wattloom meter run {meter}"
+        )
+
+
+def _settings_files(town: Town, mqtt_host: str) -> dict[str, bytes]:
+    """Return the contents of `meter.toml` and of the TLS roots that it names, by file name."""
     settings = town.settings
     ledger = endpoint_of(town)
     own = settings.meters.address or enrolment.USUAL_ADDRESS
@@ -98,6 +177,7 @@ def meter_settings(
         f"# max_power_kw = {MAX_POWER_KW:g}  # faster growth is a jump; raise it for a large connection",
         "# allow_standstill = true  # sign days on which the registers stand still, as in an empty flat",
         "# allow_coarse_registers = true  # sign days although the registers count in steps such as 1 kWh",
+        "# receipts_for_market = false  # sign receipts only for an agent at home that has this folder",
         "",
         "# [reader]  # the reader's own topic and fields; this example is for Tasmota",
         '# topic = "tele/tasmota/SENSOR"',
@@ -109,13 +189,11 @@ def meter_settings(
         f"host = {json.dumps(mqtt_host)}",
         '# security = "none"  # default: TLS, port 8883',
     ]
-    for name, content in {**roots, file.name: "\n".join([*lines, ""]).encode()}.items():
-        files.replace(meter / name, content, mode=files.PUBLIC)
-    typer.echo(f"{file} is written; check its addresses, then: wattloom meter run {meter}")
+    return {**roots, "meter.toml": "\n".join([*lines, ""]).encode()}
 
 
 def meters(folder: Folder, as_json: AsJson = False) -> None:
-    """List the certified meters, with the last day that each has signed."""
+    """List the certified meters, with the last day that each has signed, and whether it signs receipts."""
     town = Town(folder)
     with closing(town.records()) as records:
         rows = meter_rows(town, records)
@@ -123,11 +201,18 @@ def meters(folder: Folder, as_json: AsJson = False) -> None:
         show_json(rows)
     elif rows:
         show_table(
-            ("home", "meter ID", "manufacturer", "serial", "state", "last signed"),
-            [(e.home, e.meter, e.manufacturer, e.serial, e.state, str(e.last_signed or "")) for e in rows],
+            ("home", "meter ID", "manufacturer", "serial", "state", "last signed", "receipts"),
+            [_cells(town, row) for row in rows],
         )
     else:
         typer.echo("no certified meter is enrolled; see `wattloom market enrol-meter`")
+
+
+def _cells(town: Town, row: MeterRow) -> tuple[str, ...]:
+    receipts = "" if row.state == "revoked" else str(row.receipts.state)
+    if receipts and (from_s := row.receipts.keys_from_s) is not None:
+        receipts = f"from {local_time(from_s, town.settings.zone):%Y-%m-%d %H:%M}"
+    return row.home, row.meter, row.manufacturer, row.serial, row.state, str(row.last_signed or ""), receipts
 
 
 def revoke_meter(

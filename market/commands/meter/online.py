@@ -39,8 +39,9 @@ from wattloom.terminal import tell
 def run(folder: Folder, password: Password = None) -> None:
     """Run a meter until interrupted: read its registers from MQTT, sign each day, and deliver it.
 
-    It also enrols, asks for its certificate of existence, and witnesses for other meters. Its settings are
-    in FOLDER/meter.toml, which `wattloom market meter-settings` writes.
+    It also enrols, asks for its certificate of existence, witnesses for other meters, and signs the receipts
+    of its home's private purchases. Its settings are in FOLDER/meter.toml, which
+    `wattloom market meter-settings` writes.
     """
     from market.at_home.meter_process import run_meter
 

@@ -1,5 +1,7 @@
 """Certified meters as a clerk sees them, in the console and on the command line."""
 
+from collections import defaultdict
+from collections.abc import Sequence
 from datetime import date
 from pathlib import Path
 from typing import Literal
@@ -7,7 +9,9 @@ from typing import Literal
 import msgspec
 
 from identity.credentials import load_pem
-from identity.errors import KeyFileError
+from identity.device_certificates import parse_device
+from identity.errors import IdentityError
+from market.meter.reports import Readiness
 from market.office.changes.change_log import log_action
 from market.office.today import market_now_s
 from market.town.folder import Town
@@ -16,6 +20,7 @@ from market.town.periods import homes_by_meter
 from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from wattloom.messages import Message, Remedy
 
 
 class MeterRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -25,6 +30,7 @@ class MeterRow(msgspec.Struct, frozen=True, kw_only=True):
     ------
     home : the home that has it today, or gets it next; empty if there is none
     state : waiting, until it has connected and the ledger has it at that home
+    receipts : whether it can sign the receipts of private purchases for the market
     signs_before : after a revocation, the first day for which its signature does not count
     """
 
@@ -36,6 +42,7 @@ class MeterRow(msgspec.Struct, frozen=True, kw_only=True):
     lfdi: str
     last_signed: date | None
     signs_before: date | None
+    receipts: Readiness
 
 
 def _state_of(meter: CertifiedMeter, home: str) -> Literal["waiting", "installed", "revoked"]:
@@ -61,22 +68,54 @@ def meter_rows(town: Town, records: Records) -> list[MeterRow]:
             lfdi=each.lfdi,
             last_signed=day(last_s[each.lfdi]) if each.lfdi in last_s else None,
             signs_before=None if each.void_from_s is None else day(each.void_from_s),
+            receipts=each.readiness,
         )
 
     return list(map(row, reversed(records.certified_meters())))
 
 
-def enrol_from_file(town: Town, records: Records, home: str, file: Path, by: ChangeAuthor) -> CertifiedMeter:
-    """Enrol a home's newest meter by its certificates, PEM. May raise `MeterRefused`."""
+def enrol_from_files(
+    town: Town, records: Records, certificates: Sequence[tuple[str | None, Path]], by: ChangeAuthor
+) -> dict[str, CertifiedMeter]:
+    """Enrol homes' newest meters by their certificates (PEM), all or none. May raise `MeterRefused`.
+
+    A certificate without a home is for the home whose meter ID is the certificate's serial number.
+    """
+    now_s = market_now_s(town, records)
+    owners = homes_of_meters(records.households(), town.settings.calendar.day(now_s))
+    by_serial = defaultdict[str, list[str]](list)
+    for meter_id, owner in owners.items():
+        by_serial[meter_id.casefold()].append(owner.home)
+    chains: dict[str, Sequence[bytes]] = {}
+    for named, file in certificates:
+        chain, serial = _read_certificate(file)
+        homes = by_serial[serial.casefold()] if named is None else [named]
+        if len(homes) != 1:
+            raise MeterRefused(
+                Message(
+                    "the serial number %(serial)s is not the meter ID of exactly one home",
+                    serial=serial,
+                    remedy=Remedy("write the home's name before its certificate"),
+                )
+            )
+        if homes[0] in chains:
+            raise MeterRefused(Message("%(home)s is given two certificates", home=homes[0]))
+        chains[homes[0]] = chain
+    meters = dict(zip(chains, enrol_meters(town, records, chains, now_s=now_s), strict=True))
+    for home, meter in meters.items():
+        log_action(records, by, ChangeSubject.ENROLMENT, home, {}, _texts(meter))
+    return meters
+
+
+def _read_certificate(file: Path) -> tuple[Sequence[bytes], str]:
+    """Return a meter's certificates and the serial number that they claim."""
     try:
         chain = load_pem(file)
-    except KeyFileError:
+        return chain, parse_device(chain[0]).serial
+    except IdentityError:
         raise MeterRefused(
             f"{file.name}: this is no genuine meter's certificate; use its meter.pem"
         ) from None
-    [meter] = enrol_meters(town, records, {home: chain}, now_s=market_now_s(town, records))
-    log_action(records, by, ChangeSubject.ENROLMENT, home, {}, _texts(meter))
-    return meter
 
 
 def revoke_by_clerk(

@@ -6,7 +6,7 @@ import msgspec
 from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.office.homes.meter_administration import MeterRow, enrol_from_file, meter_rows, revoke_by_clerk
+from market.office.homes.meter_administration import MeterRow, enrol_from_files, meter_rows, revoke_by_clerk
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
@@ -41,7 +41,7 @@ def enrol() -> ResponseReturnValue:
         with uploaded().as_file() as file:
             portal = the_portal()
             home = request.form.get("home", "").strip()
-            return enrol_from_file(portal.town, portal.records, home, file, the_author())
+            return enrol_from_files(portal.town, portal.records, [(home, file)], the_author())[home]
 
     return _answer(enter, "enrolled")
 

@@ -18,6 +18,7 @@ from market.agents.private.trade import Obstacle, StoredTrade, TradeStage
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
+from market.meter.reports import Readiness
 from market.negotiation.terms import Side
 from market.portal.trading.listed_offers import ListedOffer, OwnOffer, listed_offers, own_offers
 from market.tariffs.errors import NoPrice
@@ -37,6 +38,7 @@ class DeskSite:
     Attributes
     ----------
     store : has the home's readings and its agent's plan
+    meter_readiness : whether the home's certified meter can sign receipts; None if that is not known here
     may_trade : whether trades begin here: the utility offers them, and the home's agent runs here
     may_change : whether the visitor may act for the home
     balance_nano : the account's free money less its credit; None: the ledger does not answer
@@ -61,6 +63,7 @@ class DeskSite:
     may_trade: bool
     may_change: bool
     portal_url: str
+    meter_readiness: Readiness | None = None
     has_mandate: Callable[[], bool] = lambda: True
     billed_in: Callable[[range], Sequence[PrivateSlot]] = lambda _: ()
     ledger_offers: Callable[[], Sequence[PublicOffer] | None] = lambda: None
@@ -204,6 +207,7 @@ class DeskFigures(msgspec.Struct, frozen=True, kw_only=True):
     on_offer: list[ListedOffer] | None = None
     own_offers: list[OwnOffer] = []
     automatic: AutomaticSales | None = None
+    meter_readiness: Readiness | None = None
 
 
 class DeliveryOutlook(msgspec.Struct, frozen=True, kw_only=True):
@@ -266,6 +270,7 @@ class TradePage(msgspec.Struct, frozen=True, kw_only=True):
     shortfall: Shortfall | None = None
     loss_nano: int = 0
     beyond_demand: PurchaseBeyondDemand | None = None
+    meter_readiness: Readiness | None = None
 
 
 class OfferPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -287,6 +292,7 @@ class OfferPage(msgspec.Struct, frozen=True, kw_only=True):
     neighbour: str = ""
     listed: ListedOffer | None = None
     is_public: bool = False
+    meter_readiness: Readiness | None = None
 
 
 def desk_figures(site: DeskSite) -> DeskFigures:
@@ -300,6 +306,7 @@ def desk_figures(site: DeskSite) -> DeskFigures:
         is_hosted=site.household.is_hosted,
         code=site.desk.code() if site.may_trade else None,
         has_meter=site.has_meter,
+        meter_readiness=site.meter_readiness,
         money=money_figures(site),
         trades=[_in_context(site, each, offer_keys) for each in trades[:SHOWN]],
         on_offer=site.on_offer(),
@@ -367,7 +374,9 @@ def trade_page(site: DeskSite, trade: StoredTrade) -> TradePage:
     may_lack_money = trade.side is Side.BUYER and trade.may_leave(site.now_s)
     money = money_figures(site, asks_ledger=may_lack_money)
     figures = _in_context(site, trade, {each.key for each in site.desk.public_offers()})
-    page = TradePage(trade=figures, has_meter=site.has_meter, money=money)
+    page = TradePage(
+        trade=figures, has_meter=site.has_meter, meter_readiness=site.meter_readiness, money=money
+    )
     if figures.delivered_wh is not None:
         slots = site.billed_in(trade.delivery)
         shortfall = Shortfall.of(slots, is_purchase=trade.side is Side.BUYER)

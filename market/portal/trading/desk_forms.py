@@ -61,10 +61,9 @@ def require_trading(site: DeskSite, during: range) -> None:
 def require_possible(
     site: DeskSite, trade_id: str, side: Side, energy_wh: int, price: int, delivery: range
 ) -> None:
-    """Refuse terms that the home could never fulfil.
+    """Refuse terms that the home could never fulfil, and a purchase that its meter cannot sign for.
 
-    Missing money or a missing certified meter is not refused, because either may still arrive before
-    delivery.
+    Missing money is not refused, because it may still arrive before delivery.
     """
     calendar, household = site.calendar, site.household
     require_trading(site, delivery)
@@ -82,6 +81,8 @@ def require_possible(
         raise FormError(
             gettext("One trade may cost at most %(amount)s. Buy in several parts.", amount=money(most_nano))
         )
+    if side is Side.BUYER and (problem := desk_wording.meter_sentence(site.has_meter, site.meter_readiness)):
+        raise FormError(problem)
 
 
 def warn_of_loss(

@@ -196,6 +196,7 @@ def _offer_page(site: DeskSite, *, is_public: bool = False) -> OfferPage:
         starts_s=starts_s,
         minutes=minutes,
         has_meter=site.has_meter,
+        meter_readiness=site.meter_readiness,
         money=money_figures(site),
         outlooks=delivery_outlooks(site, starts_s, duration_s),
         neighbour=_neighbour_name(site, request.form.get("code") or request.args.get("code", "")),

@@ -7,6 +7,7 @@ from babel.numbers import format_decimal
 
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.trade import Obstacle, TradeStage
+from market.meter.reports import Readiness, ReceiptState
 from market.negotiation.terms import Side
 from market.portal.formats import (
     CACHED,
@@ -170,6 +171,35 @@ def _obstacle_name(obstacle: Obstacle) -> str:
     }[obstacle]
 
 
+def meter_sentence(has_meter: bool, readiness: Readiness | None) -> str:
+    """Say why the home's meter cannot sign for a purchase, and when it can; "" if it can."""
+    if not has_meter:
+        return gettext(
+            "A certified meter is missing. Without one you can sell, but not buy. Ask your utility for one."
+        )
+    if readiness is None or readiness.state is ReceiptState.READY:
+        return ""
+    if (from_s := readiness.keys_from_s) is not None:
+        return gettext(
+            "Your meter has no key to sign for a purchase now. You can probably buy from %(day)s, %(time)s.",
+            day=weekday(date_of(from_s)),
+            time=clock(from_s),
+        )
+    if readiness.state is ReceiptState.AWAITS_WITNESSES:
+        return gettext(
+            "Your meter needs other certified meters to confirm its keys, and there are too few. "
+            "You can buy once your utility has connected more."
+        )
+    if readiness.state is ReceiptState.STOPPED:
+        return gettext(
+            "Your meter does not answer, so it cannot sign for a purchase. You can buy as soon as it is "
+            "connected again. If this stays, tell your utility."
+        )
+    return gettext(
+        "Your meter is not set up to sign for purchases. You can buy once your utility has done that."
+    )
+
+
 def money_sentence(funds: MoneyFigures, price_nano: int = 1) -> str:
     """Say how much the account lacks for the purse of a price, or for the smallest; "" if nothing."""
     missing_nano = -(-funds.missing_nano(price_nano) // NANO_PER_CENT) * NANO_PER_CENT
@@ -290,6 +320,7 @@ WORDS: Final = (
     stage_sentence,
     offer_obstacle_sentence,
     obstacle_sentence,
+    meter_sentence,
     money_sentence,
     surplus_warning,
     demand_warning,

@@ -90,6 +90,7 @@ def portal_site() -> DeskSite:
     except WattloomError as error:
         log.error("private trades cannot be made", reason=str(error))
         facts = TradingFacts()
+    meter = certified_meter(portal.records, household)
     return DeskSite(
         desk=desk_of(portal.town, household.home),
         household=household,
@@ -99,7 +100,8 @@ def portal_site() -> DeskSite:
         now_s=int(portal.now_s()),
         amounts_nano=facts.amounts_nano,
         balance_nano=lambda: signing.available_nano(household.home),
-        has_meter=certified_meter(portal.records, household) is not None,
+        has_meter=meter is not None,
+        meter_readiness=None if meter is None else meter.readiness,
         may_trade=bool(facts.servers) and household.is_hosted,
         may_change=the_account().role is Role.HOME,
         portal_url=request.url_root.rstrip("/"),

@@ -23,6 +23,7 @@ from market.service.health import (
     meter_checks,
     notices,
     payments,
+    receipt_checks,
     release,
     servers,
     work,
@@ -201,6 +202,8 @@ def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterato
     # No cheap key shows a change of a certified meter, so this one changes twice a minute.
     check_meters = partial(meter_checks.check_meters, moment, records)
     yield from moment.cache.get("meters", moment.now_s // 30, lambda: list(check_meters()))
+    check_receipts = partial(receipt_checks.check_receipts, moment, records, homes)
+    yield from moment.cache.get("receipts", moment.now_s // 5, lambda: list(check_receipts()))
     yield from payments.check_payments(moment, records)
     yield from notices.check_notices(moment, records)
     yield from expiry.check_expiry(moment, records, views, homes)

@@ -1,4 +1,4 @@
-"""Receive meters' signed days, and their key trees for the relay, through the market's identity service."""
+"""Receive meters' signed days, receipts and key trees through the market's identity service."""
 
 import asyncio
 from collections.abc import Callable
@@ -16,6 +16,7 @@ from identity.verify import verify_voucher
 from identity.wire import identity_pb2 as wire
 from market.billing.bills.signed_readings import SignedReading
 from market.meter.outbox import QueuedTree, queue_tree
+from market.service.meters.receipts import ReceiptRequests
 from market.town.folder import Town
 from market.town.meter_enrolment import IDENTITY, MeterRefused
 from market.town.readings.signed import MeterUnknown, take_signed
@@ -30,11 +31,17 @@ class Deliveries:
     ----------
     manufacturers : the DER roots that are trusted, by name
     voted_out : the names of those that the ledger's members have removed
+    in_service : the LFDIs of the market's meters that are on the ledger and may sign receipts
     outbox : the folder in which trees wait for the relay
     """
 
     def __init__(
-        self, town: Town, records: Records, registrar: AsyncClient, seconds: Callable[[], float]
+        self,
+        town: Town,
+        records: Records,
+        registrar: AsyncClient,
+        seconds: Callable[[], float],
+        receipts: ReceiptRequests,
     ) -> None:
         self._town = town
         self._records = records
@@ -42,6 +49,8 @@ class Deliveries:
         self._seconds = seconds
         self.manufacturers: dict[str, bytes] = {}
         self.voted_out: list[str] = []
+        self.in_service: set[str] = set()
+        self.receipts: Final = receipts
         self.outbox: Final = town.path / IDENTITY / "outbox"
         self._keys: dict[bytes, bytes] = {}
         self._epochs: dict[int, tuple[Epoch, set[str]]] = {}
@@ -95,6 +104,14 @@ class Deliveries:
         except ClientError as error:
             raise errors.LedgerSilent(reason=str(error)) from error
         return wire.DeliverResponse(lacking_s=lacking_s)
+
+    async def sign_receipts(self, request: wire.SignReceiptsRequest) -> wire.SignReceiptsResponse:
+        """Take the report of one of the market's own meters, and return the receipts that are asked of it."""
+        lfdi = request.lfdi.hex()
+        key = await self.witness_key(request.lfdi) if lfdi in self.in_service else None
+        if key is None:
+            raise errors.NotFound(what=f"meter {lfdi} in service here; a new one is added within a minute")
+        return self.receipts.answer(request, key)
 
     async def _take_tree(self, queued: QueuedTree) -> None:
         """Queue a tree once, and only if all signers have signed it, so strangers cannot fill the outbox."""

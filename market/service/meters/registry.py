@@ -1,5 +1,6 @@
 """Keep the ledger in step with the market's certified meters: manufacturers, installations and epochs."""
 
+import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
@@ -7,9 +8,10 @@ from typing import Final
 
 from chaincode.api import AlreadyExists, NotFound
 from chaincode.api.records import decode
+from chaincode.api.versions import EARLY_EPOCHS
 from chaincode.existence import keys as existence_keys
 from chaincode.existence.errors import EpochNotReady
-from chaincode.existence.records import Epoch, EpochRef
+from chaincode.existence.records import EarlyStart, Epoch, EpochRef
 from chaincode.governance.errors import NeedsVote
 from chaincode.registry import keys
 from chaincode.registry.records import ClientId, Installation, Manufacturer, MeterCertificate
@@ -26,6 +28,9 @@ from wattloom.supervision import Supervisor
 
 AGAIN_S: Final = 3_600
 """Pause before a refused transaction is tried again, s; each attempt takes room in a block."""
+
+LATE_TREES_S: Final = 120
+"""How long after its start an early epoch without trees is given up for another, s."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,24 +162,39 @@ class MeterRegistry:
         proof = await market.member("registrar").prove_state(asked, read_lineage(market.town))
         return {(each.contract, each.key): each.value for each in proof.values}
 
-    async def open_epoch(self) -> None:
-        """Open the next epoch once the newest one has begun, unless another utility has opened it."""
-        newest = await self._newest()
-        if newest is None or newest.starts_at_s <= self._market.clock.seconds():
-            try:
-                await self._market.member("registrar").submit("existence:open_epoch")
-            except Refused as refusal:
-                if refusal.code != EpochNotReady.code:
-                    raise
+    async def open_epoch(self, *, may_be_early: bool) -> None:
+        """Open the next epoch once the newest one has begun, unless another utility has opened it.
 
-    async def running_epoch(self) -> Epoch | None:
-        """Return the epoch whose keys sign receipts now."""
-        epoch = await self._newest()
+        With `may_be_early`, a ledger that has never had keys waits for enough witnesses, and then gets an
+        early epoch. An epoch without them would only delay the first keys by its whole length.
+        """
+        market = self._market
+        newest = await self._newest()
+        begun_for_s = math.inf if newest is None else market.clock.seconds() - newest.starts_at_s
+        if begun_for_s < 0:
+            return
+        function = "existence:open_epoch"
+        if may_be_early and (await market.utility.describe()).rules_version >= EARLY_EPOCHS:
+            start = await market.utility.evaluate("existence:read_early_start", None, EarlyStart)
+            if start.is_allowed:
+                if start.witnesses < start.needed or begun_for_s < LATE_TREES_S:
+                    return
+                function = "existence:open_early_epoch"
+        try:
+            await market.member("registrar").submit(function)
+        except Refused as refusal:
+            if refusal.code != EpochNotReady.code:
+                raise
+
+    async def open_epochs(self) -> list[Epoch]:
+        """Return the running epoch and the coming one, if they exist."""
+        newest = await self._newest()
         now_s = self._market.clock.seconds()
-        if epoch is not None and epoch.number > 1 and now_s < epoch.starts_at_s:
-            before = EpochRef(number=epoch.number - 1)
-            epoch = await self._market.utility.evaluate("existence:read_epoch", before, whole(Epoch))
-        return epoch if epoch is not None and epoch.starts_at_s <= now_s <= epoch.ends_at_s else None
+        found = [] if newest is None else [newest]
+        if newest is not None and newest.number > 1 and now_s < newest.starts_at_s:
+            before = EpochRef(number=newest.number - 1)
+            found.insert(0, await self._market.utility.evaluate("existence:read_epoch", before, whole(Epoch)))
+        return [each for each in found if now_s <= each.ends_at_s]
 
     async def _newest(self) -> Epoch | None:
         try:

@@ -1,13 +1,13 @@
 """Run the market's identity service, and look after its certified meters in rounds."""
 
 import asyncio
+import math
 import time
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
-from chaincode.existence.records import Epoch
+from chaincode.existence.records import Epoch, Spend
 from identity.client import IdentityClient
 from identity.credentials import load_roots
 from identity.service import lookups
@@ -17,9 +17,11 @@ from identity.wire import identity_pb2 as wire
 from market.endpoint import Endpoint
 from market.households.household import Household
 from market.meter.relay import Relay
+from market.meter.reports import ReceiptRequest
 from market.service.health.moment import some_of
 from market.service.hosting import Houses, SimulatedHouses
 from market.service.meters.deliveries import Deliveries
+from market.service.meters.receipts import SILENT_S, ReceiptRequests
 from market.service.meters.registry import MarketParts, MeterRegistry
 from market.service.meters.simulated import SimulatedMeters
 from market.town import meter_enrolment as enrolment
@@ -100,18 +102,34 @@ class MeterService:
 
     async def epoch(self) -> Epoch | None:
         """Return the epoch whose keys sign receipts now."""
-        return await self._registry.running_epoch()
+        epochs = await self._registry.open_epochs()
+        return next((each for each in epochs if each.starts_at_s <= self._market.clock.seconds()), None)
 
-    async def reach(self, home: Household) -> Path | None:
-        """Return the folder of a home's certified meter, if that runs on this machine."""
-        market = self._market
-        meter = enrolment.certified_meter(market.records, home)
-        if meter is None or not (folder := enrolment.device_folder(market.town, meter.lfdi)).exists():
+    async def can_sign(self, home: Household) -> bool:
+        """Tell whether a home's certified meter runs, and has a key left for a receipt."""
+        meter = enrolment.certified_meter(self._market.records, home)
+        if meter is None or self._started is None or (epoch := await self.epoch()) is None:
+            return False
+        return self._started.deliveries.receipts.keys_left(meter.lfdi, epoch.number) > 0
+
+    async def receipt(self, home: Household, subject: str, most_wh: int, delivery: range) -> Spend | None:
+        """Ask a home's meter to sign for the energy drawn in a delivery; None until it has, so ask again."""
+        own = self._started
+        meter = enrolment.certified_meter(self._market.records, home)
+        if meter is None or own is None or (epoch := await self.epoch()) is None:
             return None
-        if self._started is not None and self._started.simulated is not None:
-            today = market.today()
-            await asyncio.to_thread(self._started.simulated.read_slots, meter.lfdi, home, today)
-        return folder
+        request = ReceiptRequest(
+            epoch=epoch.number,
+            subject=subject,
+            most_wh=most_wh,
+            starts_at_s=delivery.start,
+            ends_at_s=delivery.stop,
+        )
+        receipts = own.deliveries.receipts
+        # A simulation's clock does not wait for the meter's next call, so the meter calls now.
+        if receipts.ask(meter.lfdi, request) is None and own.simulated is not None:
+            await asyncio.to_thread(own.simulated.sign_receipts, meter.lfdi, home, self._market.today())
+        return receipts.ask(meter.lfdi, request)
 
     async def _repeat(self) -> None:
         while True:
@@ -136,7 +154,9 @@ class MeterService:
         market, town, endpoint = self._market, self._market.town, self._endpoint
         folder = enrolment.MarketIdentityFolder(town)
         address = town.settings.meters.address or (ANY_PORT if town.is_simulated else enrolment.USUAL_ADDRESS)
-        deliveries = Deliveries(town, market.records, market.member("registrar"), market.clock.seconds)
+        receipts = ReceiptRequests(silent_s=math.inf if self._simulates else SILENT_S)
+        registrar = market.member("registrar")
+        deliveries = Deliveries(town, market.records, registrar, market.clock.seconds, receipts)
         async with AsyncExitStack() as stack:
             extend_tls(folder.tls_path, now_s=int(time.time()))
             publisher = LedgerPublisher(endpoint.client(town.member("registrar")))
@@ -196,16 +216,31 @@ class MeterService:
         for first in range(0, len(waiting), INSTALLED_AT_ONCE):
             some = (self._registry.install(*each) for each in waiting[first : first + INSTALLED_AT_ONCE])
             faults += filter(None, await asyncio.gather(*some))
+        own.deliveries.in_service = {each.lfdi for each in enrolled if each.manufacturer not in removed}
         if enrolled:
-            await self._registry.open_epoch()
+            # The minutes of an early epoch are too short for rounds that come once a slot, or in fast time.
+            is_real_time = self._rounds is not None and market.clock.pace == 1
+            await self._registry.open_epoch(may_be_early=is_real_time)
         if own.simulated is not None:
             faults += await asyncio.to_thread(own.simulated.certify, now_s=now_s)
-        if now_s >= self._relayed_s + RELAYS_EVERY_S and any(own.deliveries.outbox.glob("*.json")):
+            faults += await asyncio.to_thread(own.simulated.report, own.deliveries.in_service)
+        epochs = await self._registry.open_epochs() if enrolled else []
+        await self._note_readiness(own, enrolled, epochs)
+        if now_s >= self._relayed_s + _relays_every_s(epochs) and any(own.deliveries.outbox.glob("*.json")):
             self._relayed_s, relayed = now_s, await asyncio.to_thread(own.relay.run)
             faults += [f"the ledger refuses a meter's tree: {code}" for code in set(relayed.refused.values())]
         return faults + [
             each.sentence for each in own.server.outbox.tasks.checks() if each.state is not State.OK
         ]
+
+    async def _note_readiness(self, own: _Started, meters: list[CertifiedMeter], epochs: list[Epoch]) -> None:
+        """Store each change in whether a meter can sign receipts, for the portal and the health checks."""
+        market = self._market
+        fruitful = _with_witnesses(epochs, own_meters=len(meters))
+        for meter in meters:
+            found = own.deliveries.receipts.readiness(meter, fruitful, now_s=market.clock.seconds())
+            if found != meter.readiness:
+                await asyncio.to_thread(market.records.change_meter, meter.lfdi, readiness=found)
 
     async def _follow_revocations(
         self, own: _Started, meters: list[CertifiedMeter], *, asks_ledger: bool
@@ -232,3 +267,15 @@ class MeterService:
                     own.service.revoke, registrar, certificate.certificate_id, reason=reason
                 )
         return enrolled
+
+
+def _relays_every_s(epochs: list[Epoch]) -> int:
+    """Return the relay's interval; it runs at least three times between choice of signers and start."""
+    return min([RELAYS_EVERY_S, *((each.starts_at_s - each.answers_until_s) // 3 for each in epochs)])
+
+
+def _with_witnesses(epochs: list[Epoch], *, own_meters: int) -> list[Epoch]:
+    """Return the epochs that have enough witnesses, or will probably have them at their draw."""
+    last_drawn = [each for each in epochs if each.drawn][-1:]
+    expected = max([own_meters, *(len(each.witnesses) for each in last_drawn)])
+    return [each for each in epochs if each.needed <= (len(each.witnesses) if each.drawn else expected)]

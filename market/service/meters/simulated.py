@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import date, timedelta
 from functools import partial
 from itertools import takewhile
+from pathlib import Path
 from typing import Final
 
 from identity.client import IdentityClient
@@ -14,7 +15,7 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.meter.running import RunningMeter, open_epochs
 from market.town.folder import Town
-from market.town.meter_enrolment import device_folder
+from market.town.meter_enrolment import SIMULATED_METERS
 from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from network.client import Client
@@ -29,8 +30,13 @@ VOLUNTEERS: Final = 5
 LOOKS_BACK_DAYS: Final = 2
 
 
+def simulated_folder(town: Town, lfdi: str) -> Path:
+    """Return the folder of a simulated meter."""
+    return town.path / SIMULATED_METERS / lfdi
+
+
 class SimulatedMeters:
-    """Runs the meters whose folders are in the market folder; they share one connection to the ledger.
+    """Runs a simulation's meters, which call the identity service as real ones do, over one connection.
 
     Each method blocks, and returns what has gone wrong for single meters.
     """
@@ -43,6 +49,7 @@ class SimulatedMeters:
         self._running: dict[str, RunningMeter] = {}
         self._ids: dict[str, str] = {}
         self._signed: dict[date, set[str]] = {}
+        self._reported: set[str] = set()
         self._peers: list[IdentityClient] = []
         self._stopped = threading.Event()
 
@@ -56,7 +63,7 @@ class SimulatedMeters:
         """Set the meters that run from now on, and enrol those that are new."""
         self._ids = {each.lfdi: each.meter for each in meters}
         self._running = {lfdi: each for lfdi, each in self._running.items() if lfdi in self._ids}
-        folders = (device_folder(self._town, lfdi) for lfdi in self._ids if lfdi not in self._running)
+        folders = (simulated_folder(self._town, lfdi) for lfdi in self._ids if lfdi not in self._running)
 
         def start(meter: RunningMeter) -> None:
             meter.enrol(self._service, now_s=now_s)
@@ -88,13 +95,19 @@ class SimulatedMeters:
 
         return self._each(sign, [each for each in waiting if len(net_wh[each.lfdi]) == len(slots)])
 
+    def sign_receipts(self, lfdi: str, home: Household, today: date) -> None:
+        """Let one meter catch up with its readings, and then fetch and answer the market's requests."""
+        if (meter := self._running.get(lfdi)) is not None:
+            self.read_slots(lfdi, home, today)
+            meter.sign_receipts(self._service)
+
     def read_slots(self, lfdi: str, home: Household, today: date) -> None:
         """Let one meter read the slots that have ended, as it must before a receipt."""
         for day in (today - timedelta(days=1), today):
             slots = self._town.settings.slots_of(day)
             found = self._records.readings(slots.start, slots.start + 1, source=Source.METER, home=home.home)
             if net_wh := _measured(found.get(slots.start, {}).get(home.home)):
-                with RunningMeter(device_folder(self._town, lfdi)).open() as meter:
+                with RunningMeter(simulated_folder(self._town, lfdi)).open() as meter:
                     if len(meter.net_wh(slots)) < len(net_wh):
                         meter.read(slot_start_s=slots.start, slot_s=slots.step, net_wh=net_wh)
 
@@ -107,6 +120,9 @@ class SimulatedMeters:
             self._peers = [each.connect(self._town.path) for each in self._town.settings.meters.peers]
         volunteers = [each for each in meters[:VOLUNTEERS] if each.may_enlist(epochs)]
         faults = self._each(partial(RunningMeter.enlist, epochs=epochs, client=client), volunteers)
+        busy = {
+            each.lfdi for each in meters for now in epochs if now.epoch.drawn and each.has_work_in(now.epoch)
+        }
         for now in epochs:
             step = partial(RunningMeter.certify, now=now, client=client, service=self._service, now_s=now_s)
             faults += self._each(step, [each for each in meters if each.has_work_in(now.epoch)])
@@ -116,7 +132,18 @@ class SimulatedMeters:
             drawn = {witness.lfdi for now in some for witness in now.epoch.witnesses}
             answer = partial(RunningMeter.witness, epochs=some, client=client, service=service)
             faults += self._each(answer, [each for each in meters if each.lfdi in drawn])
+        self._reported -= busy  # only these can have new keys, so the others save their calls
         return faults
+
+    def report(self, in_service: set[str]) -> list[str]:
+        """Let the meters report their keys to the market, if these may have changed."""
+
+        def report(meter: RunningMeter) -> None:
+            meter.sign_receipts(self._service)
+            self._reported.add(meter.lfdi)
+
+        due = (self._running.keys() & in_service) - self._reported
+        return self._each(report, [self._running[lfdi] for lfdi in due])
 
     def _each(self, step: Callable[[RunningMeter], object], meters: Iterable[RunningMeter]) -> list[str]:
         def attempt(meter: RunningMeter) -> str:

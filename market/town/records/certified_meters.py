@@ -10,6 +10,7 @@ from sqlalchemy import bindparam, delete, func, select, update
 
 from market.billing.bills.signed_readings import SignedReading
 from market.households.readings import Reading
+from market.meter.reports import Readiness
 from market.town.records.changes import count_change
 from market.town.records.part import RecordsPart
 from market.town.records.tables import certified_meters, meter_findings, put_rows, signed_days
@@ -28,6 +29,7 @@ class CertifiedMeter(msgspec.Struct, frozen=True, kw_only=True):
         `meter`
     revoked_s : when it was revoked; it delivers nothing from then on
     void_from_s : after a revocation, days that end later than this do not count as signed
+    readiness : whether it can sign receipts, as the service has last seen
     """
 
     lfdi: str
@@ -40,6 +42,7 @@ class CertifiedMeter(msgspec.Struct, frozen=True, kw_only=True):
     refitted_s: int = 0
     revoked_s: int | None = None
     void_from_s: int | None = None
+    readiness: Readiness = msgspec.field(default_factory=Readiness)
 
     def counts_until(self, end_s: int) -> bool:
         """Tell whether the meter's signature is valid for a day that ends at `end_s`."""

@@ -8,7 +8,7 @@ from market.holds.errors import HoldNodeUnusable
 from market.meter.running import open_meter
 from market.portal.console.ledger import index_blocks
 from market.portal.people.accounts import Role
-from market.town.meter_enrolment import device_folder
+from market.service.meters.simulated import simulated_folder
 from tests.market.portal.support import signed_in
 
 
@@ -35,7 +35,7 @@ def check_settlement_names_no_meter(street, auditor, buyer):
     meters = portal.records.certified_meters()
     anonymous = {receipt["subject"], receipt["public_key"], b64decode(receipt["public_key"]).hex()}
     for each in meters:
-        with open_meter(device_folder(portal.town, each.lfdi)) as meter:
+        with open_meter(simulated_folder(portal.town, each.lfdi)) as meter:
             anonymous.update(meter.roots(receipt["epoch"]))
     assert receipt["root"] in anonymous
     drawn = auditor.get("/console/escrow.json").json["key_path"]

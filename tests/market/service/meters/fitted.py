@@ -13,8 +13,8 @@ from market.replay.simulated_meters import certify_homes
 from market.service.health.meter_checks import check_meters
 from market.service.health.moment import CheckMoment
 from market.service.market import Market
+from market.service.meters.simulated import simulated_folder
 from market.town.folder import SIMULATED
-from market.town.meter_enrolment import device_folder
 from tests.market.service.town import OPENS, make_town, opened, start_s
 
 
@@ -63,7 +63,7 @@ class Fitted:
 async def fitted(town):
     async with opened(town) as market:
         await market.meters.keep_up()
-        meter = RunningMeter(device_folder(town, market.records.certified_meters()[0].lfdi))
+        meter = RunningMeter(simulated_folder(town, market.records.certified_meters()[0].lfdi))
         roots = load_roots(town.path / "identity" / "tls" / "tls-ca.pem")
         with closing(IdentityClient(market.meters.address, ca_certificate=roots)) as service:
             await asyncio.to_thread(meter.enrol, service, now_s=int(market.clock.seconds()))

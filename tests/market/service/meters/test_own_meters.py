@@ -13,10 +13,10 @@ from market.billing.bills.statement import audit
 from market.households.household import Household
 from market.meter.meter import Meter
 from market.meter.running import open_meter
+from market.service.meters.simulated import simulated_folder
 from market.town.folder import METER_ADMIN, SIMULATED
 from market.town.meter_enrolment import (
     MeterRefused,
-    device_folder,
     enrol_meters,
     genuine_meter,
     late_officer,
@@ -46,7 +46,7 @@ def fit(town, home, serial, *, trusted=-1):
     """Give a home a meter of a new manufacturer, and return the clerk's record of it."""
     meter = with_s(make_meter(town.path.parent / home, PROFILES[serial]), high=True)
     trust_manufacturer(town, meter.chain[trusted])
-    folder = device_folder(town, meter.lfdi)
+    folder = simulated_folder(town, meter.lfdi)
     meter.save(folder)
     Meter.prepare(folder, chain_id=town.settings.chain_id)
     with closing(town.records()) as records:
@@ -106,7 +106,7 @@ async def test_such_meters_get_certificates_of_existence_unless_their_manufactur
         epoch = await market.meters.epoch()
     assert {witness.lfdi for witness in epoch.witnesses} == {record.lfdi for record in others}
     for record in (removed, *others):
-        with open_meter(device_folder(town, record.lfdi)) as meter:
+        with open_meter(simulated_folder(town, record.lfdi)) as meter:
             assert meter.left(epoch.number) == (0 if record is removed else 16)
 
 
