@@ -4,13 +4,13 @@ import json
 import subprocess
 import sys
 import time
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 
 import pytest
 from paho.mqtt import publish
 from typer.testing import CliRunner
 
-from market.meter.vouching import read_requested_trees, waiting_key
+from market.meter.vouching import newest_epoch, waiting_key
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
 from network.client import Client, Refused
@@ -22,7 +22,9 @@ from wattloom.ports import free_address
 
 pytestmark = pytest.mark.long
 
-PROGRAM = "import {} as module; module.ROUND_S = 1; from wattloom.cli import main; main()"
+PROGRAM = (
+    "import {} as module; module.ROUND_S = module.REPORTS_EVERY_S = 1; from wattloom.cli import main; main()"
+)
 
 
 def run(words, *, fails=False):
@@ -92,13 +94,10 @@ def test_a_clerk_enrols_a_meter_which_then_signs_and_delivers_a_day_by_itself(tm
         with Client(
             ledger.addresses, ca_certificate=ledger.ca_certificate, identity=town.member("utility")
         ) as client:
-
-            def has_asked():
-                with suppress(Refused):
-                    return read_requested_trees(client, 1, lfdi).trees == 1
-
-            eventually(has_asked)
             eventually(lambda: waiting_key(client, lfdi))
+            eventually(lambda: records.certified_meters()[0].readiness.state == "awaits-witnesses")
+            with pytest.raises(Refused):  # an epoch without witnesses would only delay the first keys
+                newest_epoch(client)
         for each in reversed(processes):
             each.terminate()
             assert each.wait() == 0

@@ -1,5 +1,6 @@
 """The form for a private sale: the home's surplus, a suggested price, and the neighbour's name."""
 
+import dataclasses
 from dataclasses import replace
 
 import pytest
@@ -12,6 +13,7 @@ from market.agents.private.trade import Obstacle, TradeStage, terms_of
 from market.agents.store import MemoryStore, Plan
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
+from market.meter.reports import Readiness, ReceiptState
 from market.negotiation.sealing import NegotiationKey
 from market.portal.trading.desk_figures import SITE, DeskSite, money_figures, trade_figures
 from market.portal.trading.desk_wording import obstacle_sentence
@@ -239,3 +241,29 @@ def test_automatic_sales_take_only_valid_limits_and_stop_at_once(sign_in, site, 
     assert "Ihr Agent verkauft bis zu 4 kWh" in browser.get(path, headers={"Accept-Language": "de"}).text
     browser.post(f"{path}/stop")
     assert not browser.get(f"{path}.json").json["automatic"]["is_on"]
+
+
+@pytest.mark.parametrize(
+    ("state", "keys_after_s", "english", "german"),
+    [
+        ("awaits-keys", 7 * HOUR_S, "You can probably buy from", "Voraussichtlich können Sie ab"),
+        ("awaits-witnesses", None, "there are too few", "es gibt zu wenige"),
+        ("stopped", None, "Your meter does not answer", "Ihr Zähler antwortet nicht"),
+        ("unheard", None, "Your meter is not set up", "Ihr Zähler ist nicht dafür eingerichtet"),
+    ],
+)
+def test_a_purchase_that_the_meter_cannot_sign_is_refused_but_a_sale_is_not(
+    site, app, sign_in, state, keys_after_s, english, german
+):
+    keys_from_s = keys_after_s and site.now_s + keys_after_s
+    waiting = dataclasses.replace(site, meter_readiness=Readiness(ReceiptState(state), keys_from_s))
+    app.extensions[SITE] = lambda: waiting
+    browser = sign_in("home0001")
+    assert english in browser.get(NEW).text
+    assert browser.get(f"{NEW}.json").json["meter_readiness"] == {"state": state, "keys_from_s": keys_from_s}
+    refused = browser.post(NEW, data=purchase(site, "1", hour=20), headers={"Accept-Language": "de"})
+    assert refused.status_code == 422
+    assert refused.text.count(german) == 1
+    assert ("07:00 kaufen" in refused.text) == bool(keys_from_s)
+    assert site.desk.trades() == []
+    assert browser.post(NEW, data=sale(site, "1")).status_code == 303

@@ -6,12 +6,12 @@ import pytest
 
 from chaincode.metering.records import Quality
 from market.billing.bills.statement import audit
-from market.meter.running import open_meter
 from market.replay.run import simulating
 from market.replay.town import open_town
 from market.service.duties.bills import bills_on_ledger
 from market.service.private_trading import HostedHome
 from market.town.meter_enrolment import relayer
+from network.client import Refused
 from tests.market.replay.days import write_days
 
 pytestmark = pytest.mark.long
@@ -28,16 +28,17 @@ async def test_simulated_meters_sign_their_days_and_get_keys_for_receipts_beside
         await simulation.run_until(slots[20], lambda *_: None)
         homes, epoch = market.records.households(), await market.meters.epoch()
         assert epoch.number == 2  # the witnesses of the first have enlisted again
-        assert await market.meters.reach(homes[3]) is None
-        with open_meter(await market.meters.reach(homes[2])) as meter:
-            subject, evening = sha256(b"a trade").digest(), range(slots[19], slots[20])
-            receipt = meter.receipt(epoch=epoch.number, subject=subject, energy_wh=900, received=evening)
+        assert [await market.meters.can_sign(home) for home in homes] == [True, True, True, False]
+        evening = range(slots[19], slots[20])
+        receipt = await market.meters.receipt(homes[2], sha256(b"a trade").hexdigest(), 900, evening)
+        assert receipt.energy_wh == 900
         buyer, name = HostedHome(market, homes[2].home), sha256(b"another").hexdigest()
         market.records.change_household(buyer.home, until=made.first - timedelta(days=1))
         assert await buyer.receipt(name, 1, evening) is None, "that is the next tenant's energy"
         market.records.change_household(buyer.home, until=homes[2].until)
         assert await buyer.receipt(name, 1, evening) is not None
-        await market.utility.acting_as(relayer(made.town)).submit("existence:spend", receipt)
+        with pytest.raises(Refused, match="signature"):  # only the escrow takes a receipt for the market
+            await market.utility.acting_as(relayer(made.town)).submit("existence:spend", receipt)
 
         await simulation.run_until(made.end_s, lambda *_: None)
         bills = await bills_on_ledger(market, made.first)

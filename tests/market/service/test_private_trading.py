@@ -32,8 +32,10 @@ from market.households.household import Household
 from market.replay.holds import give_money, play_neighbour, prepare_private_trades
 from market.service.duties.private_trades import declared_trades
 from market.service.key_replacement import replace_key
+from market.service.meters.simulated import simulated_folder
 from market.service.private_trading import HostedTraders, TradingFailed, desk_of
 from market.town.folder import Town
+from market.town.meter_enrolment import certified_meter
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.paired_computer import code_of
 from tests.market.portal.private_pages import auditor_of, check_settlement_names_no_meter, escrow_totals
@@ -180,8 +182,12 @@ async def test_the_page_says_why_not_and_neither_expiry_nor_an_old_backup_loses_
         assert "A certified meter is missing" not in bea.text()
         assert "Your utility keeps the keys and the wallet" in bea.text()
 
-        for _ in range(2):
-            ann.offer(code, hour(9), nonce="ab" * 8)
+        assert ann.offer(code, hour(9), status=422).text.count("A certified meter is missing") == 1
+        assert ann.desk()["trades"] == []
+        # A meter may fail after the offer, so the agent checks again before it has money held.
+        with patch("market.portal.trading.desk_wording.meter_sentence", return_value=""):
+            for _ in range(2):
+                ann.offer(code, hour(9), nonce="ab" * 8)
         assert [each["waits_for"] for each in ann.desk()["trades"]] == ["contact"]
         async with running(play_neighbour(north, "bea", price_nano_per_wh=120_000)):
             await town.until(lambda: ann.trade(hour(9), stage="agreed", waits_for="meter"))
@@ -349,7 +355,8 @@ async def test_an_agent_at_home_buys_with_its_own_wallet_once_the_family_confirm
         north, portal, ann, noon = town.north, town.family("carl"), town.family("ann"), hour(12)
         folder, household = HomeFolder.create(tmp_path / "home"), north.records.household("carl")
         with served(town.apps[0][1]) as url:
-            settings = HomeSettings(portal=url, meter_folder=str(await north.meters.reach(household)))
+            lfdi = certified_meter(north.records, household).lfdi
+            settings = HomeSettings(portal=url, meter_folder=str(simulated_folder(north.town, lfdi)))
             folder.put_settings(joining.pair(folder, settings, code_of(portal.browser)))
             assert joining.ask_for_mandate(folder, settings) == ""
             link = MarketLink(folder, folder.settings())
@@ -381,7 +388,7 @@ async def test_an_agent_at_home_buys_with_its_own_wallet_once_the_family_confirm
                 await trading.close()
                 await town.until(lambda: carl.trade(noon, stage="held"))
                 await town.live_until(hour(13) + 60)
-                await north.meters.reach(household)  # the simulated meter reads the slots that are over
+                north.meters._started.simulated.read_slots(lfdi, household, FIRST)
                 await town.until(lambda: carl.trade(noon, is_declared=True) and is_complete(north))
                 assert carl.trade(noon, paid_nano=drawn_wh(tmp_path, "h2")[12] * 120_000)
 

@@ -10,6 +10,7 @@ from market.meter.running import open_meter
 from market.replay.simulated_meters import certify_homes, example_manufacturer
 from market.service.duties.opening import prepare
 from market.service.market import Market
+from market.service.meters.simulated import simulated_folder
 from market.town.clock import ReplayClock
 from market.town.folder import Town
 from tests.market.replay.days import TARIFF
@@ -74,5 +75,8 @@ async def test_meters_of_two_utilities_witness_for_each_other_once_both_have_vot
         epoch = await markets[1].meters.epoch()
         assert sorted(each.organisation for each in epoch.witnesses) == ["east", "north", "north"]
         for market in markets:
-            with open_meter(await market.meters.reach(market.homes[0])) as meter:
+            assert await market.meters.can_sign(market.homes[0])
+            with open_meter(
+                simulated_folder(market.town, market.records.certified_meters()[0].lfdi)
+            ) as meter:
                 assert meter.left(epoch.number) == 16
