@@ -166,7 +166,7 @@ async def test_the_page_says_why_not_and_neither_expiry_nor_an_old_backup_loses_
         assert "You have made many codes" in carl.browser.get(led_to).text
         code = bea.code()
         for wrong, said in (
-            ({"code": code[:-3]}, "not a neighbour&#39;s code"),
+            ({"code": code[:-3], "side": "sell"}, "not a neighbour&#39;s code"),
             ({"price_ct": "0.20"}, "in cents, from 1 to 500"),
             ({"energy_kwh": "many"}, "Give the energy in kWh"),
             ({"energy_kwh": "15"}, "more than your connection carries"),
