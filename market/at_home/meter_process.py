@@ -4,7 +4,7 @@ import asyncio
 import queue
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, suppress
 from datetime import date, timedelta
 from functools import partial
@@ -15,10 +15,15 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
+from chaincode.api.versions import SERVERS_PUBLISHED
 from chaincode.existence.records import Received
+from chaincode.registry.servers import MemberServers, PageOfServers
 from identity import files
-from identity.credentials import ClientIdentity, MeterIdentity, load_roots
+from identity.client import IdentityClient
+from identity.credentials import ClientIdentity, MeterIdentity, load_roots, to_pem
 from identity.device_certificates import parse_device
+from identity.errors import IdentityRejected
+from identity.parsing import parse
 from market.devices.broker import Broker
 from market.devices.settings import BrokerSettings
 from market.local_time import SlotCalendar, time_zone
@@ -32,7 +37,7 @@ from market.meter.register_filter import MAX_POWER_KW, ReaderFault, ReaderLimits
 from market.meter.registers import BRIDGED_S
 from market.meter.reports import REPORTS_EVERY_S
 from market.meter.running import RunningMeter, open_epochs, open_meter
-from network.client import Client
+from network.client import Client, list_all
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError
 from wattloom.health import Part
@@ -74,7 +79,8 @@ class MeterSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     Fields
     ------
     chain_id, time_zone, slot_minutes : the same values as in the market's settings
-    services : the identity service of the meter's own market, then the services at which it is only a witness
+    services : the identity service of the meter's own market, then any that the ledger does not list and at
+        which it is a witness
     max_power_kw : registers that grow faster than this have jumped, and their day is not signed
     allow_standstill : whether days are signed on which both registers stand still, as in an empty flat
     allow_coarse_registers : whether days are signed although the registers count in large steps
@@ -277,13 +283,17 @@ class _MeterProcess:
         """Work towards this meter's certificate of existence, and act as a witness for other meters."""
         if self._identity is None:
             return
-        with self._client(self._identity) as client:
-            now_s = client.describe().block_time_s
+        with self._client(self._identity) as client, ExitStack() as stack:
+            ledger = client.describe()
+            now_s = ledger.block_time_s
             epochs = open_epochs(client, now_s)
             meter, faults = self._meter, []
             steps: list[Callable[[], object]] = [partial(meter.enlist, epochs, client)]
             steps += [partial(meter.certify, each, client, self._services[0], now_s=now_s) for each in epochs]
             steps += [partial(meter.witness, epochs, client, each) for each in self._services]
+            if meter.is_witness(epochs) and ledger.rules_version >= SERVERS_PUBLISHED:
+                for service in self._other_services(client, parse(self._identity.certificate).organisation):
+                    steps.append(partial(meter.witness, epochs, client, stack.enter_context(service)))
             for step in steps:
                 try:
                     step()
@@ -291,6 +301,19 @@ class _MeterProcess:
                     faults.append(error)
         if faults:
             raise faults[0]
+
+    def _other_services(self, client: Client, own_organisation: str) -> Iterator[IdentityClient]:
+        """Yield the identity services that other members have published, unless the settings name them."""
+        named = {each.address for each in self._settings.services}
+        for member in list_all(client, "registry:list_servers", PageOfServers(), MemberServers):
+            contact = member.identity
+            if (
+                contact is not None
+                and member.organisation != own_organisation
+                and contact.address not in named
+            ):
+                with suppress(IdentityRejected):  # one member's damaged root must not stop the others
+                    yield IdentityClient(contact.address, ca_certificate=to_pem((contact.tls_root,)))
 
     def follow(self) -> None:
         """Discard the meter's key trees if the ledger shows that somebody else has signed with them."""

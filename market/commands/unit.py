@@ -21,6 +21,7 @@ SERVICES: Final = {
     "hold serve": "hold node",
     "negotiate serve": "backbone server",
     "ledger serve": "ledger",
+    "meter run": "meter",
 }
 """Commands that can be a unit, and what each is called; the first word names the unit."""
 
@@ -58,8 +59,8 @@ def unit(
     """Write a hardened systemd unit for a service, or a timer for backups.
 
     Give this command's options first, then one of: market serve, market portal, market backup, identity
-    serve, hold serve, negotiate serve, ledger serve. The service runs as the owner of its folder. Nodes get
-    their units from `wattloom network export`, and an agent at home from `wattloom home unit`.
+    serve, hold serve, negotiate serve, ledger serve, meter run. The service runs as the owner of its folder.
+    Nodes get their units from `wattloom network export`, and an agent at home from `wattloom home unit`.
     """
     kind = " ".join(command[:2])
     if kind not in SERVICES:
@@ -68,6 +69,10 @@ def unit(
     if not re.fullmatch(r"\w[\w-]{0,99}", name, re.ASCII):
         fail(f"--name {name}: write letters, digits and dashes, such as wattloom-north")
     parsed = _parse(context, command)
+    if parsed.params.get("password"):
+        fail(
+            "everybody can read a unit; leave out the password, and set WATTLOOM_METER_PASSWORD for the unit"
+        )
     if kind == "market portal":
         _check_proxy_options(parsed.params)
     if parsed.params.get("encrypt_to"):
@@ -117,7 +122,9 @@ def _words(parsed: Any) -> Iterator[str]:  # noqa: ANN401 - as above
 
 
 def _further_folders(kind: str, folder: Path, options: dict[str, Any]) -> Iterator[Path]:
-    """Yield the folders outside the market's own that a service writes to; this also checks the settings."""
+    """Yield the folders outside its own that a service writes to; this also checks a market's settings."""
+    if kind == "meter run":
+        yield folder.parent  # the rollback counter is replaced there
     if not kind.startswith("market"):
         return
     from market.town.settings import read_settings

@@ -283,9 +283,13 @@ class RunningMeter:
                 witness.enlist(meter, client)
             self._enlisted_in = _stage(epochs)
 
+    def is_witness(self, epochs: Sequence[OpenEpoch]) -> bool:
+        """Tell whether the meter was drawn as a witness of one of these epochs."""
+        return any(drawn.lfdi == self.lfdi for each in epochs for drawn in each.epoch.witnesses)
+
     def witness(self, epochs: Sequence[OpenEpoch], client: Client, service: IdentityClient) -> int:
         """If drawn as a witness, sign the trees pending at an identity service; return how many."""
-        if not any(drawn.lfdi == self.lfdi for each in epochs for drawn in each.epoch.witnesses):
+        if not self.is_witness(epochs):
             return 0
         with self._as_witness() as witness:
             signed, refused = vouching.answer_questions(self._identity, witness.answering(client), service)

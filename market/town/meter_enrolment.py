@@ -44,8 +44,6 @@ IDENTITY: Final = "identity"
 SIMULATED_METERS: Final = "meters"
 """The folder of a simulation's meters, each under its LFDI. A real market never opens a meter's folder."""
 
-USUAL_ADDRESS: Final = "127.0.0.1:7470"
-
 SIMULATED_CALLS: Final = 10**6
 """Rate limit of a simulation, in which all meters call from one address."""
 

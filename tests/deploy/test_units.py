@@ -26,6 +26,7 @@ SERVICES = {
     "wattloom-portal": "market portal town --url https://energy.example.org --trusted-proxy 192.0.2.10",
     "wattloom-backup": "market backup town --to backups",
     "wattloom-identity": "identity serve service --metrics-port 9470",
+    "wattloom-meter": "meter run node",
     "wattloom-hold": "hold serve node",
     "wattloom-ledger": "ledger serve ledger --open-reading",
 }
@@ -89,6 +90,11 @@ def test_a_unit_has_the_options_as_given_and_absolute_paths(here):
     assert words("second.service", "ReadWritePaths") == [town, str(here / "ledger")]
 
 
+def test_a_meter_may_write_the_rollback_counter_beside_its_folder(here):
+    wattloom("unit --to units meter run node")
+    assert words("wattloom-meter.service", "ReadWritePaths") == [str(here / "node"), str(here)]
+
+
 def test_a_backup_may_write_its_target_and_the_hold_node_that_the_market_reads(here):
     settings = here / "town" / "market.toml"
     settings.write_text(settings.read_text().replace("# hold_node =", "hold_node ="))
@@ -102,6 +108,7 @@ def test_a_backup_may_write_its_target_and_the_hold_node_that_the_market_reads(h
     ("line", "sentence"),
     [
         ("market status town", "market status: is no service"),
+        ("meter run node --password secret", "leave out the password"),
         ("market serve nowhere", "nowhere: is not a folder"),
         ("market serve ledger", "market.toml: cannot be read"),
         ("market serve town --colour", "No such option"),

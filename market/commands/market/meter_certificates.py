@@ -20,6 +20,7 @@ from market.town import meter_enrolment as enrolment
 from market.town.folder import METER_ADMIN, Town
 from market.town.ledger import endpoint_of
 from market.town.manufacturer_vote import is_trusted, vote_for_manufacturer
+from market.town.settings import MarketSettings
 from network.client import NotAnswered
 from network.consortium import governance
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
@@ -27,6 +28,7 @@ from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 VOTE_PATIENCE_S: Final = 10
+ALL_INTERFACES: Final = ("0.0.0.0", "[::]")  # noqa: S104 - only compared
 
 
 def trust_manufacturer(
@@ -155,7 +157,10 @@ def _settings_files(town: Town, mqtt_host: str) -> dict[str, bytes]:
     """Return the contents of `meter.toml` and of the TLS roots that it names, by file name."""
     settings = town.settings
     ledger = endpoint_of(town)
-    own = settings.meters.address or enrolment.USUAL_ADDRESS
+    own = _reachable(
+        settings, settings.meters.address or settings.servers.public(settings.servers.identity_port)
+    )
+    gateways = [_reachable(settings, each) for each in ledger.addresses]
     services = [
         (own, f"{enrolment.IDENTITY}/tls/tls-ca.pem"),
         *((e.address, e.ca) for e in settings.meters.peers),
@@ -165,7 +170,7 @@ def _settings_files(town: Town, mqtt_host: str) -> dict[str, bytes]:
         f"chain_id = {json.dumps(settings.chain_id)}",
         f"time_zone = {json.dumps(settings.time_zone)}",
         f"slot_minutes = {settings.slot_minutes}",
-        f"gateways = {json.dumps(list(ledger.addresses))}",
+        f"gateways = {json.dumps(gateways)}",
         'gateway_ca = "ledger-ca.pem"',
         "services = [  # identity services: the market's own first",
     ]
@@ -190,6 +195,12 @@ def _settings_files(town: Town, mqtt_host: str) -> dict[str, bytes]:
         '# security = "none"  # default: TLS, port 8883',
     ]
     return {**roots, "meter.toml": "\n".join([*lines, ""]).encode()}
+
+
+def _reachable(settings: MarketSettings, address: str) -> str:
+    """Return the address at which a meter reaches a server, which may listen on all interfaces."""
+    host, _, port = address.rpartition(":")
+    return settings.servers.public(int(port)) if host in ALL_INTERFACES else address
 
 
 def meters(folder: Folder, as_json: AsJson = False) -> None:

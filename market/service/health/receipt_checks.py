@@ -6,8 +6,8 @@ from typing import Final
 from market.households.household import Household
 from market.meter.reports import ReceiptState
 from market.service.health.moment import CheckMoment, some_of
-from market.service.private_trading import offers_private_trades
 from market.town.meter_enrolment import homes_of_meters
+from market.town.own_servers import offers_private_trades
 from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from wattloom.health import Check, CheckDefinition, Part

@@ -153,7 +153,9 @@ class MeterService:
     async def _start(self) -> _Started:
         market, town, endpoint = self._market, self._market.town, self._endpoint
         folder = enrolment.MarketIdentityFolder(town)
-        address = town.settings.meters.address or (ANY_PORT if town.is_simulated else enrolment.USUAL_ADDRESS)
+        servers = town.settings.servers
+        usual_address = ANY_PORT if town.is_simulated else servers.listening(servers.identity_port)
+        address = town.settings.meters.address or usual_address
         receipts = ReceiptRequests(silent_s=math.inf if self._simulates else SILENT_S)
         registrar = market.member("registrar")
         deliveries = Deliveries(town, market.records, registrar, market.clock.seconds, receipts)
