@@ -14,7 +14,7 @@ from market.billing.letters.outbox import MailBusy, Mailing, MailState
 from market.office.changes.change_log import follow_files
 from market.office.changes.change_notices import send_notices
 from market.office.changes.log_verification import HeadRecorder
-from market.office.documents.mailing import GIVE_UP_AFTER_S, RETRY_AFTER_S, PostRoom, mailings_of
+from market.office.documents.mailing import GIVE_UP_AFTER_S, RETRY_AFTER_S, PostRoom
 from market.service.health.moment import some_of
 from market.service.market import Market
 from network.client import ClientError
@@ -78,11 +78,12 @@ def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:
         each
         for each in mailings
         if (each.reason or each.state is MailState.UNSURE)
-        and (each.state is MailState.WAITING or now_s - each.last_s < GIVE_UP_AFTER_S)
+        and (each.state in {MailState.WAITING, MailState.DAMAGED} or now_s - each.last_s < GIVE_UP_AFTER_S)
     ]
     if not failed:
         return UNSENT.ok("none has failed within a week")
-    reason = failed[-1].reason or failed[-1].state.sentence
+    last = failed[-1]
+    reason = last.reason if last.reason and last.state is not MailState.DAMAGED else last.state.sentence
     return UNSENT.warning(f"{some_of([each.document for each in failed])}: {reason}")
 
 
@@ -107,7 +108,7 @@ async def keep_mailing(market: Market, tasks: Supervisor) -> None:
                 # Stop, because a broken server would leave all further e-mails in the same unknown state.
                 if stop.is_set() or mailing.state is MailState.UNSURE:
                     break
-        return judge_mailings(mailings_of(market.town), now_s=room.now_s)
+        return judge_mailings(room.dispatch.states(), now_s=room.now_s)
 
     async def look() -> None:
         tasks.report(await asyncio.to_thread(send))

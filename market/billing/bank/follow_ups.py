@@ -20,8 +20,10 @@ from market.billing.bank.waiting import read_waiting, waiting_numbers
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
 from market.billing.invoicing.numbering import BANK, last_banked
+from market.billing.letters.reminders import GRACE, transfers_asked
 from market.endpoint import LedgerClient
 from market.units import money
+from wattloom.messages import Message
 
 
 class FollowUpFile(NamedTuple):
@@ -50,6 +52,8 @@ def plan_file(
     BillingError : names each invoice that cannot be in it, and why
     """
     claims = claims_of(books, numbers)
+    if is_debit:
+        _refuse_reminded(books, claims, today, anyway=anyway)
     banked = last_banked(books.folder)
     unordered = {each for each in numbers if each > banked} | waiting_numbers(books.folder)
     in_doubt = {number for each in books.journal.decisions.values() for number in each.suggested}
@@ -80,6 +84,34 @@ def plan_file(
     taken = (file.name.split(".")[0][len(kind) + 1 :] for file in (books.folder / BANK).glob(f"{kind}-*"))
     last = max(map(int, filter(str.isdecimal, taken)), default=0)
     return FollowUpFile(f"{kind}-{last + 1}.xml", instructions, content)
+
+
+def _refuse_reminded(books: Receivables, claims: Sequence[Claim], today: date, *, anyway: bool) -> None:
+    """Raise `BillingError` if a customer has been asked to transfer what is about to be collected."""
+    asked = transfers_asked(books)
+    for claim in claims:
+        number = claim.head.number
+        if claim.open_cents <= 0 or (reminder := asked.get(number)) is None:
+            continue
+        if today <= reminder.pay_by + GRACE:
+            raise BillingError(
+                Message(
+                    "invoice %(number)s: reminder %(reminder)s asks for a transfer, so a debit could make "
+                    "the customer pay twice; wait for the transfer until %(day)s",
+                    number=number,
+                    reminder=reminder.number,
+                    day=reminder.pay_by + GRACE,
+                )
+            )
+        if not anyway:
+            raise BillingError(
+                Message(
+                    "invoice %(number)s: reminder %(reminder)s has asked for a transfer; book the latest "
+                    "statement, tell the customer not to transfer, and confirm that this is cleared",
+                    number=number,
+                    reminder=reminder.number,
+                )
+            )
 
 
 def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:

@@ -1,18 +1,23 @@
 """The delivery state of each document's e-mail, stored in files such as `mail/invoice-17.json`.
 
+`mail/printed.json` has the documents that were printed.
+
 A document is recorded as `UNSURE` before the server gets it. So a crash cannot send it twice, and the clerk
 sees that it may not have left.
 """
 
 import os
 import re
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from datetime import date
 from enum import StrEnum
 from functools import lru_cache
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
+
+import msgspec
 
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
@@ -25,11 +30,12 @@ from market.billing.letters.reminders import read_reminder, reminder_numbers
 from wattloom.formats import read_stated
 
 MAIL: Final = "mail"
+PRINTED: Final = f"{MAIL}/printed.json"
 DOCUMENT: Final = re.compile(r"(invoice|reminder)-([1-9][0-9]{0,8})")
 
 
 class MailState(StrEnum):
-    """The delivery state of a document's e-mail."""
+    """The state of a document. `PRINTED` and `DAMAGED` are never stored; see `Dispatch`."""
 
     WAITING = "waiting"
     SENT = "sent"
@@ -37,6 +43,8 @@ class MailState(StrEnum):
     REFUSED = "refused"
     UNSURE = "unsure"
     OUTDATED = "outdated"
+    PRINTED = "printed"
+    DAMAGED = "damaged"
 
     @property
     def sentence(self) -> str:
@@ -44,10 +52,12 @@ class MailState(StrEnum):
         return {
             MailState.WAITING: "It waits to be sent.",
             MailState.SENT: "The mail server has taken it.",
-            MailState.BY_POST: "The customer has no valid e-mail address. Send it by post.",
+            MailState.BY_POST: "It does not go by e-mail. Send it by post.",
             MailState.REFUSED: "The mail server refuses it. Correct the address and resend it, or post it.",
             MailState.UNSURE: "It may have left. Ask the customer before you send it again.",
             MailState.OUTDATED: "It is not sent: its amounts have changed, or its deadline has passed.",
+            MailState.PRINTED: "It is printed.",
+            MailState.DAMAGED: "Its PDF is lost or damaged. Draw it again.",
         }[self]
 
 
@@ -68,6 +78,13 @@ class Mailing(Record, frozen=True, kw_only=True):
     first_s: int = 0
     last_s: int = 0
     reason: str = ""
+
+
+class _Printed(msgspec.Struct, frozen=True, kw_only=True):
+    """The numbers of the documents that a clerk has marked as printed, by kind."""
+
+    format: Literal[1] = 1
+    numbers: dict[str, list[int]] = {}
 
 
 class MailBusy(BillingError):
@@ -152,6 +169,30 @@ def record(folder: Path, mailing: Mailing) -> Mailing:
     files.replace(folder / MAIL / f"{mailing.document}.json", encode(mailing), mode=files.PRIVATE)
     files.sync_folder(folder / MAIL)
     return mailing
+
+
+def printed_documents(folder: Path) -> set[str]:
+    """Return the names of the documents that were printed. May raise `BillingError`."""
+    file = folder / PRINTED
+    try:
+        content = file.read_bytes()
+        read_stated(content, file, known=1)
+        printed = msgspec.json.decode(content, type=_Printed)
+    except FileNotFoundError:
+        return set()
+    except msgspec.DecodeError as error:
+        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+    return {f"{kind}-{number}" for kind, numbers in printed.numbers.items() for number in numbers}
+
+
+def record_printed(folder: Path, documents: Iterable[str]) -> None:
+    """Store that some documents have been printed."""
+    files.make_folder(folder / MAIL)
+    with files.lock(folder / MAIL / "printed.lock", wait=True):
+        numbers = defaultdict[str, list[int]](list)
+        for kind, number in sorted(map(split_name, printed_documents(folder).union(documents))):
+            numbers[kind].append(number)
+        files.replace(folder / PRINTED, msgspec.json.encode(_Printed(numbers=numbers)), mode=files.PRIVATE)
 
 
 def doubt_unsent(folder: Path, since: date | None) -> None:

@@ -18,11 +18,12 @@ from chaincode.api.records import MalformedRecord, decode
 from market.billing.bank.items import OpenItem, Receivables, State
 from market.billing.bank.planning import read_invoices
 from market.billing.bank.rules import banking_day
+from market.billing.bank.sepa import can_collect
 from market.billing.bank.waiting import read_waiting
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, Utility
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.numbering import REMINDERS, last_lost
+from market.billing.invoicing.numbering import REMINDERS, last_banked, last_lost
 from wattloom.formats import read_stated
 
 GRACE: Final = timedelta(days=7)
@@ -151,6 +152,21 @@ def due_reminders(books: Receivables, customers: Customers, today: date) -> list
     return found
 
 
+def transfers_asked(books: Receivables) -> dict[int, Reminder]:
+    """Return by invoice the latest reminder that asks for its transfer, unless a debit has followed."""
+    found = {}
+    for reminder in read_reminders(books.folder):
+        for line in reminder.lines:
+            claim = books.claims.get(line.number)
+            if (
+                claim
+                and line.open_cents > 0
+                and all(each.ordered_on <= reminder.issued_on for each in claim.orders)
+            ):
+                found[line.number] = reminder
+    return found
+
+
 def _by_account(books: Receivables, today: date) -> list[list[OpenItem]]:
     """Return the overdue invoices and the credits of each account."""
     found = defaultdict(list)
@@ -163,11 +179,15 @@ def _late_or_credit(books: Receivables, today: date) -> Iterator[OpenItem]:
     """Yield credits and overdue invoices by number. A pending direct debit does not count as overdue."""
     waiting = read_waiting(books.folder)
     listed = waiting.numbers | waiting.set_off
+    banked = last_banked(books.folder)
     for item in books.items():
-        is_waiting = item.number in listed and not books.claims[item.number].orders
-        is_ours = item.state is State.COLLECTING or is_waiting
-        if item.open_cents < 0 or (item.open_cents and not is_ours and item.due_on + GRACE < today):
+        if item.open_cents < 0:
             yield item
+        elif item.open_cents and item.due_on + GRACE < today and item.state is not State.COLLECTING:
+            # The next bank files collect a document that is newer than the last ones.
+            is_next = item.number > banked and can_collect(read_invoices(books.folder, [item.number])[0])
+            if books.claims[item.number].orders or not (item.number in listed or is_next):
+                yield item
 
 
 def _has_gap(books: Receivables, items: Sequence[OpenItem]) -> bool:

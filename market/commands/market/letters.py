@@ -29,6 +29,7 @@ from market.office.invoice_runs.single_documents import cents_of
 from market.office.today import market_now_s
 from market.town.folder import Town
 from market.town.mail import NoMailServer
+from market.town.records import Records
 from market.units import money
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 
@@ -98,6 +99,9 @@ def mail(
     again: Annotated[
         bool, typer.Option("--again", help="Send named documents even if the customer may have got them.")
     ] = False,
+    redraw: Annotated[
+        bool, typer.Option("--redraw", help="First draw the named documents' lost or damaged PDFs again.")
+    ] = False,
     as_json: AsJson = False,
 ) -> None:
     """Send invoices and reminders by e-mail with their PDF, each once, or show which have not left.
@@ -105,13 +109,17 @@ def mail(
     The service does this by itself if `invoices_from` is set under [mail] in market.toml. With --send, the
     exit code is 1 if the mail server has not taken one.
     """
-    from market.office.documents.mailing import PostRoom, mailings_of  # loads slowly
+    from market.office.documents.mailing import PostRoom  # loads slowly
 
     town = Town(folder)
     found = list[Mailing]()
     problem = ""
     with closing(town.records()) as records:
-        room = PostRoom(town, records, market_now_s(town, records) if town.is_simulated else int(time.time()))
+        room = PostRoom(town, records, _now_s(town, records))
+        if redraw and not documents:
+            fail("--redraw: name the documents, such as invoice-17")
+        for mailing in room.chosen(documents, again=True) if redraw and documents else ():
+            room.dispatch.redraw(mailing.document)
         if send:
             try:
                 for mailing in room.send(documents or (), again=again):
@@ -119,7 +127,7 @@ def mail(
             except NoMailServer as error:
                 problem = str(error)
         else:
-            known = {each.document: each for each in mailings_of(town)}
+            known = {each.document: each for each in room.dispatch.states()}
             named = room.chosen(documents, again=True) if documents else known.values()
             found = [known.get(each.document, each) for each in named]
     if as_json:
@@ -152,38 +160,57 @@ def by_post(
             metavar="BATCH", help="Batch to mark as printed, such as 10-invoices-3-30. Default: none."
         ),
     ] = None,
+    printed_until: Annotated[
+        datetime | None,
+        typer.Option(
+            formats=["%Y-%m-%d"],
+            metavar="DAY",
+            help="Mark all batches up to this day as printed, such as 2026-05-31. Default: none.",
+        ),
+    ] = None,
     since: Annotated[
         datetime | None,
         typer.Option(
             formats=["%Y-%m-%d"],
             metavar="DAY",
             help="First day to include, such as 2026-06-01; --to then writes printed batches too. "
-            "Default: 100 days before the newest document.",
+            "Default: all that wait, and the printed ones of 100 days.",
         ),
     ] = None,
     as_json: AsJson = False,
 ) -> None:
     """List the invoices and reminders that go by post, and write them into PDFs for printing.
 
-    A batch has the documents of one day, up to 500. Their customers have no valid e-mail address.
+    A batch has the documents of one day, up to 500. Whatever is not sent by e-mail goes by post.
     """
     from market.office.documents import by_post as post  # loads slowly
+    from market.office.documents.dispatch import DamagedDocuments, Dispatch
 
     town = Town(folder)
     if to is not None and not to.is_dir():
         fail(f"--to {to}: is no folder; make it first")
+    damage = list[DamagedDocuments]()
     with closing(town.records()) as records:
-        for batch in [post.find_batch(town, records, name.removesuffix(".pdf")) for name in printed or ()]:
-            post.mark_printed(town, batch)
-        batches = post.list_batches(town, records, since=since.date() if since else None)
-    wanted = [batch for batch in batches if since or not batch.is_printed]
-    if to is not None:
-        with show_progress() as shown:
-            for batch in wanted:
-                shown.show(f"{batch.name}.pdf is written")
-                pdfs = [pdf for _, pdf in post.documents_of(town, batch)]
-                content = post.join_pdfs(pdfs, is_two_sided=two_sided)
-                files.replace(to / f"{batch.name}.pdf", content, mode=files.PRIVATE)
+        dispatch = Dispatch(town, records, town.settings.calendar.day(_now_s(town, records)))
+        for batch in [post.find_batch(dispatch, name.removesuffix(".pdf")) for name in printed or ()]:
+            post.mark_printed(dispatch, batch)
+        if printed_until:
+            post.mark_printed_until(dispatch, printed_until.date())
+        states = dispatch.states()
+        if damaged := [each.document for each in states if each.state is MailState.DAMAGED]:
+            damage.append(DamagedDocuments(town, damaged, map(dispatch.pdf_path, damaged)))
+        batches = post.list_batches(town.invoices, states, since=since.date() if since else None)
+        wanted = [batch for batch in batches if since or not batch.is_printed]
+        if to is not None:
+            with show_progress() as shown:
+                for batch in wanted:
+                    shown.show(f"{batch.name}.pdf is written")
+                    try:
+                        content = post.draw_batch(dispatch, batch, is_two_sided=two_sided)
+                    except DamagedDocuments as error:  # the other batches can be printed
+                        damage.append(error)
+                    else:
+                        files.replace(to / f"{batch.name}.pdf", content, mode=files.PRIVATE)
     if as_json:
         show_json(batches)
     elif batches:
@@ -191,12 +218,18 @@ def by_post(
         show_table(("batch", "day", "documents", "printed"), rows)
     else:
         typer.echo("no document goes by post")
+    if damage:
+        fail("\n".join(map(str, damage)), exit_code=1)
     if wanted:
         tell(
             f"print the PDFs in {to}, then give each batch to --printed"
             if to
             else "for PDFs, add --to FOLDER"
         )
+
+
+def _now_s(town: Town, records: Records) -> int:
+    return market_now_s(town, records) if town.is_simulated else int(time.time())
 
 
 def _show_reminders(invoices: Path, reminders: Sequence[ListedReminder]) -> None:
@@ -220,7 +253,7 @@ def _show_reminders(invoices: Path, reminders: Sequence[ListedReminder]) -> None
 
 
 def _show_mailings(found: Sequence[Mailing], *, is_named: bool) -> None:
-    if shown := [each for each in found if is_named or each.state is not MailState.SENT]:
+    if shown := [each for each in found if is_named or each.state not in {MailState.SENT, MailState.PRINTED}]:
         rows = [(each.document, each.address, each.state.sentence, each.reason) for each in shown]
         show_table(("document", "address", "state", "reason"), rows)
     counts = Counter(each.state for each in found)

@@ -52,6 +52,14 @@ def waiting_requests(records: Records) -> list[ApprovalRequest]:
         return _requests(log)
 
 
+def awaiting_approval(records: Records) -> set[int]:
+    """Return the invoices whose refund or payout waits for a second person."""
+    actions = (request.action for request in waiting_requests(records))
+    return {
+        number for action in actions if isinstance(action, Refund | Payouts) for number in action.invoices
+    }
+
+
 def is_unchanged(log: ChangeLog, request: ApprovalRequest, preview: Preview) -> bool:
     """Tell whether a request still has the amounts and the IBANs with which it was made."""
     if request.digest == preview.digest:

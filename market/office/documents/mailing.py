@@ -2,17 +2,13 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import date
 from functools import cached_property
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from market.billing.bank.open_books import open_books
-from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError
-from market.billing.customers import Customer, Customers
+from market.billing.customers import Customer, Utility
 from market.billing.invoicing.numbering import issued_numbers, require_resumed
 from market.billing.invoicing.ranges import find_number, printed_in
 from market.billing.letters import outbox, reminders
@@ -20,7 +16,7 @@ from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.texts import invoice_text, mail_text, reminder_title
 from market.billing.wording import Wording
 from market.office.changes.change_log import author_of, log_action
-from market.office.customers.lookup import customers_of
+from market.office.documents.dispatch import DamagedDocuments, Dispatch
 from market.town.folder import Town
 from market.town.mail import (
     MAX_UNANSWERED,
@@ -29,7 +25,6 @@ from market.town.mail import (
     NoMailServer,
     NotSent,
     SenderRefused,
-    ascii_address,
     connected,
     send,
 )
@@ -51,7 +46,6 @@ class _Letter(NamedTuple):
     address: str
     title: str
     words: Wording
-    pdf: Path
     is_outdated: bool = False
     payment: str = ""
     printed: str = ""
@@ -65,12 +59,6 @@ def document_name(town: Town, typed: str) -> str:
         if printed_in(number) and not typed.startswith("reminder")
         else typed
     )
-
-
-def mailings_of(town: Town) -> list[Mailing]:
-    """Return the e-mail state of each document that was sent or is to be sent. May raise `BillingError`."""
-    settings = town.mail
-    return list(outbox.read_mailings(town.invoices, settings.invoices_from if settings else None).values())
 
 
 @dataclass
@@ -88,10 +76,10 @@ class PostRoom:
 
     def chosen(self, documents: Sequence[str] = (), *, again: bool = False) -> list[Mailing]:
         """Return the named documents, or all pending ones. One that may have been sent requires `again`."""
-        known = {each.document: each for each in mailings_of(self.town)}
-        folder = self.town.invoices
         if not documents:
-            return [each for each in known.values() if each.state is MailState.WAITING]
+            return self.dispatch.offered()
+        folder = self.town.invoices
+        known = outbox.read_mailings(folder, None)
         numbers = {"invoice": issued_numbers(folder), "reminder": reminders.reminder_numbers(folder)}
         found = []
         for name in dict.fromkeys(document_name(self.town, each) for each in documents):
@@ -127,14 +115,19 @@ class PostRoom:
                     continue
                 if unanswered == MAX_UNANSWERED:
                     raise NoMailServer("the mail server has ended the connection")
-                customers = self._customers
+                utility = self.dispatch.customers.utility
                 try:
-                    letter = self._letter(customers, *outbox.split_name(mailing.document))
+                    letter = self._letter(mailing.document)
                 except BillingError as damage:
                     # Only report this, because the document may be too old to be sent anyway.
                     yield replace(mailing, reason=str(damage))
                     continue
-                done = outbox.record(self.town.invoices, self._send(settings, mailing, letter))
+                try:
+                    done = outbox.record(self.town.invoices, self._send(settings, utility, mailing, letter))
+                except DamagedDocuments as damage:  # one file must not hold up the others
+                    outbox.record(self.town.invoices, replace(mailing, last_s=self.now_s))
+                    yield replace(mailing, state=MailState.DAMAGED, reason=str(damage))
+                    continue
                 if documents:
                     texts = {"document": done.document, "email": done.address}
                     log_action(self.records, author_of(self.by), ChangeSubject.MAIL, letter.home, {}, texts)
@@ -143,18 +136,14 @@ class PostRoom:
                 )
                 yield done
 
-    def _send(self, settings: MailSettings, before: Mailing, letter: _Letter) -> Mailing:
-        utility = self._customers.utility
+    def _send(self, settings: MailSettings, utility: Utility, before: Mailing, letter: _Letter) -> Mailing:
         mailing = replace(before, first_s=before.first_s or self.now_s, last_s=self.now_s, reason="")
         if letter.is_outdated:
             return replace(mailing, state=MailState.OUTDATED)
-        if not ascii_address(letter.address):
+        if not letter.address:
             return replace(mailing, state=MailState.BY_POST, address="")
         mailing = replace(mailing, address=letter.address)
-        try:
-            pdf = letter.pdf.read_bytes()
-        except OSError as error:  # one lost file must not hold up the others
-            return replace(mailing, reason=f"{letter.pdf.name}: {error.strerror}; see `wattloom bill draw`")
+        [pdf] = self.dispatch.read_pdfs([before.document])
         subject = " ".join(f"{utility.name}: {letter.title}".split())
         own_text = utility.mail_text if before.document.startswith("invoice") else ""
         text = mail_text(
@@ -189,39 +178,25 @@ class PostRoom:
                 return replace(mailing, state=state, reason=str(error))
         return replace(mailing, state=MailState.SENT)
 
-    def _letter(self, customers: Customers, kind: str, number: int) -> _Letter:
-        folder = self.town.invoices
-        reminder = reminders.read_reminder(folder, number) if kind == "reminder" else None
-        [issued] = read_invoices(folder, [reminder.first_number if reminder else number])
-        today = reminders.customer_today(customers, issued)
-        customer = today or issued.customer
-        address = today.email if today else ""
+    def _letter(self, document: str) -> _Letter:
+        dispatch = self.dispatch
+        kind, number = outbox.split_name(document)
+        reminder = reminders.read_reminder(self.town.invoices, number) if kind == "reminder" else None
+        issued = dispatch.invoice_of(document)
+        customer = reminders.customer_today(dispatch.customers, issued) or issued.customer
+        address = dispatch.address_of(document)
         words = Wording.of(issued.utility, (reminder or issued).customer.language, issued.invoice.currency)
-        if reminder is None:
-            from market.billing.pdf.invoice_sentences import title_of  # loads the PDF libraries
+        if reminder is not None:
+            title = reminder_title(reminder, words)
+            return _Letter(issued.home, customer, address, title, words, dispatch.is_outdated(document))
+        from market.billing.pdf.invoice_sentences import title_of  # loads the PDF libraries
 
-            pdf = folder / issued.month / f"{issued.home}-{number}.pdf"
-            title = title_of(issued, words)
-            payment = invoice_text(issued, words)
-            printed = "_".join(printed_in(issued.printed_number))
-            return _Letter(
-                issued.home, customer, address, title, words, pdf, payment=payment, printed=printed
-            )
-        has_changed = any(self._open_cents.get(each.number, 0) != each.open_cents for each in reminder.lines)
-        is_outdated = has_changed or self._today > reminder.pay_by
-        title = reminder_title(reminder, words)
-        return _Letter(
-            issued.home, customer, address, title, words, reminders.pdf_of(folder, number), is_outdated
-        )
+        title = title_of(issued, words)
+        payment = invoice_text(issued, words)
+        printed = "_".join(printed_in(issued.printed_number))
+        return _Letter(issued.home, customer, address, title, words, payment=payment, printed=printed)
 
     @cached_property
-    def _customers(self) -> Customers:
-        return customers_of(self.town, self.records)
-
-    @cached_property
-    def _open_cents(self) -> dict[int, int]:
-        return {each.number: each.open_cents for each in open_books(self.town.invoices).items()}
-
-    @property
-    def _today(self) -> date:
-        return self.town.settings.calendar.day(self.now_s)
+    def dispatch(self) -> Dispatch:
+        """The states of the documents on the day of `now_s`."""
+        return Dispatch(self.town, self.records, self.town.settings.calendar.day(self.now_s))

@@ -8,6 +8,9 @@ from market.billing.bank.journal import read_step
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import BANK, last_number
 from market.billing.invoicing.terms import PERIOD_MONTHS
+from market.billing.letters.outbox import MailState
+from market.office.documents.dispatch import Dispatch
+from market.office.invoice_runs.changed_months import changed_months
 from market.office.invoice_runs.report import last_run
 from market.town.folder import Town
 from market.town.last_backup import last_backup
@@ -21,7 +24,9 @@ class NextSteps(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     has_values : values of the last month have been imported
-    is_invoiced : an invoice run has covered the period, and has held back none of its invoices
+    is_invoiced : an invoice run has covered the period, has held back none of its invoices, and nothing that
+        the invoices rest on has changed since
+    is_sent : moreover, no document waits to be sent or printed
     is_booked : a statement has been booked that reaches to the day of the last run
     is_backed_up : the last backup has all invoices and booked statements
     """
@@ -30,6 +35,7 @@ class NextSteps(msgspec.Struct, frozen=True, kw_only=True):
     last_month: date
     has_values: bool
     is_invoiced: bool
+    is_sent: bool
     is_booked: bool
     is_backed_up: bool
 
@@ -56,7 +62,9 @@ def _progress(town: Town, records: Records, today: date) -> NextSteps:
         and run.through >= last_month
         and not any(each.month < end for each in run.held)
         and not town.mode.waiting_days(town, records, end)
+        and not changed_months(town, records)
     )
+    done = {MailState.SENT, MailState.PRINTED, MailState.OUTDATED}
     bookings = list((town.invoices / BANK).glob("booked-*.json"))
     booked_at_s = int(max((each.stat().st_mtime for each in bookings), default=0))
     paid_on = (movement.day for each in bookings for movement in read_step(each).movements)
@@ -65,6 +73,7 @@ def _progress(town: Town, records: Records, today: date) -> NextSteps:
         last_month=last_month,
         has_values=has_values,
         is_invoiced=is_invoiced,
+        is_sent=is_invoiced and all(each.state in done for each in Dispatch(town, records, today).states()),
         is_booked=is_invoiced and run is not None and any(day >= run.today for day in paid_on),
         is_backed_up=is_invoiced
         and backup is not None

@@ -26,6 +26,7 @@ from market.billing.invoicing.numbering import note_written, require_resumed, wr
 from market.endpoint import Endpoint
 from market.office.changes.change_log import SERVICE, author_of, follow_files, log_invoice_run
 from market.office.customers.lookup import customers_of, payout_limit_of
+from market.office.invoice_runs.changed_months import note_invoiced
 from market.office.invoice_runs.drafts import forget_drafts
 from market.office.invoice_runs.months import InvoiceRunContext, read_known_accounts
 from market.office.invoice_runs.old_records import note_last_invoice
@@ -78,7 +79,10 @@ async def clerks_run(
             town, records, utility, utility.acting_as(town.member("bank")), now_s, at_year_end
         )
         if is_preview:
-            return _with_waiting_files(await preview_run(office, progress=progress, drafts=drafts), town)
+            preview = await preview_run(office, progress=progress, drafts=drafts)
+            if not (preview.invoices or preview.held) and (last := last_run(town)):
+                note_invoiced(town, records, last.through)  # what has changed needs no correction
+            return _with_waiting_files(preview, town)
         run = await write_run(office, progress=progress, by=author_of(account))
     try:
         note_run(records, run.duty_result())
@@ -214,6 +218,7 @@ async def write_run(
             ],
         )
         keep_run(town, run)
+        await asyncio.to_thread(note_invoiced, town, office.records, run.through)
         if plan.new:
             forget_drafts(town)
         if last_change(town) == change:

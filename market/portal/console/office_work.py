@@ -1,7 +1,8 @@
 """The clerk's work on the console's first page: an invoice run under way, and what waits for a person."""
 
 import time
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import date
 from functools import partial
@@ -9,27 +10,37 @@ from typing import Final
 
 import msgspec
 
+from market.billing.bank.arrears import find_arrears
+from market.billing.bank.items import State
 from market.billing.bank.open_books import open_books
+from market.billing.bank.waiting import waiting_numbers
 from market.billing.index import folder_stamps, stamp_of
-from market.billing.invoicing.numbering import BANK, ISSUED
-from market.billing.letters.outbox import MAIL, MailState, read_mailings
+from market.billing.invoicing.numbering import ISSUED
+from market.billing.letters.outbox import MailState
+from market.office.approval_requests.store import awaiting_approval
 from market.office.customers.lookup import CUSTOMERS, homes_customers
 from market.office.customers.second_person import waiting_for_approval
-from market.office.documents.by_post import list_batches
-from market.office.invoice_runs.report import LAST_RUN, unfinished_run
+from market.office.documents.dispatch import Dispatch
+from market.office.invoice_runs.changed_months import NOTE, changed_months
+from market.office.invoice_runs.report import LAST_RUN, last_run, unfinished_run
 from market.portal.context import Portal
 from market.portal.office.approvals import colleagues_to_confirm, requests_of_account
 from market.portal.office.held_readings import count_held_readings
 from market.portal.people.access import may_open
 from market.town.last_backup import last_invoice
 from market.town.records.change_log import NoticeState
-from wattloom import DAY_S
 from wattloom.errors import WattloomError
 
 STOPPED_AFTER_S: Final = 600
 
-FAILED_MAIL_SHOWN_S: Final = 14 * DAY_S
-"""How long a failed e-mail counts as work. It keeps its state after the clerk has posted the document."""
+DOCUMENT_WORK: Final = {
+    MailState.WAITING: "mails_to_send",
+    MailState.DAMAGED: "damaged_documents",
+    MailState.REFUSED: "failed_mails",
+    MailState.UNSURE: "failed_mails",
+    MailState.BY_POST: "documents_to_print",
+}
+"""The kind of work for each state in which a document waits."""
 
 
 class RunUnderWay(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,52 +75,69 @@ def waiting_work(portal: Portal) -> dict[str, int]:
     with portal.records.change_log() as log:
         changes = log.last_row(), stamp_of(town.path / CUSTOMERS)
     documents = folder_stamps(town.invoices)
-    # For each kind: the page for that work, how to count it, and what shows that the count has changed.
-    kinds: dict[str, tuple[str, Callable[[Portal], int], object]] = {
-        "new_ibans": ("office.changes.approve", _new_ibans, changes),
-        "late_corrections": ("office.late_corrections.show", _late_corrections, (changes, documents)),
-        "movements_in_doubt": ("office.bank.show", _movements_in_doubt, stamp_of(town.invoices / BANK)),
-        "failed_mails": ("office.letters.mail", _failed_mails, stamp_of(town.invoices / MAIL)),
-        "documents_to_print": ("office.letters.mail", _documents_to_print, documents),
-        "notices_to_post": ("office.changes.posted", _notices_to_post, changes),
-    }
+    everything = changes, documents, portal.today()
+    # The page for some work, how to count its kinds, and what shows that the counts have changed.
+    sources: list[tuple[str, Callable[[Portal], Mapping[str, int]], object]] = [
+        ("office.changes.approve", _new_ibans, changes),
+        ("office.late_corrections.show", _late_corrections, (changes, documents)),
+        ("office.invoices.show", _invoice_work, (everything, stamp_of(town.path / NOTE))),
+        ("office.bank_files.show", _payments_waiting, documents),
+        ("office.bank.show", _bank_work, everything),
+        ("office.letters.mail", _document_work, (everything, town.mail)),
+        ("office.changes.posted", _notices_to_post, changes),
+    ]
     counts = dict[str, int]()
     if may_open("office.approvals.show"):
         counts["approvals"] = len(requests_of_account()) + len(colleagues_to_confirm())
     counts["held_readings"] = count_held_readings() if may_open("office.held_readings.show") else 0
-    for kind, (endpoint, count, inputs) in kinds.items():
+    for endpoint, count, inputs in sources:
         if may_open(endpoint):
             with suppress(WattloomError):  # the page of that work names the damaged file
-                counts[kind] = portal.by_size.get(kind, inputs, partial(count, portal))
+                counts |= portal.by_size.get(("work", endpoint), inputs, partial(count, portal))
     return {kind: count for kind, count in counts.items() if count}
 
 
-def _new_ibans(portal: Portal) -> int:
-    return len(waiting_for_approval(portal.records, homes_customers(portal.town, portal.records)))
+def _new_ibans(portal: Portal) -> dict[str, int]:
+    customers = homes_customers(portal.town, portal.records)
+    return {"new_ibans": len(waiting_for_approval(portal.records, customers))}
 
 
-def _late_corrections(portal: Portal) -> int:
-    return sum(each.can_be_settled or each.amounts is None for each in portal.records.open_corrections())
+def _late_corrections(portal: Portal) -> dict[str, int]:
+    corrections = portal.records.open_corrections()
+    return {"late_corrections": sum(each.can_be_settled or each.amounts is None for each in corrections)}
 
 
-def _movements_in_doubt(portal: Portal) -> int:
-    return sum(
-        bool(decision.doubt) for decision in open_books(portal.town.invoices).journal.decisions.values()
-    )
+def _invoice_work(portal: Portal) -> dict[str, int]:
+    run = last_run(portal.town)
+    return {
+        "held_invoices": len({each.home for each in run.held}) if run else 0,
+        "months_to_correct": len(changed_months(portal.town, portal.records)),
+    }
 
 
-def _failed_mails(portal: Portal) -> int:
-    mailings = read_mailings(portal.town.invoices, None).values()
-    failed = [each for each in mailings if each.state in (MailState.REFUSED, MailState.UNSURE)]
-    return sum(portal.now_s() - each.last_s < FAILED_MAIL_SHOWN_S for each in failed)
+def _payments_waiting(portal: Portal) -> dict[str, int]:
+    return {"payments_waiting": len(waiting_numbers(portal.town.invoices))}
 
 
-def _documents_to_print(portal: Portal) -> int:
-    return sum(
-        len(batch.numbers) for batch in list_batches(portal.town, portal.records) if not batch.is_printed
-    )
+def _bank_work(portal: Portal) -> dict[str, int]:
+    """Count the lists of the page Bank, without the payments that wait for a bank file or for approval."""
+    arrears = find_arrears(open_books(portal.town.invoices), portal.today())
+    elsewhere = waiting_numbers(portal.town.invoices) | awaiting_approval(portal.records)
+    overdue = [each.item for each in arrears.overdue if each.item.number not in elsewhere]
+    returned = sum(item.state is State.RETURNED for item in overdue)
+    return {
+        "returned_debits": returned,
+        "overdue_invoices": len(overdue) - returned,
+        "refunds_due": sum(each.item.number not in elsewhere for each in arrears.refunds),
+        "movements_in_doubt": len(arrears.in_doubt),
+    }
 
 
-def _notices_to_post(portal: Portal) -> int:
+def _document_work(portal: Portal) -> Counter[str]:
+    states = Dispatch(portal.town, portal.records, portal.today()).states()
+    return Counter(DOCUMENT_WORK[each.state] for each in states if each.state in DOCUMENT_WORK)
+
+
+def _notices_to_post(portal: Portal) -> dict[str, int]:
     with portal.records.change_log() as log:
-        return len(log.notices([NoticeState.TO_POST]))
+        return {"notices_to_post": len(log.notices([NoticeState.TO_POST]))}

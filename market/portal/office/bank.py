@@ -6,11 +6,11 @@ Each form is sent twice: first it shows what it would do, and with the field `co
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import date
-from typing import Final, TypeVar
+from typing import Final, TypeVar, cast
 
 import msgspec
 from babel.dates import format_date
-from flask import Blueprint, render_template, request
+from flask import Blueprint, g, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.billing.bank.arrears import AGES, Arrears, MovementLine, lines_of
@@ -19,6 +19,7 @@ from market.billing.bank.reasons import reason_in_words
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.ranges import UnknownNumber, find_number, find_numbers, name_invoices
+from market.office.approval_requests.store import awaiting_approval
 from market.office.approvals.service import GuardedBankDesk
 from market.office.bank.bank_files import as_bank
 from market.office.bank.service import BankService, BookingResult
@@ -30,6 +31,7 @@ from market.portal.language import gettext, locale
 from market.portal.office.uploads import uploaded
 from market.portal.paging import page_of
 from market.tariffs.invoice_lines import NANO_PER_CENT
+from wattloom.messages import raised_message
 
 T = TypeVar("T")
 
@@ -136,6 +138,14 @@ def invoice_names(*numbers: int) -> str:
 
 
 @bp.app_template_global()
+def numbers_to_approve() -> set[int]:
+    """Return the invoices whose refund or payout waits for a second person; a page reads them once."""
+    if "numbers_to_approve" not in g:
+        g.numbers_to_approve = awaiting_approval(the_portal().records)
+    return cast("set[int]", g.numbers_to_approve)
+
+
+@bp.app_template_global()
 def in_cents(cents: int) -> str:
     """Format an amount given in cents as money, with its sign and currency."""
     return money(cents * NANO_PER_CENT)
@@ -179,7 +189,7 @@ def _order(*, is_debit: bool) -> ResponseReturnValue:
 
 def _refused(error: BillingError) -> ResponseReturnValue:
     """Show the Bank page again with the error's lines and status 422."""
-    refusal = str(error).replace(" (--anyway)", "").splitlines()
+    refusal = [error] if raised_message(error) else str(error).replace(" (--anyway)", "").splitlines()
     return render_template("bank.html", figures=_figures(), ages=AGES, refusal=refusal), 422
 
 

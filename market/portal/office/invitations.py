@@ -8,7 +8,6 @@ from flask import Blueprint, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, download, show
-from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import separator
@@ -41,9 +40,9 @@ def invite() -> ResponseReturnValue:
     if request.form.get("way") == InvitationMethod.LETTER:
         homes, letters = _inviting().letters(separator=separator(), by=the_account().name)
         if not homes:
-            raise ConsoleError(
-                gettext("These homes have been invited already. To repeat it, invite them again."), 409
-            )
+            problem = gettext("These homes have been invited already. To repeat it, invite them again.")
+            now_s = int(time.time())
+            return show("invitations.html", _figures(), problem=problem, now_s=now_s, most=MAX_MAILS), 409
         return download(letters, "letters.csv", "text/csv")
     mailed = _inviting().send_mails(most=MAX_MAILS, by=the_account().name)
     page = render_template(

@@ -8,7 +8,7 @@ from flask import Blueprint, Response, redirect, render_template, request, url_f
 from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import BillingError
-from market.billing.letters.outbox import Mailing, MailState
+from market.billing.letters.outbox import Mailing, MailState, read_mailings
 from market.billing.letters.reminders import pdf_of, read_reminder, reminder_numbers
 from market.office.bank.reminders import (
     ListedReminder,
@@ -19,10 +19,11 @@ from market.office.bank.reminders import (
 )
 from market.office.documents import by_post
 from market.office.documents.by_post import PrintBatch
-from market.office.documents.mailing import PostRoom, document_name, mailings_of
+from market.office.documents.dispatch import Dispatch
+from market.office.documents.mailing import PostRoom, document_name
 from market.office.invoice_runs.single_documents import DocumentRefused, cents_of
 from market.portal.answers import PageResponse, download, show
-from market.portal.console.words import ConsoleError
+from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
@@ -47,7 +48,7 @@ class RemindersPage(msgspec.Struct, frozen=True, kw_only=True):
 class MailPage(msgspec.Struct, frozen=True, kw_only=True):
     """The number of documents in each state, a `page` of those that were not sent, and the last attempt.
 
-    `by_post` has the recent documents that go by post, in batches to print, unless there is a `problem`.
+    `by_post` has the documents that go by post, in batches to print, unless there is a `problem`.
     """
 
     has_server: bool
@@ -108,10 +109,10 @@ def send() -> ResponseReturnValue:
     named = [document_name(portal.town, each) for each in typed]
     # The form says which attempt the clerk saw, so that a reload or a second click sends nothing.
     seen_s = form.get("seen_s", 0, type=int)
-    room = PostRoom(
-        portal.town, portal.records, max(int(portal.now_s()), _mail().last_s + 1), the_account().name
-    )
-    if "again" in form and any(e.last_s > seen_s for e in mailings_of(portal.town) if e.document in named):
+    attempts_s = {name: each.last_s for name, each in read_mailings(portal.town.invoices, None).items()}
+    now_s = max(int(portal.now_s()), max(attempts_s.values(), default=0) + 1)
+    room = PostRoom(portal.town, portal.records, now_s, the_account().name)
+    if "again" in form and any(attempts_s.get(name, 0) > seen_s for name in named):
         raise ConsoleError(gettext("This document has been sent meanwhile. Open the page again."), 409)
     sent = list(islice(room.send(named, again="again" in form), MAX_SENT))
     return render_template("mail.html", figures=_mail(), sent=sent)
@@ -120,20 +121,34 @@ def send() -> ResponseReturnValue:
 @bp.get("/office/mail/<name>.pdf")
 def batch_pdf(name: str) -> Response:
     """Return a batch of documents that go by post, as one PDF; with `sides=2`, for printing on both sides."""
-    portal = the_portal()
-    documents = by_post.documents_of(portal.town, by_post.find_batch(portal.town, portal.records, name))
-    content = by_post.join_pdfs([pdf for _, pdf in documents], is_two_sided=request.args.get("sides") == "2")
-    note_visits({home for home, _ in documents}, CUSTOMER)
+    dispatch = _dispatch()
+    batch = by_post.find_batch(dispatch, name)
+    content = by_post.draw_batch(dispatch, batch, is_two_sided=request.args.get("sides") == "2")
+    note_visits({dispatch.invoice_of(document).home for document in batch.documents}, CUSTOMER)
     return download(content, f"{name}.pdf", "application/pdf")
 
 
 @bp.post("/office/mail/printed")
 def mark_printed() -> ResponseReturnValue:
-    """Record that the `batch` of this name has been printed."""
-    portal = the_portal()
-    batch = by_post.find_batch(portal.town, portal.records, request.form.get("batch", ""))
-    by_post.mark_printed(portal.town, batch)
+    """Record that the `batch` of this name has been printed, or all batches up to the day `until`."""
+    dispatch = _dispatch()
+    if last_day := day_of_text(request.form.get("until", "")):
+        by_post.mark_printed_until(dispatch, last_day)
+    else:
+        by_post.mark_printed(dispatch, by_post.find_batch(dispatch, request.form.get("batch", "")))
     return redirect(url_for(".mail", _anchor="by-post"), 303)
+
+
+@bp.post("/office/mail/redraw")
+def redraw() -> ResponseReturnValue:
+    """Draw the lost or damaged PDF of a `document` again."""
+    _dispatch().redraw(request.form.get("document", ""))
+    return redirect(url_for(".mail"), 303)
+
+
+def _dispatch() -> Dispatch:
+    portal = the_portal()
+    return Dispatch(portal.town, portal.records, portal.today())
 
 
 def _reminders() -> RemindersPage:
@@ -149,14 +164,15 @@ def _reminders() -> RemindersPage:
 
 def _mail() -> MailPage:
     town = the_portal().town
-    found = mailings_of(town)
     settings = town.mail
-    unsent = [each for each in reversed(found) if each.state is not MailState.SENT]
-    page = page_of(sorted(unsent, key=lambda each: each.state is MailState.BY_POST))
+    found = list[Mailing]()
     try:
-        batches, problem = by_post.list_batches(town, the_portal().records), ""
-    except BillingError as error:  # the other documents can still be sent
+        found = _dispatch().states()
+        batches, problem = by_post.list_batches(town.invoices, found), ""
+    except BillingError as error:  # a clerk can still send a document by its number
         batches, problem = [], str(error)
+    unsent = [each for each in reversed(found) if each.state not in {MailState.SENT, MailState.PRINTED}]
+    page = page_of(sorted(unsent, key=lambda each: each.state in {MailState.BY_POST, MailState.OUTDATED}))
     return MailPage(
         has_server=settings is not None,
         is_automatic=bool(settings and settings.invoices_from),

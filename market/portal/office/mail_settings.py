@@ -7,7 +7,7 @@ import msgspec
 from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.billing.letters.outbox import MailState, read_mailings
+from market.billing.letters.outbox import MailState, printed_documents, read_mailings
 from market.office.administration.community import is_set_up_closed
 from market.office.administration.mail_settings import (
     FIELDS,
@@ -79,6 +79,7 @@ def change() -> ResponseReturnValue:
         faults = [Remark(0, each.column, each.said(gettext)) for each in problems]
         return render_template("mail_settings.html", figures=figures, cells=cells, faults=faults), 422
     mailings = read_mailings(town.invoices, after.invoices_from) if after and after.invoices_from else {}
+    unprinted = (mailings[name] for name in mailings.keys() - printed_documents(town.invoices))
     page = render_template(
         "mail_settings.html",
         figures=figures,
@@ -86,7 +87,7 @@ def change() -> ResponseReturnValue:
         changes=changes,
         asks_password=bool(after and after.user),
         keeps_password=has_password(town, after),
-        waiting=sum(each.state is MailState.WAITING for each in mailings.values()),
+        waiting=sum(each.state is MailState.WAITING for each in unprinted),
     )
     return page, 409 if "digest" in form else 200
 

@@ -11,7 +11,7 @@ from market.billing.bills.archive import Leaf, PeriodCopy
 from market.billing.bills.statement import Statement
 from market.grid.baselines import OLDEST_DAYS, Baseline
 from market.households.readings import Reading, Source
-from market.town.records.changes import count_change, note_new_readings
+from market.town.records.changes import count_change
 from market.town.records.part import RecordsPart
 from market.town.records.tables import (
     archived_leaves,
@@ -20,6 +20,7 @@ from market.town.records.tables import (
     delivered_days,
     due_days,
     households,
+    note_new_readings,
     put_rows,
     reading_changes,
     readings,

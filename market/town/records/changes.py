@@ -24,8 +24,8 @@ from market.town.records.tables import (
     due_days,
     households,
     late_corrections,
+    note_new_readings,
     put_rows,
-    reading_changes,
     readings,
     seen_in_files,
     set_aside,
@@ -222,12 +222,6 @@ def note_changed_homes(connection: Connection) -> None:
     """Count a change of homes or customers, so that other processes renew what they have cached."""
     version = read_homes_version(connection) + 1
     put_rows(connection, seen_in_files, [{**_HOMES_VERSION, "cells": _encode(version)}])
-
-
-def note_new_readings(connection: Connection, day_start_s: int) -> None:
-    """Count a change of a day's readings, so that a running service checks its forecasts."""
-    changes = connection.scalar(select(reading_changes.c.changes).filter_by(day_start_s=day_start_s)) or 0
-    put_rows(connection, reading_changes, [{"day_start_s": day_start_s, "changes": changes + 1}])
 
 
 def count_change(connection: Connection, day_start_s: int) -> None:

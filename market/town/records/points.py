@@ -18,6 +18,7 @@ from market.tariffs.tariff import Tariff
 from market.town.records.part import RecordsPart
 from market.town.records.tables import (
     metering_points,
+    note_new_readings,
     point_communities,
     point_values,
     put_rows,
@@ -158,13 +159,16 @@ class PointRecords(RecordsPart):
         `communities` has the IDs to store with some of them; an empty one removes the stored ID.
         """
         added: dict[int, Ints] = {}
+        changed_months = set[int]()
         with self._database.writing() as connection:
             for month_start_s, (point, direction), change in changes:
                 row = {"month_start_s": month_start_s, "point": point, "direction": direction.value}
                 stored = connection.scalar(select(point_values.c.curves).filter_by(**row))
                 after = change(before := None if stored is None else PointValues.unpack(stored))
                 if after.created_s.any() or after.measured_created_s.any():  # also if all are cancelled
-                    put_rows(connection, point_values, [row | {"curves": after.pack()}])
+                    packed = after.pack()
+                    put_rows(connection, point_values, [row | {"curves": packed}])
+                    changed_months.update([month_start_s] if packed != stored else [])
                     community = (communities or {}).get((month_start_s, (point, direction)))
                     if community:
                         put_rows(connection, point_communities, [row | {"community": community}])
@@ -173,6 +177,8 @@ class PointRecords(RecordsPart):
                     if direction is PointDirection.GENERATION:
                         more = after.surplus() - (0 if before is None else before.surplus())
                         added[month_start_s] = more + added.get(month_start_s, 0)
+            for month_start_s in changed_months:
+                note_new_readings(connection, month_start_s)
             for month_start_s, more in added.items():
                 known = _read_surplus(connection, month_start_s)
                 counts = zlib.compress((more if known is None else more + known).astype("<i8").tobytes())

@@ -14,6 +14,7 @@ from sqlalchemy import (
     String,
     Table,
     Text,
+    select,
 )
 
 from wattloom import databases
@@ -302,3 +303,9 @@ def put_rows(connection: Connection, table: Table, rows: Sequence[Mapping[str, o
         f"ON CONFLICT ({', '.join(key)}) DO UPDATE SET {', '.join(changes)}",
         list(map(itemgetter(*names), rows)),
     )
+
+
+def note_new_readings(connection: Connection, day_start_s: int) -> None:
+    """Count a change of a day's readings, so that whatever rests on them is checked again."""
+    changes = connection.scalar(select(reading_changes.c.changes).filter_by(day_start_s=day_start_s)) or 0
+    put_rows(connection, reading_changes, [{"day_start_s": day_start_s, "changes": changes + 1}])

@@ -261,6 +261,7 @@ TABLE = {
         POST /office/mail
         GET /office/mail/<name>.pdf
         POST /office/mail/printed
+        POST /office/mail/redraw
         GET /office/mail/settings[.json]
         POST /office/mail/settings
         POST /office/mail/test

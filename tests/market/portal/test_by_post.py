@@ -41,12 +41,14 @@ JUNE = date(2024, 6, 3)
 
 @pytest.fixture
 def office(tmp_path, monkeypatch):
-    """Only Ann has an e-mail address. She has invoice 1; Bob has 2 of May, and 3 to 5 of June."""
+    """Ann has got invoice 1 by e-mail. Bob has no address, and the invoices 2 of May, and 3 to 5 of June."""
     with ExitStack() as stack:
         office = open_office(stack, tmp_path, monkeypatch)
         ann = replace(CUSTOMERS["ann"], email="ann@example.org")
         office.portal.records.put_households((), customers={"ann": ann})
         office.staff = signed_in(office, Role.STAFF)
+        (office.town.invoices / "mail").mkdir()
+        outbox.record(office.town.invoices, Mailing(document="invoice-1", state=MailState.SENT))
         for number in (1, 2):
             write_pdf(office, number, pages=1)
         for number in (3, 4, 5):
@@ -106,7 +108,7 @@ def test_a_large_run_comes_in_parts_that_are_marked_as_printed_one_by_one(office
     monkeypatch.setattr(by_post, "PART_DOCUMENTS", 2)
     assert office.staff.post("/office/mail/printed", data={"batch": "2-invoices-3-4"}).status_code == 303
     assert batches(office) == {"1-invoices-5-5": False, "2-invoices-3-4": True, "1-invoices-2-2": False}
-    assert office.staff.get("/console.json").json["waiting"] == {"documents_to_print": 2}
+    assert office.staff.get("/console.json").json["waiting"]["documents_to_print"] == 2
 
 
 def test_a_batch_that_has_grown_since_it_was_printed_cannot_be_marked(office):
@@ -123,6 +125,27 @@ def test_a_damaged_pdf_is_named_and_not_left_out(office):
     assert "bob-4.pdf: is lost or damaged" in answer.text
 
 
+def test_a_damaged_pdf_leaves_its_batch_until_it_is_drawn_again(office):
+    write_pdf(office, 4, pages=2).write_bytes(b"%PDF")
+    assert office.staff.post("/office/mail/printed", data={"batch": "3-invoices-3-5"}).status_code == 422
+    assert pages_of(office.staff.get("/office/mail/2-invoices-3-5.pdf").data) == ["3/1", "5/1"]
+    assert office.staff.get("/console.json").json["waiting"]["damaged_documents"] == 1
+    assert "mail town invoice-4 --redraw" in re.sub(
+        r"\S*/", "", " ".join(run(office, "by-post").output.split())
+    )
+    assert 'value="invoice-4">Draw again' in office.staff.get("/office/mail").text
+    office.staff.post("/office/mail/redraw", data={"document": "invoice-4"})
+    assert "Invoice 4" in pages_of(office.staff.get("/office/mail/3-invoices-3-5.pdf").data)[1]
+
+
+def test_the_command_draws_only_a_damaged_pdf_again(office):
+    whole, damaged = (write_pdf(office, number, pages=1) for number in (3, 4))
+    damaged.unlink()
+    assert run(office, "mail", "invoice-3", "invoice-4", "--redraw").exit_code == 0
+    assert pages_of(whole.read_bytes()) == ["3/1"]
+    assert "Invoice 4" in pages_of(damaged.read_bytes())[0]
+
+
 def test_a_lost_pdf_is_named_and_not_left_out(office):
     write_pdf(office, 4, pages=2).unlink()
     answer = office.staff.get("/office/mail/3-invoices-3-5.pdf")
@@ -131,8 +154,7 @@ def test_a_lost_pdf_is_named_and_not_left_out(office):
 
 
 def test_a_damaged_list_of_printed_documents_is_named_and_closes_no_page(office):
-    (office.town.invoices / "mail").mkdir()
-    (office.town.invoices / by_post.PRINTED).write_text("{")
+    (office.town.invoices / outbox.PRINTED).write_text("{")
     assert "printed.json: is damaged" in office.staff.get("/office/mail").text
     assert office.staff.get("/console").status_code == 200
 
@@ -142,7 +164,6 @@ def test_a_reminder_by_post_has_a_batch_too(office):
         file.unlink()
     confirmed(office.staff, "statement", file=upload(COLLECTED, RETURNED))
     office.staff.post("/office/reminders", data={"home": "ann"})
-    outbox.record(office.town.invoices, Mailing(document="reminder-1", state=MailState.BY_POST))
     [page] = pages_of(office.staff.get("/office/mail/1-reminders-1-1.pdf").data)
     assert "Payment reminder" in page
 
@@ -156,9 +177,13 @@ def test_the_command_writes_the_batches_that_are_not_printed(office, tmp_path):
     assert pages_of(file.read_bytes()) == ["3/1", "4/1", "4/2", "5/1"]
 
 
-def test_old_runs_are_listed_only_on_request(office):
+def test_old_runs_are_listed_until_they_are_printed_and_then_only_on_request(office):
     add_invoice(office, 6, date(2024, 9, 2))
-    assert list(batches(office)) == ["1-invoices-6-6", "3-invoices-3-5"]
+    assert list(batches(office)) == ["1-invoices-6-6", "3-invoices-3-5", "1-invoices-2-2"]
+    office.staff.post("/office/mail/printed", data={"until": "2024-06-03"})
+    assert batches(office) == {"1-invoices-6-6": False, "3-invoices-3-5": True, "1-invoices-2-2": True}
+    assert run(office, "by-post", "--printed-until", "2024-09-02").exit_code == 0
+    assert batches(office) == {"1-invoices-6-6": True, "3-invoices-3-5": True}
     assert "1-invoices-2-2" in run(office, "by-post", "--since", "2024-05-01").stdout
 
 
@@ -181,7 +206,20 @@ def test_the_overview_counts_movements_in_doubt_and_failed_e_mails(office):
         refused = Mailing(document=f"invoice-{number}", state=MailState.REFUSED, last_s=last_s)
         outbox.record(office.town.invoices, refused)
     waiting = office.staff.get("/console.json").json["waiting"]
-    assert waiting == {"movements_in_doubt": 1, "failed_mails": 1, "documents_to_print": 3}
+    assert (waiting["movements_in_doubt"], waiting["failed_mails"], waiting["documents_to_print"]) == (
+        1,
+        2,
+        3,
+    )
+    office.staff.post("/office/mail/printed", data={"batch": "2-invoices-1-2"})
+    assert "failed_mails" not in office.staff.get("/console.json").json["waiting"]
+
+
+def test_the_overview_lists_returned_debits_and_overdue_invoices(office):
+    confirmed(office.staff, "statement", file=upload(COLLECTED, RETURNED))
+    waiting = office.staff.get("/console.json").json["waiting"]
+    assert waiting == {"returned_debits": 1, "overdue_invoices": 3, "documents_to_print": 4}
+    assert "All is well" not in office.staff.get("/console").text
 
 
 def test_an_auditor_sees_no_work_of_the_office(office):

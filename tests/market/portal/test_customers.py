@@ -144,7 +144,10 @@ def test_homes_are_invited_once_by_mail_or_letter(imported, staff, portal, brows
         letters = staff.post("/office/invitations", data={"way": "letter"}).data.decode("utf-8-sig")
         [letter] = csv.DictReader(io.StringIO(letters))
         assert (letter["name"], letter["address_2"]) == ("'=Bob", "4020 Linz")
-        assert staff.post("/office/invitations", data={"way": "letter"}).status_code == 409
+        second_click = staff.post("/office/invitations", data={"way": "letter"})
+        assert second_click.status_code == 409
+        assert "have been invited already" in second_click.text
+        assert "Invite again those without an account" in second_click.text
         assert ways() == {"invited": ["ann", "bob"], "has-account": ["home0001"]}
 
     later_s = portal.accounts.invited_homes()["bob"] + 60

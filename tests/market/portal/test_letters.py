@@ -81,6 +81,15 @@ def test_a_clerk_reminds_and_sends_and_a_second_click_repeats_nothing(office):
         assert browser.post("/office/mail").status_code == status
 
 
+def test_a_reminded_invoice_is_not_collected_again(office):
+    office.staff.post("/office/reminders", data={"home": "ann"})
+    form = {"invoice": "1", "confirmed": "1", "anyway": "1"}
+    page = office.staff.post("/office/bank/collect-again", data=form, headers={"Accept-Language": "de"})
+    assert page.status_code == 422
+    assert "Mahnung 1 bittet um eine Überweisung" in page.text
+    assert list(office.town.invoices.glob("bank/again-*")) == []
+
+
 def test_the_log_names_the_clerk_who_sends_a_document(office):
     office.staff.post("/office/mail", data={"kind": "invoice", "number": "1"})
     with office.portal.records.change_log() as log:
@@ -109,7 +118,7 @@ def test_commands_preview_write_and_send(office):
     office.portal.records.change_household("ann", consents=chosen((), [Purpose.SUPPORT], at_s=0))
     (auditor := signed_in(office, Role.AUDITOR)).post("/homes", data={"home": "ann"})
     assert exported_reminders(auditor) == []
-    assert "3 waiting" in run(office, "mail").output
+    assert "2 waiting, 1 by-post" in run(office, "mail").output
     assert office.inbox == []
     office.inbox.answer = "451 4.3.0 Try again"
     assert run(office, "mail", "invoice-1", "--send").exit_code == 1

@@ -8,10 +8,13 @@
 | 5 | una | 240 | 0 | direct debit of fixed charges
 """
 
+import io
 import shutil
 from datetime import date
+from functools import cache
 
 from msgspec.structs import replace
+from pypdf import PdfWriter
 
 from chaincode.accounts.records import Account, Amount, CreditLimit, Party
 from chaincode.api.records import decode, encode
@@ -72,9 +75,22 @@ def issue(folder, sample, number, home, due_cents, ledger_cents, *, organisation
     """Store an invoice like a sample, without drawing it."""
     payment = replace(sample.payment, due_cents=due_cents, ledger_nano=ledger_cents * NANO_PER_CENT)
     changes = {"party_id": f"{organisation}.{home}", "customer": CUSTOMERS[home], "payment": payment}
-    for file in (folder / "issued" / f"{number}.json", folder / sample.month / f"{home}-{number}.pdf"):
+    contents = {
+        folder / "issued" / f"{number}.json": encode(replace(sample, number=number, **changes | more)),
+        folder / sample.month / f"{home}-{number}.pdf": _blank_pdf().replace(b"NUMBER", b"%06d" % number),
+    }
+    for file, content in contents.items():
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(encode(replace(sample, number=number, **changes | more)))
+        file.write_bytes(content)
+
+
+@cache
+def _blank_pdf():
+    writer = PdfWriter()
+    writer.add_blank_page(100, 100)
+    writer.add_metadata({"/Title": "NUMBER"})
+    writer.write(content := io.BytesIO())
+    return content.getvalue()
 
 
 def empty(folder):

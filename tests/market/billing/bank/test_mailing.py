@@ -21,7 +21,7 @@ from market.billing.invoicing.numbering import Gap, write_gap
 from market.billing.letters.outbox import MailBusy
 from market.billing.letters.reminders import pdf_of
 from market.office.bank.reminders import write_reminders
-from market.office.documents.mailing import RETRY_AFTER_S, PostRoom, mailings_of
+from market.office.documents.mailing import RETRY_AFTER_S, PostRoom
 from market.service.mailing import judge_mailings, keep_mailing
 from market.town.mail import NoMailServer
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, issue
@@ -56,8 +56,12 @@ def send(office, *documents, after_s=0, **more):
     return list(PostRoom(office.town, office.records, NOW_S + after_s).send(documents, **more))
 
 
+def mailings_of(office):
+    return PostRoom(office.town, office.records, NOW_S).dispatch.states()
+
+
 def states(office):
-    return [each.state for each in mailings_of(office.town) if each.document in {"invoice-1", "invoice-4"}]
+    return [each.state for each in mailings_of(office) if each.document in {"invoice-1", "invoice-4"}]
 
 
 def set_mail(office, **changes):
@@ -203,7 +207,8 @@ async def test_a_wrong_password_and_a_lost_pdf_lose_nothing(office, inbox, sampl
     set_mail(office, user=user)
     (office.folder / sample.month / "ann-1.pdf").unlink()
     send(office)
-    assert states(office) == ["waiting", "sent"]
+    assert states(office) == ["damaged", "sent"]
+    assert "invoice-1: Its PDF is lost" in judge_mailings(mailings_of(office), now_s=NOW_S).sentence
 
 
 async def test_a_damaged_record_of_one_email_holds_up_no_other(office, inbox):
@@ -229,7 +234,7 @@ async def test_a_damaged_document_is_named_and_holds_up_no_other(office, inbox):
     file.write_bytes(whole[:100])
     assert "1.json" in send(office)[0].reason
     assert states(office) == ["waiting", "sent"]
-    assert "invoice-1: " in judge_mailings(mailings_of(office.town), now_s=NOW_S).sentence
+    assert "invoice-1: " in judge_mailings(mailings_of(office), now_s=NOW_S).sentence
     file.write_bytes(whole)
     send(office)
     assert states(office) == ["sent"] * 2

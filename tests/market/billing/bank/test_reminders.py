@@ -107,6 +107,25 @@ async def test_the_next_reminder_waits_until_a_week_after_the_deadline(office):
     assert "Payment reminder no. 2" in printed(office, 2)
 
 
+async def test_a_reminded_invoice_is_collected_again_only_after_its_deadline_and_a_confirmation(office):
+    await office.book(collected(), returned(), day="2026-03-31")
+    await write_reminders(office.desk(APRIL_1), ["ann"])  # it asks for a transfer by 15 April
+    with pytest.raises(BillingError, match="wait for the transfer until 2026-04-22"):
+        await office.desk(date(2026, 4, 22)).order([1], is_debit=True, anyway=True, write=True)
+    desk = office.desk(date(2026, 4, 23))
+    with pytest.raises(BillingError, match="tell the customer not to transfer"):
+        await desk.order([1], is_debit=True, anyway=False, write=True)
+    [order] = (await desk.order([1], is_debit=True, anyway=True, write=True)).orders
+    assert order.cents == 2_600
+    assert "ann" not in due(office, date(2026, 4, 24), anyway=True)
+
+
+async def test_a_document_that_the_next_bank_file_collects_gets_no_reminder(office, sample):
+    issue(office.folder, sample, 6, "bob", 500, 0)
+    issue(office.folder, sample, 7, "tom", 700, 0)
+    assert due(office, anyway=True) == {"tom": 5_900}
+
+
 async def test_a_transfer_as_the_reminder_words_it_settles_its_invoices(office, sample):
     issue(office.folder, sample, 6, "tom", 1_000, 0)
     issue(office.folder, sample, 7, "tom", -200, 0)

@@ -10,7 +10,7 @@ import json
 import re
 from collections import Counter
 from contextlib import AsyncExitStack
-from datetime import date
+from datetime import date, timedelta
 from decimal import Decimal
 from itertools import count
 from xml.etree import ElementTree
@@ -546,7 +546,11 @@ class Months:
 
     @event(3, documents(lambda model, it: it.open > 0 and is_for_clerk(model, it)))
     async def collect_again(self, it):
-        await self.order(it)
+        if self.model.today <= it.reminded_until + timedelta(days=7):
+            with pytest.raises(BillingError, match="asks for a transfer"):
+                await self.order(it)
+        else:
+            await self.order(it)
 
     @event(3, documents(lambda model, it: it.open < 0 and is_for_clerk(model, it)))
     async def refund(self, it):

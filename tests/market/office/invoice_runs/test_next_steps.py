@@ -48,12 +48,12 @@ def test_the_steps_are_done_in_turn_and_begin_again_in_the_next_quarter(tmp_path
     assert done(town) == ["has_values"]
     keep_run(town, RunReport(today=TODAY, through=MARCH))
     book(town, 1, date(2026, 2, 3))  # it pays an invoice of the quarter before
-    assert done(town) == ["has_values", "is_invoiced"]
+    assert done(town) == ["has_values", "is_invoiced", "is_sent"]
     note_backup(town, made_at_s=int(time.time()) - 3_600, last_invoice=0)
     book(town, 2, TODAY)
-    assert done(town) == ["has_values", "is_invoiced", "is_booked"]
+    assert done(town) == ["has_values", "is_invoiced", "is_sent", "is_booked"]
     note_backup(town, made_at_s=int(time.time()), last_invoice=0)
-    assert done(town, date(2026, 6, 30)) == ["has_values", "is_invoiced", "is_booked", "is_backed_up"]
+    assert done(town, date(2026, 6, 30))[2:] == ["is_sent", "is_booked", "is_backed_up"]
     assert done(town, date(2026, 7, 1)) == []
     (town.invoices / LAST_RUN).write_text("{")
     assert done(town) is None

@@ -1,0 +1,177 @@
+"""The one state of each invoice and reminder: sent, printed, waiting for something, or outdated.
+
+Only what has happened is stored: the attempts to e-mail a document, and that it was printed. Everything else
+is derived here, so that no change of an address or a setting can take a document out of all lists.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import date
+from functools import cached_property
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from identity import files
+from market.billing.bank.open_books import open_books
+from market.billing.bank.planning import read_invoices
+from market.billing.bills.key import BillingError
+from market.billing.customers import Customers
+from market.billing.invoicing.documents import pdf_of
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.numbering import issued_numbers
+from market.billing.letters import outbox, reminders
+from market.billing.letters.outbox import MAIL, Mailing, MailState
+from market.billing.pdf.logo import logo_of
+from market.office.customers.lookup import customers_of
+from market.town.folder import Town
+from market.town.mail import ascii_address
+from market.town.records import Records
+from wattloom.messages import Message, Remedy
+
+DAMAGED: Final = ".damaged"
+"""The suffix of an empty file in `MAIL`. It says which PDFs to check again, since checking all takes long."""
+
+
+class DamagedDocuments(BillingError):
+    """The PDFs of some documents can be neither sent nor printed."""
+
+    def __init__(self, town: Town, documents: Iterable[str], pdfs: Iterable[Path]) -> None:
+        command = ["wattloom", "market", "mail", town.path, *documents, "--redraw"]
+        remedy = Remedy("draw the PDF again", command=command, page="office.letters.mail")
+        names = ", ".join(pdf.name for pdf in pdfs)
+        super().__init__(Message("%(files)s: is lost or damaged", files=names, remedy=remedy))
+
+
+@dataclass
+class Dispatch:
+    """Tells what becomes of a market's documents on the day `today`. Its methods may raise `BillingError`.
+
+    Documents have names such as invoice-17 and reminder-3.
+    """
+
+    town: Town
+    records: Records
+    today: date
+
+    def states(self) -> list[Mailing]:
+        """Return every invoice and reminder with its state, by kind and number."""
+        folder = self.town.invoices
+        mailings = self._mailings()
+        printed = outbox.printed_documents(folder)
+        suspects = {file.stem for file in (folder / MAIL).glob(f"*{DAMAGED}")}
+        found = []
+        for kind, numbers in (
+            ("invoice", issued_numbers(folder)),
+            ("reminder", reminders.reminder_numbers(folder)),
+        ):
+            for name in (f"{kind}-{number}" for number in sorted(numbers)):
+                mailing = mailings.get(name) or Mailing(document=name, state=MailState.BY_POST)
+                if mailing.state is MailState.SENT:
+                    found.append(mailing)
+                elif name in printed:
+                    found.append(replace(mailing, state=MailState.PRINTED, reason=""))
+                else:
+                    found.append(self._undelivered(mailing, is_suspect=name in suspects))
+        return found
+
+    def offered(self) -> list[Mailing]:
+        """Return the documents for which an e-mail is to be tried. The attempt stores its outcome."""
+        printed = outbox.printed_documents(self.town.invoices)
+        waiting = (each for each in self._mailings().values() if each.state is MailState.WAITING)
+        return [each for each in waiting if each.document not in printed]
+
+    def is_outdated(self, document: str) -> bool:
+        """Tell whether a document is a reminder that asks for the wrong amount, or for a day that is over."""
+        if not document.startswith("reminder"):
+            return False
+        reminder = reminders.read_reminder(self.town.invoices, outbox.split_name(document)[1])
+        if self.today > reminder.pay_by:
+            return True
+        return any(self._to_transfer_cents.get(line.number, 0) != line.open_cents for line in reminder.lines)
+
+    def invoice_of(self, document: str) -> IssuedInvoice:
+        """Return an invoice, or the oldest invoice of a reminder."""
+        kind, number = outbox.split_name(document)
+        if kind == "reminder":
+            number = reminders.read_reminder(self.town.invoices, number).first_number
+        return read_invoices(self.town.invoices, [number])[0]
+
+    def address_of(self, document: str) -> str:
+        """Return today's e-mail address of a document's customer; empty if there is no valid one."""
+        customer = reminders.customer_today(self.customers, self.invoice_of(document))
+        return customer.email if customer and ascii_address(customer.email) else ""
+
+    def pdf_path(self, document: str) -> Path:
+        """Return the path of a document's PDF."""
+        kind, number = outbox.split_name(document)
+        if kind == "reminder":
+            return reminders.pdf_of(self.town.invoices, number)
+        return pdf_of(self.town.invoices, self.invoice_of(document))
+
+    def read_pdfs(self, documents: Iterable[str]) -> list[bytes]:
+        """Return the PDFs of some documents; raise `DamagedDocuments`, after noting each damaged one."""
+        from market.billing.pdf.damage import read_whole_pdf  # loads slowly
+
+        pdfs = {document: read_whole_pdf(self.pdf_path(document)) for document in documents}
+        if damaged := [document for document, pdf in pdfs.items() if pdf is None]:
+            files.make_folder(self.town.invoices / MAIL)
+            for document in damaged:
+                self._note_of_damage(document).touch(mode=files.PRIVATE)
+            raise DamagedDocuments(self.town, damaged, map(self.pdf_path, damaged))
+        return list(filter(None, pdfs.values()))
+
+    def redraw(self, document: str) -> None:
+        """Draw a document's PDF again from its record, unless the PDF is whole."""
+        from market.billing.letters.reminder_pdf import draw_reminder  # loads slowly
+        from market.billing.pdf.invoice_pdf import draw_invoice
+
+        if self._is_damaged(document):
+            path = self.pdf_path(document)
+            kind, number = outbox.split_name(document)
+            if kind == "reminder":
+                reminder = reminders.read_reminder(self.town.invoices, number)
+                pdf = draw_reminder(reminder, logo_of(reminder.utility, self.town.path))
+            else:
+                issued = self.invoice_of(document)
+                pdf = draw_invoice(issued, f"{path.stem}.csv", logo_of(issued.utility, self.town.path))
+            files.replace(path, pdf, mode=files.PRIVATE)
+        self._note_of_damage(document).unlink(missing_ok=True)
+
+    @cached_property
+    def customers(self) -> Customers:
+        """The utility and its customers."""
+        return customers_of(self.town, self.records)
+
+    def _mailings(self) -> dict[str, Mailing]:
+        """Return the documents that were offered to a mail server, or are to be by its settings."""
+        settings = self.town.mail
+        return outbox.read_mailings(self.town.invoices, settings.invoices_from if settings else None)
+
+    def _undelivered(self, mailing: Mailing, *, is_suspect: bool) -> Mailing:
+        """Return the state of a document that is neither sent nor printed."""
+        name = mailing.document
+        try:
+            if self.is_outdated(name):
+                return replace(mailing, state=MailState.OUTDATED, reason="")
+            if is_suspect and self._is_damaged(name):
+                return replace(mailing, state=MailState.DAMAGED, reason=self.pdf_path(name).name)
+            if mailing.state is MailState.WAITING and not (self.town.mail and self.address_of(name)):
+                return replace(mailing, state=MailState.BY_POST, reason="")
+        except BillingError as damage:  # one record must not close the list of all documents
+            return replace(mailing, reason=str(damage))
+        return mailing
+
+    def _is_damaged(self, document: str) -> bool:
+        from market.billing.pdf.damage import read_whole_pdf  # loads slowly
+
+        return read_whole_pdf(self.pdf_path(document)) is None
+
+    def _note_of_damage(self, document: str) -> Path:
+        return self.town.invoices / MAIL / f"{document}{DAMAGED}"
+
+    @cached_property
+    def _to_transfer_cents(self) -> dict[int, int]:
+        items = open_books(self.town.invoices).items()
+        return {item.number: item.open_cents - item.collecting_cents for item in items}
