@@ -102,6 +102,7 @@ class _Extras(msgspec.Struct, frozen=True):
 
 class _Balance(msgspec.Struct, frozen=True):
     joined_homes: tuple[str, ...] = ()
+    last_number: int = 0
     paid_to_date_cents: int = 0
     written_off_to_date_cents: int = 0
     fixed_set_offs: dict[str, int] = {}

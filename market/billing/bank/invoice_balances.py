@@ -7,7 +7,7 @@ file will collect or pay out.
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import date
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 import msgspec
@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from market.billing.bank import planning
 from market.billing.bank.account import EntryKind, balance_of, statement_of_account
 from market.billing.bank.account_terms import AccountTerms
+from market.billing.bank.earlier_payments import ordered_payout_of, pending_debit_of, remainder_of
 from market.billing.bank.items import Claim, InvoiceHead, Receivables
 from market.billing.bank.open_books import open_books
 from market.billing.bank.orders import Order
@@ -24,6 +25,7 @@ from market.billing.bank.set_off import fixed_set_offs
 from market.billing.customers import Customers
 from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.letters.reminders import transfers_asked
 
 
 def with_balances(
@@ -63,11 +65,20 @@ def with_balances(
     for invoice in new:
         by_account[books.accounts[invoice.number]].append(invoice)
     balances = {}
+    reminded = cache(partial(transfers_asked, books))
     for account, documents in by_account.items():
         shared = _account_balance(books, account, first_new=new[0].number)
-        shared = replace(shared, fixed_set_offs=fixed.get(account, {}))
+        earlier_claims = [
+            each for case in books.cases_of(account) for each in case if each.head.number < new[0].number
+        ]
+        payout = ordered_payout_of(earlier_claims, today)
+        shared = replace(shared, fixed_set_offs=fixed.get(account, {}), ordered_payout=payout)
         for invoice in documents:
-            own = _for_document(shared, books.claims[invoice.number], books.claims.get(invoice.claim_number))
+            claim = books.claims[invoice.number]
+            own = _for_document(shared, claim, books.claims.get(invoice.claim_number))
+            if not (invoice.extras.copy_of or invoice.extras.is_reissued):  # these change no payment
+                remainder = remainder_of(books, claim, first_new=new[0].number, reminded=reminded)
+                own = replace(own, remainder=remainder, pending_debit=pending_debit_of(books, claim))
             balances[invoice.number] = replace(own, is_held=invoice.number in held)
     return [replace(each, balance=balances[each.number]) for each in new]
 

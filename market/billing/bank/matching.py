@@ -121,7 +121,11 @@ class Matcher:
             return is_customer and (is_exact or is_reversed)
         if movement.reason or movement.is_reversal:
             return False
-        if has_reference and len(named) == 1 and movement.cents <= named[0].unpaid_cents:
+        if len(named) == 1:
+            # A credit note asks for all that is left of a case, under the reference of its oldest document.
+            case_cents = sum(max(each.unpaid_cents, 0) for each in self._books.case_of(named[0].head.number))
+            is_exact = is_exact or movement.cents == case_cents
+        if has_reference and len(named) == 1 and (is_exact or movement.cents <= named[0].unpaid_cents):
             return True
         if is_customer:
             return is_exact or len(named) == 1

@@ -55,7 +55,8 @@ def can_pay_out(issued: IssuedInvoice) -> bool:
 def has_qr_bill(issued: IssuedInvoice) -> bool:
     """Tell whether an invoice ends with a QR-bill."""
     is_due = not issued.extras.is_reissued
-    return is_due and fits_qr_bill(issued.utility, issued.invoice.currency, issued.pay_cents)
+    cents = issued.transfer_rest.cents if issued.transfer_rest else issued.pay_cents
+    return is_due and fits_qr_bill(issued.utility, issued.invoice.currency, cents)
 
 
 def fits_qr_bill(utility: Utility, currency: str, cents: int) -> bool:

@@ -26,10 +26,11 @@ TOTALS = ("net_cents", "vat_cents", "income_cents", "income_vat_cents")
 
 @dataclass(frozen=True, slots=True)
 class InvoicedMonth:
-    """A home's latest invoice of a month, with the differences that later invoices have carried."""
+    """A home's latest invoice of a month, with the differences that the later invoices `carriers` have."""
 
     latest: IssuedInvoice
     carried: Sequence[Difference] = ()
+    carriers: Sequence[int] = ()
 
     @property
     def total_cents(self) -> int:
@@ -94,11 +95,15 @@ def standing_of(sent: Sequence[IssuedInvoice], month: date) -> InvoicedMonth | N
     latest = next((each for each in reversed(sent) if month in each.months), None)
     if latest is None:
         return None
-    carried = (one for each in sent if each.kind is DocumentKind.INVOICE for one in each.differences)
-    return InvoicedMonth(
-        latest.of_month(month),
-        [one for one in carried if (one.corrects, one.month) == (latest.number, month)],
-    )
+    carried = [
+        (invoice.number, difference)
+        for invoice in sent
+        for difference in invoice.differences
+        if invoice.kind is DocumentKind.INVOICE
+        and (difference.corrects, difference.month) == (latest.number, month)
+    ]
+    carriers = [number for number, difference in carried if difference.total_cents]
+    return InvoicedMonth(latest.of_month(month), [difference for _, difference in carried], carriers)
 
 
 def first_invoice_of(sent: Sequence[IssuedInvoice], month: date) -> IssuedInvoice:

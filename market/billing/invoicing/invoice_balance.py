@@ -1,6 +1,41 @@
 """The state of a customer's account that is stored with a document, as of its day of issue."""
 
+from datetime import date
+
+from msgspec import UNSET, UnsetType
+
 from chaincode.api import Record
+
+
+class Remainder(Record, frozen=True, kw_only=True):
+    """What is left to pay of an earlier invoice and its corrections, after a document that asks for nothing.
+
+    Fields
+    ------
+    number, printed, due_on : of the oldest open document, under whose reference the amount is paid
+    by_transfer : False if the amount may still be collected, so that the customer must not transfer it
+    """
+
+    number: int
+    printed: str
+    due_on: date
+    cents: int
+    by_transfer: bool
+
+
+class PendingDebit(Record, frozen=True, kw_only=True):
+    """Debits that a bank file already has in full, so that `refund_cents` are paid out after the last one."""
+
+    cents: int
+    day: date
+    refund_cents: int
+
+
+class OrderedPayout(Record, frozen=True, kw_only=True):
+    """Payouts in a bank file, the last of which is still to be made on `day`."""
+
+    cents: int
+    day: date
 
 
 class InvoiceBalance(Record, frozen=True, kw_only=True):
@@ -35,6 +70,10 @@ class InvoiceBalance(Record, frozen=True, kw_only=True):
         next document computes its changes
     fixed_set_offs : by the number of an earlier document, its set-off with other cases, which stays in place.
         It is empty unless this document would otherwise have undone a set-off.
+    remainder : set if it corrects an unpaid invoice, or pays a part of one, and asks for nothing itself. The
+        amount is a part of `earlier_open_cents`.
+    pending_debit : set if a part of `set_off_cents` only waits for a direct debit
+    ordered_payout : set if a part of `payments_cents` has not reached the customer yet
     """
 
     previous_cents: int
@@ -55,6 +94,20 @@ class InvoiceBalance(Record, frozen=True, kw_only=True):
     paid_to_date_cents: int = 0
     written_off_to_date_cents: int = 0
     fixed_set_offs: dict[str, int] = {}  # noqa: RUF012 - msgspec copies it
+    remainder: Remainder | UnsetType = UNSET
+    pending_debit: PendingDebit | UnsetType = UNSET
+    ordered_payout: OrderedPayout | UnsetType = UNSET
+
+    @property
+    def used_credit_cents(self) -> int:
+        """The part of this document's credit that pays debts, and is not paid out after a debit either."""
+        waiting_cents = self.pending_debit.refund_cents if self.pending_debit else 0
+        return max(-self.set_off_cents - waiting_cents, 0)
+
+    @property
+    def other_open_cents(self) -> int:
+        """What is open of earlier documents beside the `remainder`."""
+        return self.earlier_open_cents - (self.remainder.cents if self.remainder else 0)
 
     @property
     def closing_cents(self) -> int:

@@ -13,7 +13,7 @@ from chaincode.api import Record
 from chaincode.api.records import PartyId, split_party
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.home_month import DayFigures, Reconciliation
-from market.billing.invoicing.invoice_balance import InvoiceBalance
+from market.billing.invoicing.invoice_balance import InvoiceBalance, Remainder
 from market.billing.invoicing.meter_section import Metered, MeterShare
 from market.billing.invoicing.neighbour_energy import NeighbourEnergy
 from market.billing.invoicing.payment import InvoicePayment
@@ -177,6 +177,8 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     corrects_price : set in a correction that follows from a corrected price
     late_days : set from format 9 on if days have changed after the ledger's deadline
     neighbours : set from format 9 on if the home's own meter had energy from or to neighbours
+    billed_by : in a correction, by month such as 2026-03, the documents whose amounts make `before_cents`;
+        unset if that is only the document `corrects`
     """
 
     format: int = 2
@@ -211,6 +213,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     corrects_price: bool | UnsetType = UNSET
     late_days: tuple[date, ...] | UnsetType = UNSET
     neighbours: NeighbourEnergy | UnsetType = UNSET
+    billed_by: dict[str, tuple[int, ...]] | UnsetType = UNSET
 
     @property
     def document_date(self) -> date:
@@ -229,19 +232,38 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
 
     @property
     def headline_cents(self) -> int:
-        """The amount to show first: `pay_cents`, or if that is 0, the open amount of earlier documents."""
-        if self.pay_cents or not self.balance or self.extras.is_reissued:
+        """The amount to show first: `pay_cents`, or if that is 0, what becomes of earlier documents."""
+        balance = self.balance
+        if self.pay_cents or not balance or self.extras.is_reissued:
             return self.pay_cents
-        return self.balance.earlier_open_cents
+        if balance.remainder:
+            return balance.remainder.cents
+        if balance.pending_debit and not balance.earlier_open_cents:
+            return -balance.pending_debit.refund_cents
+        return balance.earlier_open_cents
+
+    @property
+    def transfer_rest(self) -> Remainder | None:
+        """The rest of an earlier invoice, if this document asks for its transfer."""
+        remainder = self.balance.remainder if self.balance else None
+        return remainder if remainder and remainder.by_transfer else None
+
+    @property
+    def corrected_numbers(self) -> list[int]:
+        """The documents that have the amounts which it corrects."""
+        if self.billed_by:
+            return sorted({number for numbers in self.billed_by.values() for number in numbers})
+        return [] if self.corrects is None else [self.corrects]
 
     @property
     def printed_number(self) -> str:
         """The number that people see, such as 17 or RE-2026-0001."""
         return self.numbers.text if self.numbers else str(self.number)
 
-    def printed(self, number: int | None) -> str:
-        """Return the printed number of another document that it names."""
-        return (self.numbers.named if self.numbers else {}).get(str(number), str(number))
+    def printed(self, *numbers: int | None) -> str:
+        """Return the printed numbers of other documents that it names."""
+        named = self.numbers.named if self.numbers else {}
+        return ", ".join(named.get(str(number), str(number)) for number in numbers)
 
     @property
     def has_credit_note(self) -> bool:

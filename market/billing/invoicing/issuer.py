@@ -441,6 +441,9 @@ class Issuer:
         before = standings[0]
         if len({each.corrects for each in drafts}) > 1:  # earlier corrections had only some of the months
             draft = change(draft, corrects=first_invoice_of(self.sent[home], months[0].first).number)
+        billed_by = {old.latest.month: (old.latest.number, *old.carriers) for old in standings if old}
+        if any(numbers != (draft.corrects,) for numbers in billed_by.values()):
+            draft = change(draft, billed_by=billed_by)
         own = [old.difference_to(new) for old, new in zip(standings, drafts, strict=True) if old]
         changes = [*(own or [whole_of(draft)]), *differences]
         open_nano = sum(e.open_nano for e in figures)

@@ -140,6 +140,7 @@ def open_instalments(documents: Sequence[IssuedInvoice]) -> list[IssuedInvoice]:
 def with_reissues(new: IssuedInvoice, documents: Iterable[IssuedInvoice]) -> IssuedInvoice:
     """Add to a new document the current numbers of any reissued documents that it refers to."""
     named = {new.corrects, *(each.corrects for each in (*new.differences, *new.extras.instalments))}
+    named.update(new.corrected_numbers)
     now = {first: each.number for each in documents if (first := each.extras.copy_of) and first in named}
     found = tuple(Reissued(number=number, reissued_as=later) for number, later in sorted(now.items()))
     return replace(new, special=replace(new.extras, reissued=found)) if found else new

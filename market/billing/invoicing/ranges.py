@@ -144,7 +144,7 @@ class NumberRanges:
         extras = new.extras
         own = self._next(sides, new.number, year)
         self._note(new.number, year, own)
-        others = {new.corrects, extras.cancels, extras.first_corrects}
+        others = {new.corrects, extras.cancels, extras.first_corrects, *new.corrected_numbers}
         others |= {each.corrects for each in (*new.differences, *extras.instalments)}
         others |= {each.reissued_as for each in extras.reissued}
         named = {each: self._known[each] for each in sorted(filter(None, others)) if each in self._known}

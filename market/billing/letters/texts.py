@@ -7,7 +7,7 @@ from market.billing.bank.sepa import PaymentWay, way_of
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.letters.reminders import Reminder
-from market.billing.pdf.invoice_lead import lead_sentences
+from market.billing.pdf.invoice_lead import debit_sentences, lead_sentences
 from market.billing.wording import Wording
 
 
@@ -40,8 +40,19 @@ def payment_text(issued: IssuedInvoice, words: Wording) -> str:
             text = words.say("You will get %(amount)s from us.", **values)
         case PaymentWay.NONE:
             text = words.say("No payment is needed for this document.")
-    if not issued.balance.earlier_open_cents:
+    if rest := issued.balance.remainder:
+        text = words.say(
+            "%(amount)s remains of invoice %(number)s. The attached document says how it is paid.",
+            amount=words.money(rest.cents),
+            number=rest.printed or rest.number,
+        )
+    text = " ".join([text, *debit_sentences(issued.balance, words)])
+    if not issued.balance.other_open_cents:
         return text
+    if rest:
+        amount = words.money(issued.balance.other_open_cents)
+        other = words.say("Besides, %(amount)s of other invoices is still open.", amount=amount)
+        return f"{text} {other}"
     earlier = words.say(
         "On %(day)s, %(amount)s of earlier invoices was still open.",
         day=words.day(issued.issued_on),

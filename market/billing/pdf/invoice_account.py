@@ -36,10 +36,16 @@ def draw_account(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
     """Write the account's changes since the previous document; nothing if no balance is stored."""
     if not (balance := issued.balance):
         return
+    payout = balance.ordered_payout
+    payments_cents = balance.payments_cents - (payout.cents if payout else 0)
     payments = words.say("Your payments since then")
-    if balance.payments_cents > 0:
+    if payments_cents > 0:
         payments = words.say("Payouts and returned debits since then, less your payments")
-    rows = [(words.say("Previous balance"), balance.previous_cents), (payments, balance.payments_cents)]
+    rows = [(words.say("Previous balance"), balance.previous_cents), (payments, payments_cents)]
+    if payout:
+        rows.append(
+            (words.say("Payout that we have ordered for %(day)s", day=words.day(payout.day)), payout.cents)
+        )
     if balance.written_off_cents:
         rows.append((words.say("Written off"), balance.written_off_cents))
     rows.append((words.say("This document"), balance.document_cents))
@@ -61,8 +67,10 @@ def _set_off(issued: IssuedInvoice, words: Wording) -> Iterator[tuple[str, int]]
         return
     if (set_off_cents := issued.balance.set_off_cents) > 0:
         yield words.say("Set off against your credit"), -set_off_cents
-    elif set_off_cents:
-        yield words.say("Set off against what you owe"), -set_off_cents
+    elif issued.balance.used_credit_cents:
+        yield words.say("Set off against what you owe"), issued.balance.used_credit_cents
+    if debit := issued.balance.pending_debit:
+        yield words.say("Paid back after the direct debit"), debit.refund_cents
     # Only a reissue can have payments on its first day: those for the document that it repeats.
     if settled_cents := issued.pay_cents - issued.payment.due_cents + set_off_cents:
         yield words.say("Already settled"), settled_cents

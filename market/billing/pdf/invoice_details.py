@@ -103,10 +103,8 @@ class _Details:
         """Yield the items between the month's total and the bank payment."""
         issued, words = self.issued, self.words
         if issued.corrects is not None:
-            yield (
-                words.say("Billed so far (invoice %(number)s)", number=issued.printed(issued.corrects)),
-                -issued.before_cents,
-            )
+            corrected = issued.printed(*issued.corrected_numbers)
+            yield words.say("Billed so far (invoice %(number)s)", number=corrected), -issued.before_cents
         for difference in issued.differences:
             if parts := ", ".join(self._parts(difference)):
                 values = {

@@ -1,7 +1,8 @@
-"""The sentences with which an invoice and its e-mail begin: the neighbours' energy, and the saving."""
+"""The sentences that an invoice shares with its e-mail, such as the neighbours' energy and the saving."""
 
 from decimal import Decimal
 
+from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.neighbour_energy import NeighbourFlow
 from market.billing.pdf.invoice_private_trades import total_with_purses_cents
@@ -24,6 +25,23 @@ def lead_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     else:
         basis = words.say("These figures include fees.")
     return [*flows, f"{saving} {basis}".strip()]
+
+
+def debit_sentences(balance: InvoiceBalance, words: Wording) -> list[str]:
+    """Return what becomes of a credit whose invoice is with the bank; nothing for other documents."""
+    if not (debit := balance.pending_debit):
+        return []
+    sentences = [
+        words.say(
+            "The direct debit of %(amount)s on %(day)s stays as announced.",
+            amount=words.money(debit.cents),
+            day=words.day(debit.day),
+        ),
+        words.say("Once it has arrived, we pay you back %(amount)s.", amount=words.money(debit.refund_cents)),
+    ]
+    if balance.earlier_open_cents:
+        sentences.append(words.say("If you still owe us money, we may set that off first."))
+    return sentences
 
 
 def _flow_sentence(flow: NeighbourFlow, words: Wording, *, buys: bool) -> str:

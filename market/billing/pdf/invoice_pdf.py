@@ -138,9 +138,10 @@ class _Invoice(Letter):
         issued, words, code = self.issued, self.words, None
         if not (self._is_draft or issued.extras.is_reissued or sepa.can_collect(issued)):
             reference = transfer_reference(issued, words)
-            code = epc_payload(issued.utility, issued.invoice.currency, issued.pay_cents, reference)
+            transfer_cents = issued.transfer_rest.cents if issued.transfer_rest else issued.pay_cents
+            code = epc_payload(issued.utility, issued.invoice.currency, transfer_cents, reference)
         cents = issued.headline_cents
-        label = amount_label(cents, words) if cents == issued.pay_cents else words.say("Still to pay")
+        label = words.say("Still to pay") if cents > issued.pay_cents else amount_label(cents, words)
         self.amount_box(label, abs(cents), payment_sentences(issued, words), code)
 
     def _remarks(self, *groups: Iterable[str]) -> None:
@@ -177,6 +178,10 @@ class _Invoice(Letter):
         if self._is_draft:
             self.ln(2)
             self.note(self.words.say("The invoice will end with its QR-bill."))
+            return
+        if rest := issued.transfer_rest:
+            printed = rest.printed or str(rest.number)
+            self.qr_bill_page(title, number=rest.number, printed=printed, cents=rest.cents)
             return
         printed = issued.numbers.text if issued.numbers else str(issued.claim_number)
         self.qr_bill_page(title, number=issued.claim_number, printed=printed, cents=issued.pay_cents)

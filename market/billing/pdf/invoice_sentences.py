@@ -5,8 +5,10 @@ from typing import Final
 
 from market.billing.bank import sepa
 from market.billing.invoicing.home_month import DayFigures
+from market.billing.invoicing.invoice_balance import Remainder
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.pdf.invoice_kinds import TITLES, special_payment, states_vat
+from market.billing.pdf.invoice_lead import debit_sentences
 from market.billing.pdf.invoice_private_trades import private_sentences, total_with_purses_cents
 from market.billing.wording import Wording
 from market.tariffs.invoice_lines import to_cents
@@ -31,13 +33,19 @@ def title_of(issued: IssuedInvoice, words: Wording) -> str:
         title = " · ".join(filter(None, parts))
     if issued.corrects is not None and issued.extras.kind is DocumentKind.INVOICE:
         title = words.say(
-            "%(invoice)s, corrects %(number)s", invoice=title, number=issued.printed(issued.corrects)
+            "%(invoice)s, corrects %(number)s",
+            invoice=title,
+            number=issued.printed(*issued.corrected_numbers),
         )
     return " · ".join((title, words.say("Self-billing"))) if issued.has_credit_note and not numbers else title
 
 
 def transfer_reference(issued: IssuedInvoice, words: Wording) -> str:
     """Return what the customer quotes in a transfer. Bank files and the ledger use `issued.reference`."""
+    if rest := issued.transfer_rest:
+        if not issued.utility.printed_reference:
+            return f"invoice-{rest.number}"
+        return rest.printed or words.say("Invoice %(number)s", number=rest.number)
     if not issued.utility.printed_reference:
         return f"invoice-{issued.claim_number}"
     if issued.numbers:
@@ -69,14 +77,18 @@ def _balance_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
     if balance.set_off_cents > 0:
         amount = _whole(words.money(balance.set_off_cents))
         yield words.say("We have set off %(amount)s of your credit.", amount=amount)
-    elif balance.set_off_cents:
-        amount = _whole(words.money(-balance.set_off_cents))
+    elif balance.used_credit_cents:
+        amount = _whole(words.money(balance.used_credit_cents))
         yield words.say("We have set off %(amount)s in your favour against what you owe.", amount=amount)
+    yield from debit_sentences(balance, words)
     if balance.is_held:
         yield words.say("This payment may be delayed, because we must first check the bank details.")
-    if balance.earlier_open_cents:
-        amount = _whole(words.money(balance.earlier_open_cents))
-        yield words.say("%(amount)s of earlier invoices is still open.", amount=amount)
+    if balance.other_open_cents:
+        amount = _whole(words.money(balance.other_open_cents))
+        if balance.remainder:
+            yield words.say("Besides, %(amount)s of other invoices is still open.", amount=amount)
+        else:
+            yield words.say("%(amount)s of earlier invoices is still open.", amount=amount)
         if issued.customer.mandate is None:  # else we may yet collect it, and it would be paid twice
             yield words.say("Please pay that as those invoices say.")
     if balance.credit_cents:
@@ -89,6 +101,8 @@ def _own_payment(issued: IssuedInvoice, words: Wording) -> list[str]:
     iban = "".join(customer.iban.split()).upper()
     values = {"amount": _whole(words.money(abs(due_cents))), "day": words.day(issued.due_on)}
     values["iban"] = f"{iban[:4]}…{iban[-4:]}"
+    if issued.balance and issued.balance.remainder:
+        return _remainder_payment(issued, issued.balance.remainder, words)
     if due_cents == 0:
         return [] if issued.headline_cents else [words.say("There is nothing to pay.")]
     if due_cents < 0 and not iban:
@@ -112,6 +126,32 @@ def _own_payment(issued: IssuedInvoice, words: Wording) -> list[str]:
         words.say("Please transfer %(amount)s by %(day)s to %(iban)s.", **values),
         words.say("Payment reference: %(reference)s", reference=transfer_reference(issued, words)),
     ]
+
+
+def _remainder_payment(issued: IssuedInvoice, rest: Remainder, words: Wording) -> list[str]:
+    amount = _whole(words.money(rest.cents))
+    origin = words.say(
+        "This is what remains of invoice %(number)s, with the due date %(day)s.",
+        number=rest.printed or rest.number,
+        day=words.day(rest.due_on),
+    )
+    if not rest.by_transfer:
+        return [
+            origin,
+            words.say("Please do not transfer it. We collect it by direct debit, or write to you."),
+        ]
+    if sepa.has_qr_bill(issued):
+        way = [words.say("Please pay %(amount)s with the QR-bill on the last page.", amount=amount)]
+    else:
+        iban = _whole(in_fours(issued.utility.iban))
+        way = [
+            words.say("Please transfer %(amount)s to %(iban)s.", amount=amount, iban=iban),
+            words.say("Payment reference: %(reference)s", reference=transfer_reference(issued, words)),
+        ]
+    once = words.say(
+        "Pay it in place of the earlier amount. If you have paid that already, pay nothing more."
+    )
+    return [*way, origin, once]
 
 
 def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
@@ -247,7 +287,10 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     """Yield what a correction changes, a line each; nothing for a month's first invoice."""
     if issued.corrects is None:
         return
-    values = {"number": issued.printed(issued.corrects), "total": words.money(issued.invoice.total_cents)}
+    values = {
+        "number": issued.printed(*issued.corrected_numbers),
+        "total": words.money(issued.invoice.total_cents),
+    }
     if issued.invoice.total_cents == issued.before_cents:
         yield words.say("This corrects invoice %(number)s. Its total stays %(total)s.", **values)
     elif issued.extras.months:
@@ -263,9 +306,13 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
             **values,
         )
     for month in issued.extras.months:
+        name = words.month(month.first)
+        if issued.billed_by:
+            numbers = issued.printed(*issued.billed_by[f"{month.first:%Y-%m}"])
+            name = f"{name} ({words.say('Invoice %(number)s', number=numbers)})"
         yield words.say(
             "%(month)s: %(total)s in place of %(before)s",
-            month=words.month(month.first),
+            month=name,
             total=words.money(month.invoice.total_cents),
             before=words.money(month.before_cents or 0),
         )

@@ -219,5 +219,5 @@ def _row(town: Town, each: "Document") -> tuple[object, ...]:
     amounts = money(each.asked_cents), money(each.by_bank_cents)
     month = f"{each.month:%Y-%m}" + (f" to {each.last_month:%Y-%m}" if each.last_month else "")
     month += "" if each.kind == "invoice" else f" {each.kind}"
-    corrects = name_invoices(town.invoices, each.corrects) if each.corrects else ""
+    corrects = name_invoices(town.invoices, *(each.corrected or [each.corrects])) if each.corrects else ""
     return with_printed(each.number, each.printed), each.home, month, corrects, *amounts, each.due_on

@@ -39,6 +39,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     tariff_days : how many of its days are billed by the tariff, without sharing
     cancels : the document that a cancellation takes back, or a reissue replaces
     printed : its numbers in the ranges of invoices and credit notes, if there are ranges
+    corrected : the documents whose amounts it corrects, unless that is only `corrects`
     """
 
     number: int
@@ -56,6 +57,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     printed: str | msgspec.UnsetType = msgspec.UNSET
     pay_cents: int | None = None
     way: PaymentWay | None = None
+    corrected: list[int] | msgspec.UnsetType = msgspec.UNSET
 
     @classmethod
     def of(cls, issued: IssuedInvoice) -> "Document":
@@ -76,6 +78,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
             printed=issued.numbers.text if issued.numbers else msgspec.UNSET,
             pay_cents=issued.pay_cents,
             way=way_of(issued),
+            corrected=issued.corrected_numbers if issued.billed_by else msgspec.UNSET,
         )
 
     @property

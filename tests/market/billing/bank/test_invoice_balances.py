@@ -3,6 +3,7 @@
 Before each test, Ann's invoice 1 of 26.00 is being collected, and Tom is to transfer 52.00 for invoice 4.
 """
 
+import dataclasses
 from datetime import date
 
 import pytest
@@ -19,18 +20,22 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.orders import read_orders
 from market.billing.bank.planning import read_invoices
 from market.billing.bank.renewing import list_files
+from market.billing.bank.swiss import reference_of
 from market.billing.invoicing.documents import pdf_of
 from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import last_number
 from market.billing.invoicing.other_documents import Heading, make_reissue
 from market.billing.letters.texts import payment_text
+from market.billing.pdf.invoice_pdf import draw_invoice
 from market.billing.wording import Wording
 from market.office.bank.accounts import join
+from market.office.bank.reminders import write_reminders
 from market.office.customers.lookup import customers_of
 from tests.market.billing.bank.claims import claim_of
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, collected, returned
 from tests.market.billing.bank.statements import transfer
+from tests.market.billing.papers import codes_on, lacking, pages_of, printed, read_pdf
 
 ENGLISH = Wording(CUSTOMERS["tom"].language, "EUR")
 TOM = {"name": "Tom Müller", "iban": ACCOUNTS["tom"]}
@@ -116,16 +121,78 @@ async def test_a_credit_for_a_debtor_leads_with_what_the_customer_still_owes(run
     [note] = await runs.write(("tom", -1_504, 4))
     assert (note.pay_cents, note.balance.set_off_cents, note.headline_cents) == (0, -1_504, 3_696)
     assert runs.ordered() == {}
-    assert "36.96 EUR of earlier invoices was still open" in payment_text(note, ENGLISH)
+    assert payment_text(note, ENGLISH).startswith("36.96 EUR remains of invoice 4.")
+    pdf = draw_invoice(note, "")
+    assert not lacking(
+        read_pdf(pdf), "Please transfer 36.96 EUR", "what remains of invoice 4", "pay nothing more"
+    )
+    assert "as those invoices say" not in read_pdf(pdf)
+    [code] = codes_on(pdf)
+    assert code.text.split("\n")[7::3] == ["EUR36.96", "invoice-4"]
+
+
+async def test_one_qr_bill_pays_all_that_is_left_of_an_invoice_and_its_corrections(office, runs):
+    await runs.write(("tom", 300, 4), ("tom", 1_000))
+    [note] = await runs.write(("tom", -1_504, 6))
+    swiss = replace(note.utility, address=("Seestrasse 1", "8002 Zürich"), iban="CH5800791123000889012")
+    in_francs = replace(note, utility=swiss, invoice=dataclasses.replace(note.invoice, currency="CHF"))
+    pdf = draw_invoice(in_francs, "")
+    assert not lacking(read_pdf(pdf), "Please pay 39.96 CHF with the QR-bill", "10.00 CHF of other invoices")
+    reference = reference_of(swiss, 4)
+    assert not lacking(pages_of(pdf)[-1], "39.96", reference)
+    await office.book(transfer(3_996, reference.replace(" ", ""), name="A Relative", iban=ACCOUNTS["una"]))
+    assert [office.item(number).open_cents for number in (4, 6, 7, 8)] == [0, 0, 1_000, 0]
+
+
+async def test_each_correction_of_a_run_asks_for_the_rest_of_its_own_invoice(runs):
+    await runs.write(("tom", 1_000))
+    notes = await runs.write(("tom", -200, 4), ("tom", -100, 6))
+    assert [(each.transfer_rest.number, each.headline_cents) for each in notes] == [(4, 5_000), (6, 900)]
+
+
+async def test_a_credit_that_pays_a_part_of_another_invoice_asks_for_the_rest(runs):
+    [credit] = await runs.write(("tom", -200))
+    assert (credit.transfer_rest.number, credit.transfer_rest.cents) == (4, 5_000)
+
+
+async def test_the_rest_of_a_returned_debit_is_transferred_only_if_a_reminder_has_asked_for_that(
+    office, runs
+):
+    await office.book(collected(), returned(), day="2026-03-31")
+    [note] = runs.plan(("ann", -600, 1))
+    pdf = draw_invoice(note, "")
+    assert not lacking(read_pdf(pdf), "20.00 EUR", "Please do not transfer it.")
+    assert codes_on(pdf) == []
+    await write_reminders(office.desk(date(2026, 4, 1)), ["ann"])
+    [note] = runs.plan(("ann", -600, 1))
+    assert "Please transfer 20.00 EUR" in printed(note)
+
+
+async def test_a_payout_of_next_week_is_not_listed_as_paid(runs):
+    await runs.write(("sun", -1_500))
+    [note] = await runs.write(("sun", -275, 6))
+    assert "Payout that we have ordered for 8 April 2026 15.00" in printed(note)
+    [second] = await runs.write(("sun", -100, 7))
+    assert second.balance.ordered_payout.cents == 275
 
 
 async def test_a_credit_note_says_that_it_waits_for_the_debit_of_its_invoice(runs):
     [note] = await runs.write(("ann", -1_300, 1))
-    assert (note.headline_cents, note.balance.collecting_cents, note.balance.after_debit_cents) == (
-        0,
-        2_600,
-        1_300,
-    )
+    assert (note.balance.collecting_cents, note.balance.after_debit_cents) == (2_600, 1_300)
+    [debit] = (each for each in read_orders(runs.folder) if each.number == 1)
+    announced = f"The direct debit of 26.00 EUR on {ENGLISH.day(debit.day)} stays as announced."
+    for text in (printed(note), payment_text(note, ENGLISH)):
+        assert not lacking(text, announced, "Once it has arrived, we pay you back 13.00 EUR.")
+        assert "set off" not in text.lower()
+    assert note.headline_cents == -1_300
+
+
+async def test_credit_notes_share_a_pending_debit_and_get_what_they_announce(office, runs):
+    notes = await runs.write(("ann", -2_000, 1), ("ann", -1_000, 1))
+    announced = [(each.balance.pending_debit.refund_cents, each.pay_cents) for each in notes]
+    assert announced == [(2_000, 0), (600, -400)]
+    await office.book(collected())
+    assert [office.item(number).open_cents for number in (6, 7)] == [-2_000, -600]
 
 
 async def test_the_documents_of_one_run_share_their_balance_and_the_next_run_begins_with_it(office, runs):

@@ -274,10 +274,15 @@ class Months:
                 assert -stated.set_off_cents <= owed, "it sets off more than was open before it"
                 assert stated.earlier_open_cents == sum(max(e.open - e.collecting, 0) for e in earlier)
                 assert stated.credit_cents == sum(max(-each.open, 0) for each in earlier)
-                amounts = [abs(each) for each in (it.open, stated.earlier_open_cents) if each]
+                rest, debit = stated.remainder, stated.pending_debit
+                rest_cents = rest.cents if rest else 0
+                assert not rest or (not it.open and 0 < rest_cents <= stated.earlier_open_cents)
+                assert not debit or debit.refund_cents <= debit.cents <= sum(e.collecting for e in earlier)
+                amounts = [abs(it.open), rest_cents, *([debit.cents, debit.refund_cents] if debit else [])]
+                amounts = [each for each in (*amounts, stated.earlier_open_cents - rest_cents) if each]
                 mailed = re.findall(r"(\d+)\.(\d\d) EUR", payment_text(issued, words))
                 assert [int(whole + cents) for whole, cents in mailed] == amounts
-                assert has_qr_bill(in_francs(issued)) == (it.open > 0)
+                assert has_qr_bill(in_francs(issued)) == (it.open > 0 or bool(rest and rest.by_transfer))
         for account in (each for each in model.accounts if each & {one.home for one in new}):
             figures = model.balance(account), sum(each.paid for each in model.of(account))
             self.last_stated |= dict.fromkeys(account, (set(account), *figures))
