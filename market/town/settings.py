@@ -211,7 +211,7 @@ class MailSettings(_Section, frozen=True, kw_only=True):
     password_file : The file that contains the user's password. It must have mode 600.
     ca : The PEM file with the server's root certificate, if the system does not have it.
     invoices_from : Invoices and reminders that are written on or after this day are sent by e-mail. If it is
-        not set, only the documents that a clerk names are sent.
+        not set, only the documents that a clerk names are sent. All others go by post.
     """
 
     host: str

@@ -16,8 +16,9 @@ import numpy as np
 
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.inside_prices import with_inside_price
+from market.billing.bills.itemised import ItemisedBills
 from market.billing.bills.key import SharingKey
-from market.billing.bills.own_bills import own_bills
+from market.billing.bills.own_bills import at_own_prices, own_bills
 from market.billing.bills.services import lines_of
 from market.billing.invoicing.example_sharing import real_inside_prices
 from market.billing.invoicing.home_month import HomeMonth, with_changed_invoice
@@ -114,6 +115,21 @@ class CorrectedPrices:
             month, delivered=delivered, days=tuple(figures), rebates_nano=month.rebates_nano + gained_nano
         )
         return with_changed_invoice(month, invoice, "corrected_nano")
+
+    def reprice(self, tariff: Tariff, slots: ItemisedBills, starts_s: Ints) -> ItemisedBills:
+        """Return a home's bill of one day, as the ledger has it, by the corrected `tariff`."""
+        billed = slots.inside_nano_per_wh
+        new_utility = narrowest_prices(tariff, starts_s).utility
+        days = tariff.calendar(starts_s).day
+        inside = self._inside_prices(billed, billed, slots.shortfall_nano_per_wh, new_utility, days)
+        more_nano = (slots.shared_wh - slots.joint_wh) * (inside - billed)
+        shared_anew = replace(
+            slots,
+            inside_nano_per_wh=inside,
+            cost_nano=slots.cost_nano + more_nano,
+            rebate_nano=slots.rebate_nano - more_nano,
+        )
+        return at_own_prices(shared_anew, tariff.prices(starts_s), slots.metered_wh)
 
     def _without_example(
         self, inside: Ints, tariff: Tariff, starts_s: Ints, billed: Sequence[BilledPeriod]

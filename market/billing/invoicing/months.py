@@ -38,6 +38,7 @@ class Month:
     billed : the periods of all homes; see `read_billed`
     by_tariff : by home and day, the readings of days that the ledger cannot bill
     reasons : by day, why a home has neither a bill nor readings; by default `NO_BILL`
+    awaited : by home and day, why a home that has readings has no bill yet; it goes before `reasons`
     left_out : days that are billed only if an earlier invoice already has them
     due : days that the ledger is about to bill again
     organisation : that of the homes; needed with `by_tariff`, and for instalments
@@ -66,6 +67,7 @@ class Month:
     corrected: CorrectedPrices | None = None
     other_meters: Mapping[str, tuple[str, Weights]] = field(default_factory=dict)
     late: Mapping[str, LateMonth] = field(default_factory=dict)
+    awaited: Mapping[tuple[str, date], str] = field(default_factory=dict)
 
     def day(self, at_s: int) -> date:
         """Return the local day of a time."""
@@ -157,7 +159,7 @@ def _bill_customer(
     off_ledger = [day for day in days if day not in on_ledger]
     by_tariff = [readings[day] for day in off_ledger if day in readings]
     lacking = [day for day in off_ledger if day not in readings]
-    obstacles = [*_gaps(month, lacking), *_faults(month, own, by_tariff, outside)]
+    obstacles = [*_gaps(month, home, lacking), *_faults(month, own, by_tariff, outside)]
     if obstacles := obstacles or _lacking_spot_prices(month, tariff, days):
         return obstacles
 
@@ -234,8 +236,11 @@ def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
     return days
 
 
-def _gaps(month: Month, lacking: Sequence[date]) -> Iterator[str]:
-    for reason, days in groupby(lacking, lambda day: month.reasons.get(day, NO_BILL)):
+def _gaps(month: Month, home: str, lacking: Sequence[date]) -> Iterator[str]:
+    def reason_of(day: date) -> str:
+        return month.awaited.get((home, day)) or month.reasons.get(day, NO_BILL)
+
+    for reason, days in groupby(lacking, reason_of):
         yield from (f"{named}: {reason}" for named in name_days(list(days)))
 
 

@@ -19,9 +19,17 @@ def read_whole_pdf(file: Path) -> bytes | None:
         reader = PdfReader(io.BytesIO(content), strict=True)
         for number in reader.xref[0]:
             found = reader.get_object(number)
-            if isinstance(found, StreamObject) and found.get("/Filter") == "/FlateDecode":
-                zlib.decompress(StreamObject.get_data(found))  # the subclass would hide a wrong checksum
+            if isinstance(found, StreamObject):
+                _check_stream(found)
         has_pages = len(reader.pages) > 0
     except Exception:  # noqa: BLE001 - pypdf raises errors of many types for a damaged file
         return None
     return content if has_pages and content.rstrip().endswith(b"%%EOF") else None
+
+
+def _check_stream(stream: StreamObject) -> None:
+    stored = StreamObject.get_data(stream)  # the subclass would decode it, and hide a wrong checksum
+    if stream.get("/Filter") == "/FlateDecode":
+        zlib.decompress(stored)
+    elif "/Filter" not in stream and b"\0" in stored:  # only the fonts' tables of characters are plain text
+        raise ValueError("a part of the file is overwritten")

@@ -26,10 +26,9 @@ from market.office.bank.reminders import (
 )
 from market.office.bank.service import BankService
 from market.office.invoice_runs.single_documents import cents_of
-from market.office.today import market_now_s
+from market.office.today import bank_today, market_now_s
 from market.town.folder import Town
 from market.town.mail import NoMailServer
-from market.town.records import Records
 from market.units import money
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 
@@ -115,7 +114,7 @@ def mail(
     found = list[Mailing]()
     problem = ""
     with closing(town.records()) as records:
-        room = PostRoom(town, records, _now_s(town, records))
+        room = PostRoom(town, records, market_now_s(town, records) if town.is_simulated else int(time.time()))
         if redraw and not documents:
             fail("--redraw: name the documents, such as invoice-17")
         for mailing in room.chosen(documents, again=True) if redraw and documents else ():
@@ -191,7 +190,7 @@ def by_post(
         fail(f"--to {to}: is no folder; make it first")
     damage = list[DamagedDocuments]()
     with closing(town.records()) as records:
-        dispatch = Dispatch(town, records, town.settings.calendar.day(_now_s(town, records)))
+        dispatch = Dispatch(town, records, bank_today(town, records, time.time))
         for batch in [post.find_batch(dispatch, name.removesuffix(".pdf")) for name in printed or ()]:
             post.mark_printed(dispatch, batch)
         if printed_until:
@@ -226,10 +225,6 @@ def by_post(
             if to
             else "for PDFs, add --to FOLDER"
         )
-
-
-def _now_s(town: Town, records: Records) -> int:
-    return market_now_s(town, records) if town.is_simulated else int(time.time())
 
 
 def _show_reminders(invoices: Path, reminders: Sequence[ListedReminder]) -> None:

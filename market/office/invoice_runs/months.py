@@ -185,6 +185,9 @@ async def read_month(
         on_ledger=tariff.with_spot(town.spot_prices) if late else None,
         moved_too_late=days.moved_too_late(),
         other_meters=_other_meters(office, first),
+        awaited=await asyncio.to_thread(
+            _awaited_bills, office, days, due.intersection(days.periods) - reasons.keys()
+        ),
     )
     return TownMonth(month, days.never_opened, days.warnings)
 
@@ -258,6 +261,20 @@ async def _read_days(office: InvoiceRunContext, first: date, only: Collection[st
         outdated=outdated,
         warnings=warnings,
     )
+
+
+def _awaited_bills(
+    office: InvoiceRunContext, days: _LedgerDays, due: Iterable[date]
+) -> dict[tuple[str, date], str]:
+    """Return the homes and days that have readings and wait for their bills, such as after a move."""
+    reason = NOT_SHARED if office.town.mode.bills_days_on_request else NOT_BILLED_YET
+    found = {}
+    for day in due:
+        if unbilled := set(days.unbilled_homes(day)):
+            homes = [each for each in days.homes if each.home in unbilled]
+            known = readings_of(office.town, office.records, day, homes=homes).known
+            found |= {(home, day): reason for home in known}
+    return found
 
 
 def _other_meters(office: InvoiceRunContext, first: date) -> dict[str, tuple[str, Weights]]:

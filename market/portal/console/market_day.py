@@ -146,7 +146,7 @@ def last_billed_day(portal: Portal, today: date) -> BilledDay | None:
         slot_s=slots.step,
         slots=len(slots),
         energy=_cached_energy(portal, day, _homes_on(portal, day)),
-        totals=totals,
+        totals=_of_residents(portal, day, totals),
         is_peer_to_peer=is_peer_to_peer_on(portal, day),
     )
 
@@ -179,7 +179,7 @@ def market_day(portal: Portal, day: date) -> MarketDay:
         session_at="" if settings.trading.coordination == "none" else settings.day.session,
         books=books,
         open_books=[],
-        totals=totals,
+        totals=totals and _of_residents(portal, day, totals),
         trading=portal.by_size.of_homes(("trading", day), (len(books), totals, journal[:1]), trading),
         has_sessions=has_planners and settings.trading.coordination != "none",
     )
@@ -213,6 +213,17 @@ def with_ledger(figures: MarketDay, portal: Portal, client: Client) -> MarketDay
 def _homes_on(portal: Portal, day: date) -> list[Household]:
     homes = portal.by_size.homes(portal.records)
     return portal.by_size.of_homes(("homes", day), None, lambda: [e for e in homes if e.takes_part(day)])
+
+
+def _of_residents(portal: Portal, day: date, totals: DayTotals) -> DayTotals:
+    """Return a day's totals without counting the homes whose bills a move has taken back."""
+    homes = _homes_on(portal, day)
+
+    def count() -> int:
+        moved_out = portal.records.billed_homes(totals.slot_start_s) - {each.home for each in homes}
+        return max(min(totals.billed_homes - len(moved_out), len(homes)), 0)
+
+    return replace(totals, billed_homes=portal.by_size.of_homes(("billed homes", day), totals, count))
 
 
 def _may_plan(home: Household) -> bool:

@@ -6,6 +6,7 @@ Energy is in whole Wh, positive: bought; money in 1e-9 of the currency (nano), p
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import date, timedelta
 from enum import StrEnum
 from functools import lru_cache
@@ -31,6 +32,12 @@ from market.households.household import Household
 from market.local_time import Ints
 from market.office.customers.lookup import customer_of
 from market.portal.context import Portal
+from market.portal.money.corrected_days import (
+    Corrections,
+    at_corrected_prices,
+    corrected_tariff,
+    corrections_of,
+)
 from market.portal.money.trading_result import (
     TradingResult,
     gains_by_trading_nano,
@@ -110,6 +117,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
         no trade with a known price
     trades : the energy that was agreed, missed, covered and delivered; None without trades
     two_way_wh : energy that is billed both as import and as export; only `on_invoice` includes its cost
+    has_corrected_price : whether the amounts follow a price that was corrected after the ledger's bill
     """
 
     day: date
@@ -134,6 +142,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     trading_gain_nano: int | None = None
     trades: TradeTotals | None = None
     two_way_wh: int = 0
+    has_corrected_price: bool = False
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
@@ -188,6 +197,11 @@ class Recomputed(NamedTuple):
     basis: BillBasis
 
 
+class _BillSums(NamedTuple):
+    amount_nano: int
+    rebate_nano: int
+
+
 class _NotKnown(Exception):
     """A home's statement does not match its bill: one of them is being corrected."""
 
@@ -209,8 +223,9 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
     if not bills:
         return None
     [bill] = bills
+    corrections = corrections_of(portal, bill)
     try:
-        figures, by_meter = _figures(portal, household.home, bill)
+        figures, by_meter = _figures(portal, household.home, bill, corrections)
     except _NotKnown:
         slots, tariff_nano, rebate_nano, private = [], None, None, None
         joint_wh = np.zeros(0, dtype=np.int64)
@@ -226,7 +241,8 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
     statements = portal.records.statements(starts.start, starts.stop, home=household.home)
     return DayBill(
         day=day,
-        total_nano=bill.amount_nano
+        has_corrected_price=bool(corrections),
+        total_nano=_amount_nano(portal, household.home, bill)
         + sum(portal.views.firm_trades(portal.town.party(household.home), starts).paid_nano),
         tariff_nano=tariff_nano,
         rebate_nano=rebate_nano,
@@ -363,7 +379,7 @@ def month_bills(portal: Portal, household: Household, first: date, end: date) ->
     for bill in bills:
         day = portal.local(bill.slot_start_s).date()
         slots = slice(*((at_s - starts.start) // starts.step for at_s in (bill.slot_start_s, bill.end_s)))
-        total_nano = bill.amount_nano + sum(paid_nano[slots])
+        total_nano = _amount_nano(portal, household.home, bill) + sum(paid_nano[slots])
         if total_nano or household.takes_part(day):
             total = DayTotal(
                 day=day,
@@ -386,7 +402,8 @@ def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month
     from_s, until_s = (portal.slots_of(day).start for day in (month.month, month_end(month.month)))
     bills = portal.views.bills(portal.town.party(household.home), from_s, until_s)
     try:
-        rebate_nano = sum(_rebate_nano(portal, household.home, bill) for bill in bills)
+        rebates = (_sums(portal, household.home, bill, corrections_of(portal, bill)) for bill in bills)
+        rebate_nano = sum(each.rebate_nano for each in rebates)
     except _NotKnown:
         rebate_nano = None
     earned_nano = earned_by_day(portal, household, from_s, until_s)
@@ -429,7 +446,9 @@ def share_of(
     if not household.takes_part(portal.local(bill.slot_start_s).date()):
         return InvoiceShare.summed([])
     try:
-        return _share(portal, household.home, bill, rates, earned_nano, portal.prices)
+        return _share(
+            portal, household.home, bill, rates, earned_nano, portal.prices, corrections_of(portal, bill)
+        )
     except (_NotKnown, NoPrice):
         return None
 
@@ -442,8 +461,11 @@ def _share(
     rates: VatRates,
     earned_nano: int,
     prices: Callable[[range], SlotPrices],
+    corrections: Corrections,
 ) -> InvoiceShare:
-    slots, by_meter = _figures(portal, home, bill)
+    slots, by_meter = _figures(portal, home, bill, corrections)
+    tariff = corrected_tariff(portal, corrections)
+    prices = tariff.prices if corrections else prices
     starts = portal.slots_of(portal.local(bill.slot_start_s).date())
     delivered, _ = delivered_of(
         slots, prices(starts), np.array(starts), slot_s=starts.step, by_meter=np.full(len(starts), by_meter)
@@ -451,9 +473,7 @@ def _share(
     delivered = with_registers(
         delivered, portal.records.statements(starts.start, starts.start + 1, home=home)
     )
-    return invoice_share(
-        portal.tariff, delivered, rates, rebate_nano=slots.rebate_nano, earned_nano=earned_nano
-    )
+    return invoice_share(tariff, delivered, rates, rebate_nano=slots.rebate_nano, earned_nano=earned_nano)
 
 
 def slot_figures(portal: Portal, home: str, bill: BillRecord) -> ItemisedBills | None:
@@ -465,11 +485,22 @@ def slot_figures(portal: Portal, home: str, bill: BillRecord) -> ItemisedBills |
 
 
 @lru_cache(32_000)  # a month of 1,000 homes; a correction is another bill
-def _rebate_nano(portal: Portal, home: str, bill: BillRecord) -> int:
-    return int(_figures(portal, home, bill)[0].rebate_nano.sum())
+def _sums(portal: Portal, home: str, bill: BillRecord, corrections: Corrections) -> _BillSums:
+    slots, _ = _figures(portal, home, bill, corrections)
+    return _BillSums(int(slots.cost_nano.sum()), int(slots.rebate_nano.sum()))
 
 
-def _figures(portal: Portal, home: str, bill: BillRecord) -> tuple[ItemisedBills, bool]:
+def _amount_nano(portal: Portal, home: str, bill: BillRecord) -> int:
+    """Return a bill's amount, at the corrected prices if its day has any."""
+    if corrections := corrections_of(portal, bill):
+        with suppress(_NotKnown):
+            return _sums(portal, home, bill, corrections).amount_nano
+    return bill.amount_nano
+
+
+def _figures(
+    portal: Portal, home: str, bill: BillRecord, corrections: Corrections = ()
+) -> tuple[ItemisedBills, bool]:
     """Recompute a bill, and tell whether it is settled by the meter. May raise `_NotKnown`."""
     basis = portal.views.basis(bill)
     starts = portal.slots_of(portal.local(bill.slot_start_s).date())
@@ -478,7 +509,7 @@ def _figures(portal: Portal, home: str, bill: BillRecord) -> tuple[ItemisedBills
     found = _recompute(bill, basis, statements[0] if statements else None, trades)
     if found is None:
         raise _NotKnown
-    return found.slots, bool(found.basis.period.by_meter)
+    return at_corrected_prices(portal, bill, found.slots, corrections), bool(found.basis.period.by_meter)
 
 
 def recompute_bills(portal: Portal, home: str, bills: Sequence[BillRecord]) -> list[Recomputed | None]:

@@ -23,6 +23,7 @@ from market.households.household import Household
 from market.households.readings import Source
 from market.portal.context import Portal
 from market.portal.gain import Gain
+from market.portal.money.corrected_days import Corrections, at_corrected_prices, corrections_of
 from market.portal.money.home_bills import (
     Recomputed,
     earned_by_day,
@@ -178,7 +179,7 @@ def _day_of(portal: Portal, bill: BillRecord) -> date:
 
 @lru_cache(32_000)  # a month of 1,000 homes
 def _remembered(
-    _portal: Portal, _household: Household, _bill: BillRecord, _rates: VatRates
+    _portal: Portal, _household: Household, _bill: BillRecord, _rates: VatRates, _corrections: Corrections
 ) -> list[SavedDay]:
     """Return the cache's place for a bill's saving, which is empty until that is known."""
     return []
@@ -188,7 +189,8 @@ def _saved_days(
     portal: Portal, household: Household, bills: Sequence[BillRecord], rates: VatRates
 ) -> dict[BillRecord, SavedDay | _Unknown]:
     """Return the savings of some bills of a month. Those that the cache lacks are read together."""
-    places = {bill: _remembered(portal, household, bill, rates) for bill in bills}
+    corrections = {bill: corrections_of(portal, bill) for bill in bills}
+    places = {bill: _remembered(portal, household, bill, rates, corrections[bill]) for bill in bills}
     unknown = {}
     if lacking := [bill for bill, place in places.items() if not place]:
         readings = _readings_of(portal, household, lacking)
@@ -204,7 +206,11 @@ def _saved_days(
             ):
                 unknown[bill] = _Unknown.BEING_ESTIMATED
             else:
-                places[bill].append(_saved_on(household, day, portal.slots_of(day), found, readings, rates))
+                slots = at_corrected_prices(portal, bill, found.slots, corrections[bill])
+                invoiced = found._replace(slots=slots)
+                saved = _saved_on(household, day, portal.slots_of(day), invoiced, readings, rates)
+                trading_nano = sum(gains_by_trading_nano(*found.basis, found.slots).values())
+                places[bill].append(replace(saved, trading_gain_nano=trading_nano))
     return {bill: unknown.get(bill) or place[0] for bill, place in places.items()}
 
 
@@ -249,7 +255,6 @@ def _saved_on(
         trades_nano=on_bill_nano - rebate_nano,
         devices_nano=devices_nano,
         vat_nano=energy_vat_nano + devices_gross_nano - devices_nano,
-        trading_gain_nano=sum(gains_by_trading_nano(basis.period, basis.sums, slots).values()),
         charge_nano=int(slots.charge_nano.sum()),
         wear_nano=extra_wear_nano(household, readings, starts),
         neighbours=_neighbour_energy(found, starts, rates),

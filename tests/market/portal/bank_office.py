@@ -55,6 +55,7 @@ def open_office(stack, folder, monkeypatch):
     )  # no service has set a day
     monkeypatch.setattr("market.commands.market.approvals.endpoint_of", lambda _: portal.ledger())
     monkeypatch.setattr("market.commands.market.approvals.bank_today", lambda *_: FIRST)
+    monkeypatch.setattr("market.commands.market.letters.bank_today", lambda *_: FIRST)
     monkeypatch.setattr("market.office.bank.bank_files.TIMEOUT_S", 30.0)
     return SimpleNamespace(town=town, portal=portal, app=create_app(portal))
 

@@ -54,7 +54,11 @@ def test_a_refund_is_written_only_by_a_colleagues_approval_of_what_was_previewed
     carl, dora, records = office.carl, office.dora, office.portal.records
     overpay(carl, 5_000, dora)
     form = {"invoice": "1", "confirmed": "1"}
+    assert carl.get("/console.json").json["waiting"]["refunds_due"] == 1
     page = carl.post("/office/bank/refund", data=form).location
+    assert "refunds_due" not in carl.get("/console.json").json["waiting"]
+    bank = carl.get("/office/bank").text
+    assert (">Waits for approval<" in bank, ">Refund due<" in bank) == (True, False)
     assert carl.post("/office/bank/refund", data=form).location == page, "a second click asks only once"
     assert "A colleague must approve" in carl.get(page).text
     assert carl.post(page, data=APPROVE).status_code == 409

@@ -36,6 +36,7 @@ from market.office.prices.correction_effect import correction_effect
 from market.office.prices.price_corrections import plan_correction, save_correction
 from market.portal.people.accounts import Role
 from market.service.on_demand import answer_request
+from market.service.views import keeping_views
 from market.tariffs.price_lines import INSIDE
 from market.town.folder import Town
 from market.town.readings.inbox import import_inbox
@@ -366,6 +367,56 @@ def test_letters_explain_other_meters_and_the_reason_for_a_correction(town, port
     write(town)
     assert not lacking(letter(), "A price for this period has been corrected.")
     assert "the readings" not in letter()
+
+
+def test_the_overview_and_a_members_pages_follow_a_corrected_price(town, portal, staff, sign_in, monkeypatch):
+    monkeypatch.setattr("market.portal.console.overview._is_ledger_away", lambda _: True)
+
+    def correct(cents):
+        cells = {"price": f"{INSIDE.cell}:", "value": cents, "first": str(DAYS[0]), "last": ""}
+        digest = plan_correction(town, portal.records, cells, TODAY).digest
+        save_correction(town, portal.records, cells, TODAY, digest=digest, by=command_user())
+
+    def overview():
+        found = staff.get("/console.json").json
+        return found["next_steps"]["is_invoiced"], found["waiting"].get("months_to_correct", 0)
+
+    def prices_on_bobs_page():
+        day = bob.get(f"/money/day/{DAYS[0]}.json").json
+        return [line["amount_nano"] // line["energy_wh"] // 10_000 for line in day["lines"]], day[
+            "total_nano"
+        ]
+
+    async def fill_read_model():
+        async with evening(town, TODAY) as market, keeping_views(market) as keeper:
+            await keeper.caught_up()
+
+    weigh(staff, **{ANN: "1"})
+    write(town, DAYS)
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(asyncio.run, fill_read_model()).result()
+    bob = sign_in(BOB)
+    assert overview() == (True, 0)
+    assert prices_on_bobs_page() == ([20], -240 * 10**7)
+    bob.get("/money/month/2024-12")  # fills the caches
+    enter(staff, first="2025-02-01", energy_cents="35")
+    assert overview() == (True, 0)
+
+    correct("18")
+    assert overview() == (False, 1)
+    write(town)
+    assert overview() == (True, 0)
+    assert "All steps are done" not in staff.get("/console").text  # the documents are not printed
+    # He has sold 12 kWh a day at 18 cents, and pays a fee of 1.00 a day.
+    assert prices_on_bobs_page() == ([18], -216 * 10**7)
+    month = bob.get("/money/month/2024-12.json").json
+    assert [day["on_invoice_nano"] for day in month["days"]] == [-116 * 10**7] * 2
+    assert month["on_invoice_nano"] == -232 * 10**7
+    for path in ("/money", "/money/month/2024-12", f"/money/day/{DAYS[0]}"):
+        page = bob.get(path).text
+        assert "Rounding" not in page
+        assert re.search(r"at 18\.0\W+ct", page)
+        assert not re.search(r"at 20\.0\W+ct", page)
 
 
 def test_a_restore_continues_after_the_last_printed_number_of_each_range(town, staff, tmp_path_factory):

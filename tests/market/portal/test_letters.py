@@ -118,7 +118,7 @@ def test_commands_preview_write_and_send(office):
     office.portal.records.change_household("ann", consents=chosen((), [Purpose.SUPPORT], at_s=0))
     (auditor := signed_in(office, Role.AUDITOR)).post("/homes", data={"home": "ann"})
     assert exported_reminders(auditor) == []
-    assert "2 waiting, 1 by-post" in run(office, "mail").output
+    assert "1 waiting, 1 by-post, 1 outdated" in run(office, "mail").output  # the deadline was in 2024
     assert office.inbox == []
     office.inbox.answer = "451 4.3.0 Try again"
     assert run(office, "mail", "invoice-1", "--send").exit_code == 1

@@ -13,6 +13,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from identity.tls import TlsAuthority
 from market.backup import lost_invoices
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.invoice_balance import InvoiceBalance
@@ -332,6 +333,31 @@ async def test_the_service_warns_of_a_refusing_server_and_sends_once_it_is_mende
             pass
     assert states(office) == ["sent"] * 2
     assert len(inbox) == 2
+
+
+@pytest.mark.parametrize("security", ["starttls", "tls"])
+async def test_the_service_sends_by_itself_over_tls_and_only_to_a_server_that_it_trusts(
+    office, tmp_path, security
+):
+    move_address(office, "tom", "tom@example.org")
+    login = {"user": ""} if security == "tls" else {}  # the test's server offers a login only after STARTTLS
+    with mail_server(
+        office.town, tmp_path, speaks=security, security=security, invoices_from=WRITTEN, **login
+    ) as inbox:
+        authority = office.town.mail.ca
+        (stranger := tmp_path / "stranger").write_bytes(
+            TlsAuthority.create("other", not_before_s=NOW_S).issue_server(not_before_s=NOW_S).ca_pem
+        )
+        set_mail(office, ca=str(stranger))
+        async with mailing_service(office, "market.mailing") as reports:
+            assert "certificate" in (await reports.get()).sentence
+            assert (states(office), inbox) == (["by-post", "waiting"], [])
+            set_mail(office, ca=authority)
+            while (await reports.get()).state != "ok":
+                pass
+    [pdf] = inbox[0].iter_attachments()
+    assert [pdf.get_content()] == [file.read_bytes() for file in office.folder.glob("*/tom-4.pdf")]
+    assert states(office) == ["by-post", "sent"]
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,7 @@ from market.office.bank.bookkeeping import tables_of
 from market.office.customers.lookup import customers_of
 from market.office.documents.invoice_list import find_invoices
 from market.office.homes.importing import export_homes
+from market.office.invoice_runs.changed_months import changed_months
 from market.office.invoice_runs.run import preview_run
 from market.office.invoice_runs.single_documents import DocumentService
 from market.tariffs.tariff import TariffError
@@ -33,7 +34,7 @@ from tests.market.billing.papers import lacking, pages_of, read_pdf
 from tests.market.data.splits.samples import community, point_id
 from tests.market.office.austria_by_hand import quarter_by_member
 from tests.market.office.austrian_quarter import HEADING, MEMBERS, SMALL, TARIFF, change, make
-from tests.market.office.official import import_members, import_values, make_community
+from tests.market.office.official import INSTALLED_S, import_members, import_values, make_community
 from tests.market.office.support import MONTHLY, run
 from tests.market.service.town import make_town
 
@@ -172,6 +173,42 @@ def test_a_treatment_that_reaches_back_corrects_its_months_and_the_books_take_th
     assert income["at-reverse-charge"] == 0
     assert net["at-vat-20"] > 0 > income["at-small-business"]
     assert run(town).invoices == []
+
+
+@pytest.mark.long
+def test_a_correction_cites_each_document_whose_amounts_it_corrects(tmp_path):
+    def changed():
+        with closing(town.records()) as records:
+            return [month.month for month in changed_months(town, records)]
+
+    members = "".join(MEMBERS.splitlines(True)[:2]).replace("2025-01-01;", "2025-01-31;2025-02-01")
+    town = make(tmp_path, members)
+    values = community(date(2025, 1, 31), 2, consumers=(100,), producers=(100,))
+    import_values(town, values)
+    run(town)
+    import_values(town, values)
+    assert changed() == []
+    import_values(
+        town, community(date(2025, 2, 1), 1, consumers=(1,), producers=(100,)), now_s=INSTALLED_S + 60
+    )
+    assert changed() == [2]
+    (town.path / "customers.yaml").write_text(f"{SMALL}  carry_below_cents: 0\n")
+    run(town)
+    assert changed() == []
+    (town.path / "customers.yaml").write_text(SMALL.replace("at-small-business", "at-vat-20"))
+    assert changed() == [1, 2]
+    [last] = run(town).invoices
+
+    invoice, revised, _ = read_issued(town.invoices)
+    january, february = invoice.extras.months[0].invoice.total_cents, revised.invoice.total_cents
+    assert last.corrected == [1, 2]
+    assert not lacking(
+        text_of(town, 3),
+        "berichtigt RE-2025-0001, RE-2025-0002",
+        "Jänner 2025 (Rechnung RE-2025-0001):",
+        "Februar 2025 (Rechnung RE-2025-0002):",
+        f"(Rechnung RE-2025-0001, RE-2025-0002) -{(january + february) / 100:.2f}".replace(".", ","),
+    )
 
 
 @pytest.mark.long
