@@ -117,6 +117,7 @@ async def test_an_invoice_announces_the_debit_that_its_bank_file_has(
     assert payment_text(new, ENGLISH).startswith(f"We will collect {debit_cents / 100:.2f} EUR by direct")
 
 
+@pytest.mark.long
 async def test_a_credit_for_a_debtor_leads_with_what_the_customer_still_owes(runs):
     [note] = await runs.write(("tom", -1_504, 4))
     assert (note.pay_cents, note.balance.set_off_cents, note.headline_cents) == (0, -1_504, 3_696)
@@ -131,6 +132,7 @@ async def test_a_credit_for_a_debtor_leads_with_what_the_customer_still_owes(run
     assert code.text.split("\n")[7::3] == ["EUR36.96", "invoice-4"]
 
 
+@pytest.mark.long
 async def test_one_qr_bill_pays_all_that_is_left_of_an_invoice_and_its_corrections(office, runs):
     await runs.write(("tom", 300, 4), ("tom", 1_000))
     [note] = await runs.write(("tom", -1_504, 6))
@@ -155,6 +157,7 @@ async def test_a_credit_that_pays_a_part_of_another_invoice_asks_for_the_rest(ru
     assert (credit.transfer_rest.number, credit.transfer_rest.cents) == (4, 5_000)
 
 
+@pytest.mark.long
 async def test_the_rest_of_a_returned_debit_is_transferred_only_if_a_reminder_has_asked_for_that(
     office, runs
 ):
@@ -168,6 +171,7 @@ async def test_the_rest_of_a_returned_debit_is_transferred_only_if_a_reminder_ha
     assert "Please transfer 20.00 EUR" in printed(note)
 
 
+@pytest.mark.long
 async def test_a_payout_of_next_week_is_not_listed_as_paid(runs):
     await runs.write(("sun", -1_500))
     [note] = await runs.write(("sun", -275, 6))
@@ -176,6 +180,7 @@ async def test_a_payout_of_next_week_is_not_listed_as_paid(runs):
     assert second.balance.ordered_payout.cents == 275
 
 
+@pytest.mark.long
 async def test_a_credit_note_says_that_it_waits_for_the_debit_of_its_invoice(runs):
     [note] = await runs.write(("ann", -1_300, 1))
     assert (note.balance.collecting_cents, note.balance.after_debit_cents) == (2_600, 1_300)
