@@ -75,7 +75,7 @@ QUICK = (
     "tests/market/devices/test_weather_sources.py",
     "tests/market/office/customers/test_member_list.py",
     "tests/market/office/homes/test_leavers.py",
-    "tests/market/office/invoice_runs/test_next_steps.py",
+    "tests/market/office/test_next_steps.py",
     "tests/market/office/partners/test_shared_energy.py",
     "tests/market/office/test_text_cells.py",
     "tests/market/office/test_today.py",

@@ -268,7 +268,7 @@ def _awaited_bills(
 ) -> dict[tuple[str, date], str]:
     """Return the homes and days that have readings and wait for their bills, such as after a move."""
     reason = NOT_SHARED if office.town.mode.bills_days_on_request else NOT_BILLED_YET
-    found = {}
+    found = dict[tuple[str, date], str]()
     for day in due:
         if unbilled := set(days.unbilled_homes(day)):
             homes = [each for each in days.homes if each.home in unbilled]

@@ -11,7 +11,7 @@ import msgspec
 from flask import Blueprint, Response, request
 from sqlalchemy.exc import SQLAlchemyError
 
-from market.office.invoice_runs.next_steps import NextSteps, next_steps
+from market.office.next_steps import NextSteps, next_steps
 from market.portal import axes, charts
 from market.portal.answers import PageResponse, show
 from market.portal.console import exports

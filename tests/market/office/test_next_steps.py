@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 from chaincode.api.records import encode
 from market.billing.bank.journal import JournalStep, Movement, MovementSource
 from market.commands.market.main import app as commands
-from market.office.invoice_runs.next_steps import next_steps
 from market.office.invoice_runs.report import LAST_RUN, Held, RunReport, keep_run
+from market.office.next_steps import next_steps
 from market.town.folder import Town
 from market.town.last_backup import note_backup
 from market.town.on_demand import BillingRound, BillingRounds, keep_rounds
