@@ -40,7 +40,7 @@ def changed_months(town: Town, records: Records) -> list[date]:
     """Return the first days of the months that the next run may correct. May raise `BillingError`."""
     try:
         noted = msgspec.json.decode((town.path / NOTE).read_bytes(), type=dict[date, str])
-    except (FileNotFoundError, msgspec.DecodeError):  # the next run or preview writes it again
+    except (OSError, msgspec.DecodeError):  # the next run or preview writes it again
         return []
     now = _hashes(town, records, sorted(noted))
     return [month for month, digest in now.items() if digest != noted[month]]
