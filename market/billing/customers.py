@@ -171,6 +171,7 @@ class Customer(Record, frozen=True, kw_only=True):
     vat_treatments : of what a member of an official split sells; they take the place of `owes_vat`
     tariffs : its tariff and its own feed-in price, each from a day on
     repriced : set by the market when a change of `tariffs` corrects invoices
+    last_inside_on : set by the market to the day on which a change moved the home outside the market
     joining_fee_paid : set if it is charged no joining fee
     number : its customer or member number; left out: letters show the home's name
     """
@@ -193,6 +194,7 @@ class Customer(Record, frozen=True, kw_only=True):
     vat_treatments: Choices | UnsetType = UNSET
     tariffs: TariffChoices | UnsetType = UNSET
     repriced: Repricing | UnsetType = UNSET
+    last_inside_on: date | UnsetType = UNSET
     joining_fee_paid: bool | UnsetType = UNSET
     number: Annotated[str, Meta(max_length=30)] | UnsetType = UNSET
 

@@ -45,7 +45,20 @@ class EarlierBills:
         if bill is None:
             return [0] * len(statement.metered_wh)
         stored = self.statements.get(statement.party_id)
-        return stored.metered_wh.values if stored is not None and stored.digest == bill.digest else None
+        return stored.wh_in_market if stored is not None and stored.digest == bill.digest else None
+
+    def changes_sums(self, statement: Statement) -> bool:
+        """Tell whether a home has new readings in the sums, or has entered or left the market."""
+        bill = self.bills.get(statement.party_id)
+        stored = self.statements.get(statement.party_id)
+        if bill is None:
+            return not statement.outside
+        was_outside = (
+            stored is not None and bool(stored.outside) and stored.private_digest == bill.private_digest
+        )
+        if statement.outside:
+            return not was_outside
+        return was_outside or bill.digest != statement.digest
 
 
 class OlderSums(NamedTuple):
@@ -68,9 +81,8 @@ async def choose_older_sums(
     if len(statements) < FEWEST_HOMES or not earlier.bills:
         return []
     stated = await _read_versions(client, statements[0])
-    digests = {party_id: bill.digest for party_id, bill in earlier.bills.items()}
-    changed = {each.party_id for each in statements if digests.get(each.party_id) != each.digest}
-    has_lost_homes = bool(digests.keys() - {each.party_id for each in statements})
+    changed = {each.party_id for each in statements if earlier.changes_sums(each)}
+    has_lost_homes = bool(earlier.bills.keys() - {each.party_id for each in statements})
     is_spread = len(changed) >= FEWEST_HOMES and _is_spread(statements, changed, earlier)
     same_as_new = _versions_like(new, stated)
     same_as_last = _versions_like(stated[max(stated)], stated)
@@ -123,7 +135,7 @@ def _shows_partners_change(old: Sums, new: Sums) -> bool:
 
 def _is_spread(statements: Sequence[Statement], changed: set[str], earlier: EarlierBills) -> bool:
     """Tell whether the changes of import, and those of export, are spread over enough homes in most slots."""
-    new_wh = np.array([each.metered_wh.values for each in statements], dtype=np.int64)
+    new_wh = np.array([each.wh_in_market for each in statements], dtype=np.int64)
     is_changed = np.array([each.party_id in changed for each in statements])
     old_rows = [earlier.metered_wh(each) for each in statements if each.party_id in changed]
     if any(row is None for row in old_rows):
@@ -147,9 +159,8 @@ def _hides_two_largest(change_wh: Ints) -> np.typing.NDArray[np.bool_]:
 
 def _is_unfit(billing: Billing, statement: Statement, home: HomeEnergy, earlier: EarlierBills) -> bool:
     """Tell whether the home's own check would reject a bill by these sums, which lack its present energy."""
-    bill = earlier.bills.get(statement.party_id)
     stored = earlier.statements.get(statement.party_id)
-    if bill and stored and (bill.digest, stored.private_wh) == (statement.digest, statement.private_wh):
+    if stored and not earlier.changes_sums(statement) and stored.private_wh == statement.private_wh:
         return False
     return leave_out(billing.sums, home, billing.period)
 

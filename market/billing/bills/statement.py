@@ -88,6 +88,11 @@ class Statement(Record, frozen=True, kw_only=True):
         return replace(self, netted_wh=UNSET, final_sums=UNSET)
 
     @property
+    def wh_in_market(self) -> Sequence[int]:
+        """The energy that the ledger's sums and bill count: `metered_wh`, or zeros for a home outside."""
+        return [0] * len(self.metered_wh) if self.outside else self.metered_wh.values
+
+    @property
     def billed_two_way_wh(self) -> Sequence[int]:
         """`two_way_wh`, with a zero for each slot if it is unset."""
         return self.two_way_wh.values if self.two_way_wh else [0] * len(self.metered_wh)
@@ -145,8 +150,7 @@ class Statement(Record, frozen=True, kw_only=True):
 
     def energy(self, trades: Trades) -> HomeEnergy:
         """Return the statement's energy with the home's firm trades: the input of its bill."""
-        metered_wh = [0] * len(self.metered_wh) if self.outside else self.metered_wh.values
-        return HomeEnergy.of(self.party_id, metered_wh, trades)._replace(
+        return HomeEnergy.of(self.party_id, self.wh_in_market, trades)._replace(
             private_wh=self.private_wh.values,
             private_nano=self.private_nano.values if self.private_nano else (),
             official_nano_kwh=None if self.official_nano_kwh is None else self.official_nano_kwh.values,

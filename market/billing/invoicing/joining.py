@@ -39,7 +39,9 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
         invoice = dataclasses.replace(invoice, private=PrivateTotals.summed(private))
     energy_wh = _sums(metered, ("drawn_wh", "fed_in_wh"))
     netted_wh = sum(month.netted_wh or 0 for month in metered)
-    tariffs = ", ".join(each.tariff for each in months).split(", ")  # each has the main tariff and its own
+    tariffs = [each.tariff for each in months]
+    if last.by_official_split or last.customer.tariffs:  # a month names the main tariff and the home's own
+        tariffs = ", ".join(tariffs).split(", ")
     if last.by_official_split:  # its values are finer than 1 Wh, so rounded months need not add up
         energy_wh = {"drawn_wh": _shared_wh(invoice.charges), "fed_in_wh": _shared_wh(invoice.income)}
     changed_meters = dict.fromkeys(label for month in months for label in month.changed_meters or ())

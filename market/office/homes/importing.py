@@ -58,6 +58,7 @@ from market.office.homes.tariff_changes import (
     feed_in_doubts,
     first_uninvoiced_day,
     mark_days_due,
+    with_leaving,
     with_repricing,
 )
 from market.office.invoice_runs.progress import mark_preview_outdated
@@ -379,7 +380,11 @@ class _ImportPlan:
             is_member=self._is_member,
             undated_since=free if before and free > date.min else None,
         )
-        return customer if self._is_member else with_repricing(customer, before, free, self._today)
+        if self._is_member:
+            return customer
+        if self._tariff:
+            customer = with_leaving(customer, before, self._tariff, self._today)
+        return with_repricing(customer, before, free, self._today)
 
     def _find_further_meters(self, town: Town) -> list[tuple[Household, str]]:
         """Return the new homes that are a member's further meter, each with that member, and say so."""

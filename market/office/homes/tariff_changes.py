@@ -24,6 +24,7 @@ from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.narrowest import ends_sharing, narrowest_prices
 from market.tariffs.spot import quarters_of
 from market.tariffs.tariff import Tariff, TariffError
+from market.town.agenda import AHEAD
 from market.town.folder import Town
 from market.town.modes import MONTHS
 from market.town.records import Records
@@ -49,6 +50,16 @@ def with_repricing(customer: Customer, before: Customer | None, free: date, toda
     if (earlier := customer.repriced) and earlier.entered_on >= months_later(today, -MONTHS - 1):
         first = min(first, earlier.first)
     return replace(customer, repriced=Repricing(entered_on=today, first=first))
+
+
+def with_leaving(customer: Customer, before: Customer | None, tariff: Tariff, today: date) -> Customer:
+    """Note on a customer that it is moved outside the market on days for which it may have traded already."""
+    if before is None or before.tariffs == customer.tariffs:
+        return customer
+    for day in (today + timedelta(days=more) for more in range(AHEAD + 1)):
+        if stays_outside(tariff, customer.tariffs, day) and not stays_outside(tariff, before.tariffs, day):
+            return replace(customer, last_inside_on=today)
+    return customer
 
 
 def mark_days_due(town: Town, records: Transaction, changes: Changes, today: date) -> None:

@@ -231,15 +231,9 @@ async def _mark_outside(
     choices = await asyncio.to_thread(tariff_choices, market.town, market.records)
     tariff = market.town.with_later_tariffs(market.town.tariff()) if choices else market.tariff
     outside = {each.party_id for each in statements if stays_outside(tariff, choices.get(each.home, ()), day)}
-
-    # A home that is moved outside after its bill keeps its trades, which would otherwise count as missed.
-    moved = [earlier.statements[each] for each in sorted(outside & earlier.statements.keys())]
-    if moved := [each for each in moved if not each.outside]:
-        trades = await read_trades(market.utility, period, moved)
-        outside -= {
-            each.party_id for each in moved if any(each.private_wh) or any(trades[each.party_id].energy_wh)
-        }
-
+    outside -= await _traded_before_leaving(
+        market, period, earlier, [each for each in statements if each.party_id in outside]
+    )
     marked = []
     for statement in statements:
         if statement.party_id not in outside:
@@ -252,6 +246,27 @@ async def _mark_outside(
             metered_wh[(metered_wh < 0) & is_estimated] = 0
         marked.append(replace(statement, outside=True, metered_wh=Int64Array(metered_wh.tolist())))
     return marked
+
+
+async def _traded_before_leaving(
+    market: Market, period: Period, earlier: EarlierBills, outside: Sequence[Statement]
+) -> set[str]:
+    """Return the party IDs that may have traded for a day before the utility moved them outside the market.
+
+    They stay inside on that day, because their trades would otherwise count as missed, and cost them money.
+    """
+    day = market.day(period.slot_start_s)
+    customers = await asyncio.to_thread(market.records.customers) if outside else {}
+    moved = []
+    for statement in outside:
+        stored = earlier.statements.get(statement.party_id)
+        customer = customers.get(statement.home)
+        last_inside = customer.last_inside_on if customer else UNSET
+        was_open = last_inside is not UNSET and (day - last_inside).days <= AHEAD
+        if (not stored.outside) if stored else was_open:
+            moved.append(statement)
+    trades = await read_trades(market.utility, period, moved) if moved else {}
+    return {each.party_id for each in moved if any(each.private_wh) or any(trades[each.party_id].energy_wh)}
 
 
 async def _commit_readings(market: Market, homes: _Selection, statements: Sequence[Statement]) -> set[str]:

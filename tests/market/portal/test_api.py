@@ -93,6 +93,18 @@ def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invo
     assert author == {"way": "token", "name": "boss", "token": "crm"}
 
 
+def test_a_customer_gets_its_own_feed_in_price_with_the_permission_for_prices(office):
+    change = {"feed_in_cents_per_kwh": "7.5", "shares": "no", "tariff_since": "2024-06-17"}
+    clerk = caller(office, make_token(office.boss, "customers"))
+    path = f"/customers/{clerk('/customers', 'POST', json=EVA).json['home']}"
+    assert clerk(path, "PATCH", json=change).status_code == 422
+    api = caller(office, make_token(office.boss, "customers", "prices", label="billing"))
+    fields = api(path, "PATCH", json=change).json["fields"]
+    assert {name: fields[name] for name in change} == change
+    assert api(path, "PATCH", json=fields).json["fields"] == fields
+    assert api(path, "PATCH", json={"tariff": "Typo"}).json["fields"][0]["field"] == "tariff"
+
+
 def test_customers_are_created_once_changed_and_listed_in_pages(office):
     api = caller(office, make_token(office.boss, "customers"))
     created, repeated = (api("/customers", "POST", json=EVA) for _ in range(2))

@@ -129,7 +129,7 @@ async def share_and_correct(folder):
         change(market, "bob", shares="no", tariff_since="2024-06-01")
         seen.due = market.records.due_days()
         await bill_day(market, start_s(FIRST), [])
-        await invoices_on(market, JULY_5 + timedelta(days=2))
+        seen.third = await invoices_on(market, JULY_5 + timedelta(days=2))
         seen.third_proofs = await proofs_of(market)
 
         await invoices_on(market, date(2024, 11, 5))
@@ -198,7 +198,9 @@ def test_a_home_that_is_moved_outside_afterwards_leaves_its_share_to_its_neighbo
     assert list(seen.due) == [start_s(FIRST)]
     ann, bob = (check_proof(replace(seen.third_proofs[it], invoice=None), seen.hash) for it in ("ann", "bob"))
     assert (bob.outside, bob.total_nano, bob.wrong) == ([FIRST], 2 * 22 * 10**7, [])
-    assert ann.total_nano / 10**7 == pytest.approx(4 * (local_cents(6) + 3) + 2 * 29, abs=0.001)
+    assert energy_of(seen.third["ann"]) == pytest.approx(4 * (local_cents(6) + 3) + 2 * 29, abs=0.001)
+    # Her bill keeps the older sums, because the difference of the two would show her Bob's readings.
+    assert ann.total_nano / 10**7 == pytest.approx(energy_of(seen.first["ann"]), abs=0.001)
 
 
 def test_a_change_corrects_a_month_that_runs_no_longer_look_at(seen):
@@ -206,7 +208,10 @@ def test_a_change_corrects_a_month_that_runs_no_longer_look_at(seen):
 
 
 async def test_orders_and_requests_bring_the_pools_prices_only_for_energy_that_flows(tmp_path):
-    """Finn has no energy, and sells Ann 5 kWh. Bob requests 2 kWh, which Cleo really delivers."""
+    """Finn has no energy, and sells Ann 5 kWh. Bob requests 2 kWh, which Cleo really delivers.
+
+    Cleo is then moved outside, but stays inside on this day, for which she has already traded.
+    """
     async with opened(town_of(tmp_path, "peer-to-peer")) as market:
         await market.clock.wait_until(start_s(OPENS) + 13 * 3_600)
         await set_prices(market)
@@ -223,6 +228,7 @@ async def test_orders_and_requests_bring_the_pools_prices_only_for_energy_that_f
         await market.agent("cleo").submit("auction:place_offer", offer)
         for at_s in (asked.until_s + 1, NOON_S - 60):
             await market.clock.wait_until(at_s)
+        change(market, "cleo", shares="no")
         put_noon(market)
         await morning_after(market, FIRST)
         issued = await invoices_on(market, JULY_5)
