@@ -20,8 +20,14 @@ from wattloom import DAY_S
 
 bp = Blueprint("tokens", __name__)
 
-FOR_TOKENS: Final = (Permission.CUSTOMERS, Permission.READINGS, Permission.BILLING, Permission.PAYMENTS)
-"""The permissions that open some part of the API."""
+FOR_TOKENS: Final = (
+    Permission.CUSTOMERS,
+    Permission.READINGS,
+    Permission.BILLING,
+    Permission.PAYMENTS,
+    Permission.PRICES,
+)
+"""The permissions that open some part of the API. With `prices`, a token may change customers' tariffs."""
 LONGEST_LABEL: Final = 60
 MAX_DAYS: Final = 366
 MAX_TOKENS: Final = 100
