@@ -113,8 +113,8 @@ def test_a_proof_adds_the_vat_of_a_self_billed_invoice(month):
 
 
 def test_a_proof_accepts_the_earlier_rounding_of_half_a_cent_and_no_other_total(month, monkeypatch):
-    def with_half_a_cent(tariff, billed):
-        found = bill_month(tariff, billed)
+    def with_half_a_cent(tariff, billed, own):
+        found = bill_month(tariff, billed, own)
         line = InvoiceLine("income", "Energy fed in", Decimal(1), "kWh", None, -1_235_000_000)
         return dataclasses.replace(found, invoice=invoice_of(tariff, [], [line]))
 
