@@ -100,11 +100,12 @@ def test_a_proof_shows_the_invoice_with_vat_spot_prices_and_trades_that_were_pai
 
 def test_a_proof_adds_the_vat_of_a_self_billed_invoice(month):
     issued = month.sellers
-    income_cents = sum(line.cents for line in issued.invoice.income if line.part == "income")
+    # Bob's bill keeps the sums from before Ann's correction, so his proof lacks what these add.
+    income_nano = sum(line.amount_nano for line in issued.invoice.income if line.part == "income")
+    income_cents = round((income_nano - issued.reconciliation.late_sums_nano) / 10**7)
+    total_cents = issued.invoice.net_cents + issued.invoice.vat_cents + income_cents
     vat_cents = int(-income_cents * issued.invoice.vat_percent + 50) // 100
-    invoiced = Invoiced(
-        number=2, first=issued.first, last=issued.last, total_cents=issued.invoice.total_cents - vat_cents
-    )
+    invoiced = Invoiced(number=2, first=issued.first, last=issued.last, total_cents=total_cents - vat_cents)
     assert "asks for" in check_proof(replace(month.others, invoice=invoiced), month.hash).wrong[0]
     assert (
         check_proof(replace(month.others, invoice=replace(invoiced, self_billed=True)), month.hash).wrong
