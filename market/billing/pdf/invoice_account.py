@@ -23,13 +23,19 @@ def draw_settlement(
 ) -> None:
     """Write the rows between a document's total and the amount to pay: `steps`, then the set-off."""
     rows = [*steps, *_set_off(issued, words)]
-    for name, cents in rows:
-        paper.row((name, words.cents(cents)), *AMOUNTS)
-    if rows:
-        label = amount_label(issued.pay_cents, words)
-        if issued.headline_cents != issued.pay_cents:
-            label = words.say("To pay for this document")
-        paper.row((label, words.money(abs(issued.pay_cents))), *AMOUNTS, bold=True, ruled=True)
+    if not rows:
+        return
+    label, cents = amount_label(issued.pay_cents, words), issued.pay_cents
+    if rest := issued.balance.remainder if issued.balance else None:
+        rows.append((words.say("Rest of invoice %(number)s", number=rest.printed or rest.number), rest.cents))
+        label, cents = words.say("Still to pay"), rest.cents
+    elif issued.headline_cents < issued.pay_cents:  # the last row is all that the customer gets
+        label, cents = rows.pop()
+    elif issued.headline_cents != issued.pay_cents:
+        label = words.say("To pay for this document")
+    for name, step_cents in rows:
+        paper.row((name, words.cents(step_cents)), *AMOUNTS)
+    paper.row((label, words.money(abs(cents))), *AMOUNTS, bold=True, ruled=True)
 
 
 def draw_account(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> None:

@@ -70,7 +70,7 @@ class Dispatch:
                 mailing = mailings.get(name) or Mailing(document=name, state=MailState.BY_POST)
                 if mailing.state is MailState.SENT:
                     found.append(mailing)
-                elif name in printed:
+                elif name in printed and not (name in suspects and self._is_damaged(name)):
                     found.append(replace(mailing, state=MailState.PRINTED, reason=""))
                 else:
                     found.append(self._undelivered(mailing, is_suspect=name in suspects))

@@ -138,6 +138,15 @@ def test_a_damaged_pdf_leaves_its_batch_until_it_is_drawn_again(office):
     assert "Invoice 4" in pages_of(office.staff.get("/office/mail/3-invoices-3-5.pdf").data)[1]
 
 
+def test_a_printed_document_whose_pdf_is_found_damaged_can_be_drawn_again(office):
+    office.staff.post("/office/mail/printed", data={"batch": "1-invoices-2-2"})
+    write_pdf(office, 2, pages=1).unlink()
+    assert office.staff.get("/office/mail/1-invoices-2-2.pdf").status_code == 422
+    assert 'value="invoice-2">Draw again' in office.staff.get("/office/mail").text
+    office.staff.post("/office/mail/redraw", data={"document": "invoice-2"})
+    assert batches(office)["1-invoices-2-2"]
+
+
 def test_the_command_draws_only_a_damaged_pdf_again(office):
     whole, damaged = (write_pdf(office, number, pages=1) for number in (3, 4))
     damaged.unlink()

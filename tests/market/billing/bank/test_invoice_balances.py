@@ -128,6 +128,7 @@ async def test_a_credit_for_a_debtor_leads_with_what_the_customer_still_owes(run
         read_pdf(pdf), "Please transfer 36.96 EUR", "what remains of invoice 4", "pay nothing more"
     )
     assert "as those invoices say" not in read_pdf(pdf)
+    assert "what you owe 15.04 Rest of invoice 4 36.96 Still to pay 36.96 EUR" in read_pdf(pdf)
     [code] = codes_on(pdf)
     assert code.text.split("\n")[7::3] == ["EUR36.96", "invoice-4"]
 
@@ -189,7 +190,7 @@ async def test_a_credit_note_says_that_it_waits_for_the_debit_of_its_invoice(run
     for text in (printed(note), payment_text(note, ENGLISH)):
         assert not lacking(text, announced, "Once it has arrived, we pay you back 13.00 EUR.")
         assert "set off" not in text.lower()
-    assert note.headline_cents == -1_300
+    assert not lacking(printed(note), "You get 13.00 EUR", "Paid back after the direct debit 13.00 EUR")
 
 
 async def test_credit_notes_share_a_pending_debit_and_get_what_they_announce(office, runs):
