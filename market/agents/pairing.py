@@ -7,6 +7,7 @@ releases, so these records ignore fields that they do not know.
 import re
 import secrets
 from datetime import date
+from itertools import zip_longest
 from typing import Annotated, Final
 
 import msgspec
@@ -146,6 +147,7 @@ class MemberFacts(msgspec.Struct, frozen=True, kw_only=True):
     trades_from: date | None
     consents: tuple[str, ...]
     agent_orders: bool = False
+    outside_from: date | msgspec.UnsetType = msgspec.UNSET
 
 
 class BalanceWorth(msgspec.Struct, frozen=True, kw_only=True):
@@ -271,6 +273,12 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     gain_by_trading_nano: int | None = None
     peak_wh: list[int] = []
     own_tariff_nano: list[int] = []
+
+    @property
+    def paid_nano(self) -> list[int]:
+        """What the home pays in each slot by its own tariff."""
+        both = zip_longest(self.total_nano, self.own_tariff_nano, fillvalue=0)
+        return [ledger_nano + added_nano for ledger_nano, added_nano in both]
 
 
 class KnownBills(msgspec.Struct, frozen=True, kw_only=True):

@@ -77,9 +77,10 @@ async def _own_estimates(link: MarketLink, day: date, now_s: int) -> dict[int, S
     """Return what sharing would probably pay the home in each slot of a day; nothing if it is not open."""
     calendar = link.facts.calendar
     basis = await read_basis(link.client, link.facts.organisation, calendar, day, now_s=now_s)
-    return (
-        {} if basis is None else basis.estimates(own_readings(link.store, calendar, link.store.known, now_s))
-    )
+    if basis is None:
+        return {}
+    home = link.store.known
+    return basis.for_home(home, link.tariff.prices).estimates(own_readings(link.store, calendar, home, now_s))
 
 
 def _reliable_surplus_wh(link: MarketLink, asked: RequestSummary, now_s: int) -> float:

@@ -244,7 +244,8 @@ class OwnTrading:
     ) -> dict[int, SharingEstimate]:
         link = self._link
         own = own_readings(link.store, link.facts.calendar, link.store.known, link.clock.now_s())
-        return dict(item for basis in self._sharing for item in method(basis, own).items())
+        bases = [basis.for_home(link.store.known, link.tariff.prices) for basis in self._sharing]
+        return dict(item for basis in bases for item in method(basis, own).items())
 
     async def _read_sharing(self) -> list[SharingBasis]:
         """Return the basis of the estimates for each day on which a trade may begin."""

@@ -158,7 +158,7 @@ class HomeProcess(AgentProcess[MarketLink]):
             slots = [
                 SettledSlot(day.start_s + at * facts.slot_s, *row)
                 for day in bills[max(first - 1, 0) :]  # in a half-hour zone, two days share an hour
-                for at, row in enumerate(zip(day.metered_wh, day.total_nano, day.rebate_nano, strict=True))
+                for at, row in enumerate(zip(day.metered_wh, day.paid_nano, day.rebate_nano, strict=True))
             ]
             await asyncio.to_thread(
                 self._devices.record, slots, slot_s=facts.slot_s, currency=facts.tariff.currency

@@ -67,7 +67,7 @@ class DayCost(msgspec.Struct, frozen=True, kw_only=True):
     @classmethod
     def of(cls, bill: SettledDay) -> "DayCost":
         """Return the total cost and rebate of a billed day."""
-        return cls(day=bill.day, total_nano=sum(bill.total_nano), rebate_nano=sum(bill.rebate_nano))
+        return cls(day=bill.day, total_nano=sum(bill.paid_nano), rebate_nano=sum(bill.rebate_nano))
 
 
 class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):

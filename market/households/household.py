@@ -98,6 +98,8 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         move-in was taken back has its last day before its first
     resident_since : since when the customer has lived there; left out of JSON if unset
     trades_from : its agent makes no trades for days before this one; its surplus is still shared
+    outside_from : from this day on, its tariff keeps it out of sharing and trading. The service copies this
+        from the customer; left out of JSON if unset
     agent_orders : its agent may order in the books; with orders a home can pay more than its tariff
     orders_follow_sharing : those orders are priced no worse than sharing is expected to be. Unset, they keep
         the fixed price of release 0.4.0, so that an upgrade changes no bill
@@ -130,6 +132,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     learns_house: bool | UnsetType = UNSET
     orders_follow_sharing: bool | UnsetType = UNSET
     resident_since: date | UnsetType = UNSET
+    outside_from: date | UnsetType = UNSET
 
     @property
     def export_limit_w(self) -> float:
@@ -147,7 +150,9 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return (self.leaves_by or self.until or date.max) if self.wants_erasure else date.max
 
     def allows(self, purpose: Purpose) -> bool:
-        """Tell whether the household has consented to the use of its data for a purpose."""
+        """Tell whether the household has consented to the use of its data for a purpose, and that applies."""
+        if self.outside_from and purpose == Purpose.BALANCE:  # it would pay its tariff for the others' gain
+            return False
         # Called for each home in each tick, and `any` takes twice as long.
         for consent in self.consents:  # noqa: SIM110
             if consent.purpose == purpose and consent.is_given:
@@ -168,7 +173,8 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     def trades_on(self, day: date) -> bool:
         """Tell whether the home's agent may trade for a day: the home takes part, has begun and consents."""
-        return self.takes_part(day) and (self.trades_from or day) <= day and self.allows(Purpose.TRADING)
+        is_in_time = (self.trades_from or day) <= day < (self.outside_from or date.max)
+        return self.takes_part(day) and is_in_time and self.allows(Purpose.TRADING)
 
     @property
     def meters(self) -> tuple[str, ...]:
@@ -208,4 +214,5 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     @property
     def could_join_balance(self) -> bool:
         """Whether the home has a device that could follow the live balance, but has not consented to it."""
-        return self.has_balance_device and self.allows(Purpose.DEVICES) and not self.allows(Purpose.BALANCE)
+        is_able = self.has_balance_device and self.allows(Purpose.DEVICES) and not self.outside_from
+        return is_able and not self.allows(Purpose.BALANCE)

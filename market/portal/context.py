@@ -9,9 +9,11 @@ from typing import Final, cast
 from flask import Flask, abort, current_app, g
 from sqlalchemy.exc import SQLAlchemyError
 
+from chaincode.metering.prices import prices_of
 from market.endpoint import Endpoint
 from market.households.household import Household
 from market.local_time import local_time
+from market.office.customers.own_prices import HomePrices, PriceBook
 from market.portal.formats import EXTENSION
 from market.portal.home.live_reports import LiveReports
 from market.portal.home.mandates import KnownMandates
@@ -20,6 +22,7 @@ from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
 from market.read_model.views import Views
 from market.service.health.checks import Health
+from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import SlotPrices, Tariff
 from market.town.folder import Town
 from market.town.read_model_lag import lag_of
@@ -89,14 +92,32 @@ class Portal:
 
     @cached_property
     def prices(self) -> Callable[[range], SlotPrices]:
-        """Return a cached function that gives the prices of slots; all homes ask for the same ones."""
+        """Return a cached function that gives the main tariff's prices of slots."""
         return lru_cache(64)(self.tariff.prices)
 
-    def tariff_name(self) -> str:
-        """Return the name of today's tariff; `self.tariff` may switch to the next one a week early."""
+    @cached_property
+    def price_book(self) -> PriceBook:
+        """The cache of the homes' own prices, which each request refreshes."""
+        return PriceBook(self.town, self.records)
+
+    def own_prices(self, home: str) -> HomePrices:
+        """Return a home's own tariff and prices."""
+        return self.price_book.of(home, self.tariff)
+
+    def book_prices(self, start_s: int) -> SlotPrices:
+        """Return the prices between which one slot's order book trades: the narrowest of all homes."""
+        midnight_s, place = self.town.settings.calendar.place(start_s)
+        period = self.views.period(midnight_s)
+        opened_feed_in = None if period is None else prices_of(period)[place].surplus
+        return narrowest_prices(self.tariff, [start_s], opened_feed_in)
+
+    def tariff_name(self, home: str) -> str:
+        """Return the name of a home's tariff today; `self.tariff` may switch to the next one a week early."""
         tomorrow = self.today() + timedelta(days=1)
         will_change = any(first >= tomorrow for first in self.town.tariffs.first_days())
-        return (self.town.tariff(before=tomorrow) if will_change else self.tariff).name
+        main = (self.town.tariff(before=tomorrow) if will_change else self.tariff).name
+        named = self.own_prices(home).name_on(self.today())
+        return f"{main}, {named}" if named else main
 
     def read_tariff(self) -> None:
         """Reload the tariff; if its file is invalid, raise `TariffError` and keep the old one."""

@@ -42,6 +42,10 @@ def order_words(status: OrderStatus) -> tuple[str, str]:
     """Return a status as a label for staff, and as a sentence for the family if its agent cannot order."""
     return {
         OrderStatus.LEFT: (gettext("has left"), ""),
+        OrderStatus.OUTSIDE: (
+            gettext("stays outside the market"),
+            gettext("With your tariff, your home neither shares nor trades energy."),
+        ),
         OrderStatus.NOT_AGREED: (
             gettext("has not agreed"),
             gettext("Your agent places no orders, because you have not allowed them under Home."),

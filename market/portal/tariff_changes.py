@@ -1,7 +1,10 @@
 """Keep pages in step with the service's tariff, and show an error if it has ended or is missing."""
 
+from contextlib import suppress
+
 from flask import Flask, jsonify, render_template, request
 from flask.typing import ResponseReturnValue
+from sqlalchemy.exc import SQLAlchemyError
 
 from market.agents.pairing import BALANCE
 from market.portal.context import the_portal
@@ -19,6 +22,8 @@ def follow_tariff(app: Flask) -> None:
         if request.path == BALANCE:  # most requests of a large town, and they need no price
             return
         portal = the_portal()
+        with suppress(SQLAlchemyError):  # pages that need the database say so themselves
+            portal.price_book.refresh()
         try:
             folder = portal.town.tariffs.path
             kept: tuple[object, ...] = (

@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import date
 from functools import partial
@@ -30,6 +31,7 @@ from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.households.household import Household
 from market.local_time import Ints, local_time
+from market.office.customers.own_prices import HomePrices, PriceBook
 from market.office.invoice_runs.process import Invoicing
 from market.service.computing.executor import MarketExecutor
 from market.service.hosted_services import HostedServices
@@ -144,6 +146,7 @@ class Market:
         self.tariff_seen = date.min, 0
         inventory.update_inventory(town.path)
         self.tariff = town.tariff()
+        self.price_book: Final = PriceBook(town, records, reads_all=True)
         self.utility: Final = endpoint.client(town.member("utility"))
         self.reader: LedgerClient = self.utility
         self._plans: dict[tuple[date, int], dict[str, Ints]] = {}
@@ -194,9 +197,25 @@ class Market:
         """Return the start of a slot's day, and the slot's index in that day."""
         return self.settings.calendar.place(at_s)
 
-    def tariffs(self, starts: range) -> list[SlotTariff]:
-        """Return each home's tariff for the slots that begin at `starts`."""
-        return tariffs_of(self.tariff, self.homes, starts)
+    def tariffs(self, starts: range, homes: Sequence[Household] | None = None) -> list[SlotTariff]:
+        """Return each home's own tariff for the slots that begin at `starts`."""
+        homes = self.homes if homes is None else homes
+        found: dict[str, SlotTariff] = {}
+        for own, alike in self.by_prices(homes).items():
+            names = (home.home for home in alike)
+            found.update(zip(names, tariffs_of(own.tariff, alike, starts), strict=True))
+        return [found[home.home] for home in homes]
+
+    def own_prices(self, home: str) -> HomePrices:
+        """Return a home's own prices, as they were when the homes were last gathered."""
+        return self.price_book.of(home, self.tariff)
+
+    def by_prices(self, homes: Iterable[Household]) -> dict[HomePrices, list[Household]]:
+        """Group homes that have the same prices."""
+        groups = defaultdict[HomePrices, list[Household]](list)
+        for home in homes:
+            groups[self.own_prices(home.home)].append(home)
+        return groups
 
     async def trades(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
         """Return each home's firm trades in the slots of a day, (N, T) Wh; zero where no period is open."""
@@ -262,6 +281,7 @@ class Market:
     def own_estimates(self, basis: SharingBasis, home: Household) -> dict[int, SharingEstimate]:
         """Return a home's estimates for each slot of a day, which allow for its own sun. This blocks."""
         now_s = int(self.clock.seconds())
+        basis = basis.for_home(home, self.own_prices(home.home).prices)
         return basis.estimates(own_readings(self.records, self.settings.calendar, home, now_s))
 
     async def sharing_estimates(self, day: date) -> dict[int, SharingEstimate]:
@@ -317,7 +337,7 @@ class HostedLedger:
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
         """Return each home's tariff for the slots that begin at `starts`."""
-        return tariffs_of(self._market.tariff, homes, starts)
+        return self._market.tariffs(starts, homes)
 
     async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
         """Return firm trades in the slots of a day, (N, T) Wh."""

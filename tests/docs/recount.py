@@ -1,6 +1,7 @@
 """The clerk's month, counted again from the files that went in and came out. It imports nothing of Wattloom.
 
-The rules are those of the manual: sharing by use at the middle price, estimates by like days, and rounding.
+The rules are those of the manual: sharing by use in the middle of the narrowest prices, estimates by like
+days, and rounding.
 """
 
 import csv
@@ -46,21 +47,18 @@ def with_estimates(measured, home):
 
 
 class Prices(NamedTuple):
-    """In cents per Wh, but for the last two."""
+    """In cents per Wh for each hour, but for the last three."""
 
-    utility: float
-    fee: float
+    utility: np.ndarray
+    fee: np.ndarray
     feed_in: float
     fixed_cents: float
     vat: float
+    shares: bool = True
 
     @classmethod
-    def read(cls, file):
-        tariff = yaml.safe_load(file.read_text("utf-8"))
-        utility, fee = (
-            sum(each["cents_per_kwh"] for each in tariff["charges"] if each["energy_from"] == source) / 1000
-            for source in ("utility", "neighbours")
-        )
+    def of(cls, tariff):
+        utility, fee = (_by_hour(tariff["charges"], source) for source in ("utility", "neighbours"))
         [feed_in], [fixed] = tariff["feed_in"], tariff["fixed"]
         return cls(
             utility,
@@ -68,39 +66,75 @@ class Prices(NamedTuple):
             feed_in["cents_per_kwh"] / 1000,
             100 * fixed["per_month"],
             tariff["vat_percent"] / 100,
+            tariff.get("shares", True),
         )
 
 
-def costs_of_day(prices, homes):
+def _by_hour(charges, source):
+    """Add up the charges. A line with hours replaces the earlier one of its name in these hours."""
+    lines = defaultdict(lambda: np.zeros(24))
+    for each in (each for each in charges if each["energy_from"] == source):
+        first, end = map(int, re.findall(r"(\d\d):00", each.get("hours", "00:00-24:00")))
+        hours = np.arange(first, end if first < end else end + 24) % 24
+        lines[each["name"]][hours] = each["cents_per_kwh"] / 1000
+    return sum(lines.values())
+
+
+class Tariffs:
+    """The tariffs of a file, and the narrowest prices of those that share; `names` has each home's tariff."""
+
+    def __init__(self, file, names):
+        main = yaml.safe_load(file.read_text("utf-8"))
+        self._names = names
+        self._prices = {"": Prices.of(main)} | {
+            each["name"]: Prices.of(main | each) for each in main["tariffs"]
+        }
+        sharing = [each for each in self._prices.values() if each.shares]
+        fee = np.min([each.fee for each in sharing], axis=0)
+        utility = np.min([each.utility - each.fee for each in sharing], axis=0) + fee
+        self.narrowest = Prices(utility, fee, max(each.feed_in for each in sharing), 0, 0)
+
+    def of(self, home):
+        return self._prices[self._names.get(home, "")]
+
+
+def costs_of_day(tariffs, homes, *, on_ledger=False):
     """Return by home what it pays for energy and what it earns, in cents without VAT."""
-    net_wh = np.array(list(homes.values()))
+    net_wh = np.array([wh * tariffs.of(home).shares for home, wh in homes.items()])
     drawn_wh, fed_wh = np.maximum(net_wh, 0), np.maximum(-net_wh, 0)
     shared_wh = np.minimum(drawn_wh.sum(0), fed_wh.sum(0))
     bought_wh, sold_wh = (wh * shared_wh / np.maximum(wh.sum(0), 1) for wh in (drawn_wh, fed_wh))
-    inside = (prices.utility - prices.fee + prices.feed_in) / 2
-    pays = (drawn_wh - bought_wh) * prices.utility + bought_wh * (inside + prices.fee)
-    earns = (fed_wh - sold_wh) * prices.feed_in + sold_wh * inside
-    return dict(zip(homes, zip(pays.sum(1), earns.sum(1), strict=True), strict=True))
+    narrowest = tariffs.narrowest
+    inside = (narrowest.utility - narrowest.fee + narrowest.feed_in) / 2
+    costs = {}
+    for row, home in enumerate(homes):
+        prices, metered_wh = (narrowest, net_wh[row]) if on_ledger else (tariffs.of(home), homes[home])
+        pays = (metered_wh.clip(min=0) - bought_wh[row]) * prices.utility + bought_wh[row] * (
+            inside + prices.fee
+        )
+        earns = ((-metered_wh).clip(min=0) - sold_wh[row]) * prices.feed_in + sold_wh[row] * inside
+        costs[home] = pays.sum(), earns.sum()
+    return costs
 
 
-def ledger_cents(prices, readings, billed):
+def ledger_cents(tariffs, readings, billed):
     """Return by home what the ledger takes for some days."""
     found = Counter()
     for day in billed:
-        for home, (pays, earns) in costs_of_day(prices, readings[day]).items():
+        for home, (pays, earns) in costs_of_day(tariffs, readings[day], on_ledger=True).items():
             found[home] += pays - earns
     return found
 
 
-def invoice_cents(prices, readings, month):
+def invoice_cents(tariffs, readings, month):
     """Return by home the total of a month's invoice."""
     net, income = Counter(), Counter()
     for day in month:
-        for home, (pays, earns) in costs_of_day(prices, readings[day]).items():
-            net[home] += pays + prices.fixed_cents / len(month)
+        for home, (pays, earns) in costs_of_day(tariffs, readings[day]).items():
+            net[home] += pays + tariffs.of(home).fixed_cents / len(month)
             income[home] -= earns
     return {
-        home: sum(floor(part + 0.5) for part in (net[home], net[home] * prices.vat, income[home]))
+        home: sum(floor(part + 0.5) for part in (net[home], net[home] * tariffs.of(home).vat, income[home]))
         for home in net
     }
 

@@ -44,7 +44,8 @@ def check_books(folder):
     def home_of(meter, day):
         return MOVED_IN if homes[meter] == MOVED_OUT and day >= MOVED_ON else homes[meter]
 
-    prices, daily = recount.Prices.read(town / "tariff.yaml"), sorted(town.glob("readings/done/grid-*.csv"))
+    prices = recount.Tariffs(town / "tariff.yaml", {each["home"]: each["tariff"] for each in customers})
+    daily = sorted(town.glob("readings/done/grid-*.csv"))
     estimated = recount.with_estimates(recount.read_meters(daily, home_of), SILENT)
     measured = recount.read_meters([*daily, desk / "late-readings.csv"], home_of)
 

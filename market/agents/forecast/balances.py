@@ -14,6 +14,7 @@ from chaincode.metering.records import Period, Rule, Sums, is_peer_to_peer
 from chaincode.metering.sharing import NANO_KWH_PER_WH, sold_nano_kwh
 from market.homes.checks import FloatArray
 from market.local_time import Ints
+from market.tariffs.tariff import SlotPrices
 
 
 class Balances(NamedTuple):
@@ -61,10 +62,13 @@ class Balances(NamedTuple):
         )
 
 
-def rebates(period: Period, prices: FloatArray, balances: Balances) -> tuple[FloatArray, FloatArray]:
+def rebates(
+    period: Period, prices: FloatArray, balances: Balances, own: SlotPrices | None = None
+) -> tuple[FloatArray, FloatArray]:
     """Return the mean rebate of a Wh that is fed in, and of one that is drawn, in nano.
 
-    `prices` are the period's stated ones, as the rows of `Prices`, (4, T).
+    `prices` are the period's stated ones, as the rows of `Prices`, (4, T). The rebate is against a home's
+    `own` prices, if they are given.
     """
     drawn_wh, spare_wh, shared_wh, joint_wh, joint_rebate_nano = balances
     shortfall, lowest, inside, fee = prices
@@ -75,6 +79,8 @@ def rebates(period: Period, prices: FloatArray, balances: Balances) -> tuple[Flo
         worth_nano = np.minimum(np.maximum(plan, lowest), highest) * matched_wh
         worth_nano += highest * (drawn_wh - matched_wh) + lowest * (spare_wh - matched_wh)
         inside = (3 * _ratio(worth_nano, np.maximum(drawn_wh, spare_wh), otherwise=inside) + inside) / 4
+    if own is not None:
+        lowest, highest = own.feed_in, own.utility - own.neighbours
     # A home that is alone on its side shares all of its energy, if there is anybody on the other side.
     gained = (inside - lowest) * np.minimum(_ratio(shared_wh, spare_wh, otherwise=np.sign(drawn_wh)), 1)
     saved = (highest - inside) * np.minimum(_ratio(shared_wh, drawn_wh, otherwise=np.sign(spare_wh)), 1)
@@ -85,7 +91,9 @@ def rebates(period: Period, prices: FloatArray, balances: Balances) -> tuple[Flo
     return np.clip(gained, 0, most), np.clip(saved, 0, most)
 
 
-def forgone_rebate_nano(period: Period, sums: Sums, *, traded_wh: Ints, metered_wh: Ints) -> FloatArray:
+def forgone_rebate_nano(
+    period: Period, sums: Sums, *, traded_wh: Ints, metered_wh: Ints, own: SlotPrices | None = None
+) -> FloatArray:
     """Estimate how much more rebate a home would have earned in each slot of a billed day without trading.
 
     The home and its partner would both have added the traded energy to the community's sums. That also
@@ -95,8 +103,8 @@ def forgone_rebate_nano(period: Period, sums: Sums, *, traded_wh: Ints, metered_
     by_partners_wh = np.array(sums.agreed.unmatched_wh.values) if sums.agreed else np.zeros_like(traded_wh)
     untraded = billed.without_trades(np.abs(traded_wh), by_partners_wh)
     prices = np.array(prices_of(period), dtype=np.float64).T
-    gained, saved = rebates(period, prices, billed)
-    gained_without, saved_without = rebates(period, prices, untraded)
+    gained, saved = rebates(period, prices, billed, own)
+    gained_without, saved_without = rebates(period, prices, untraded, own)
     rebate_nano = np.abs(metered_wh - traded_wh) * np.where(metered_wh > 0, saved, gained)
     without_nano = np.abs(metered_wh) * np.where(metered_wh > 0, saved_without, gained_without)
     return np.asarray((without_nano - rebate_nano)[0])

@@ -6,7 +6,7 @@ today's sun on the home's own panels. Of the neighbours, it uses only the public
 ignores a home's fixed part in a sharing key.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import date, timedelta
 from itertools import count
 from statistics import fmean
@@ -31,6 +31,7 @@ from market.households.consent import Purpose
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar
+from market.tariffs.tariff import NoPrice, SlotPrices
 from wattloom import DAY_S
 
 COMPARED_DAYS: Final = 7
@@ -155,6 +156,7 @@ class SharingBasis(NamedTuple):
     earlier : their balances in the day's T slots, by the clock, (D, T); without any, one even day
     prices : the day's stated prices, as the rows of `Prices`, (4, T)
     last_day_weight : how much the newest of the earlier days counts, from 0 to 1
+    own_prices, stays_outside : a home's own prices, and whether it gets no share; see `for_home`
     """
 
     period: Period
@@ -163,6 +165,8 @@ class SharingBasis(NamedTuple):
     earlier: Balances
     prices: FloatArray
     last_day_weight: float = 1.0
+    own_prices: SlotPrices | None = None
+    stays_outside: bool = False
 
     @classmethod
     def of(cls, period: Period, earlier: Mapping[int, Sums], calendar: SlotCalendar) -> Self:
@@ -176,6 +180,15 @@ class SharingBasis(NamedTuple):
         if days:
             balances = Balances.of(period, list(days.values())).at(by_clock(period.starts(), calendar.zone))
         return cls(period, calendar, list(days), balances, np.array(prices_of(period), dtype=np.float64).T)
+
+    def for_home(self, home: Household, prices_of_slots: Callable[[range], SlotPrices]) -> Self:
+        """Return the basis for a home whose tariff may differ from the ledger's narrowest prices."""
+        day = self.calendar.day(self.period.slot_start_s)
+        try:
+            own_prices = prices_of_slots(self.period.starts())
+        except NoPrice:
+            return self
+        return self._replace(own_prices=own_prices, stays_outside=(home.outside_from or date.max) <= day)
 
     def with_fresh_plan(self, age_s: int) -> Self:
         """Return the basis for pages, on which a new plan takes effect gradually within `STEADY_S`."""
@@ -223,13 +236,18 @@ class SharingBasis(NamedTuple):
         spare_wh = np.maximum(self.earlier.spare_wh + more_spare_wh, 0)
         doubt = SUPPLY_DOUBT + DOUBT_OF_ONE_DAY / (len(self.days_s) or 0.25)  # without a day, anything goes
         factors = np.exp([-doubt, 0, doubt])[:, None, None]
-        sides = rebates(self.period, self.prices, self.earlier.with_supply(factors * spare_wh))
-        return np.array([_summary(side, weights) for side in sides])
+        sides = rebates(
+            self.period, self.prices, self.earlier.with_supply(factors * spare_wh), self.own_prices
+        )
+        rebate_nano = np.array([_summary(side, weights) for side in sides])
+        return np.zeros_like(rebate_nano) if self.stays_outside else rebate_nano
 
     def _estimates_of(self, rebate_nano: FloatArray) -> dict[int, SharingEstimate]:
         starts = self.period.starts()
         gained, saved = np.rint(rebate_nano / STEP_NANO_PER_WH) * STEP_NANO_PER_WH
         shortfall, surplus, _, fee = self.prices
+        if (own := self.own_prices) is not None:
+            shortfall, surplus, fee = own.utility, own.feed_in, own.neighbours
         sells = (surplus + gained).astype(int).T.tolist()
         buys = (shortfall - saved).astype(int).T.tolist()
         return {

@@ -2,6 +2,7 @@
 
 import dataclasses
 from calendar import monthrange
+from collections import defaultdict
 from collections.abc import Sequence
 from datetime import date, timedelta
 
@@ -23,20 +24,16 @@ def own_tariffs(agents: Sequence[Agent], starts: range) -> list[SlotTariff]:
     """
     ledger = agents[0].ledger
     tariffs = ledger.tariffs([agent.household for agent in agents], starts)
-    rows = [
-        row
-        for row, agent in enumerate(agents)
-        if tariffs[row].peak_price_per_kw and (agent.household.is_flexible or agent.household.appliances)
-    ]
-    if not rows:
-        return tariffs
-    common = tariffs[rows[0]]
-    rule = PeakRule(max(common.peak_interval_s, starts.step), common.is_netted)
-    peaks_wh = _peaks_so_far_wh([agents[row] for row in rows], ledger.calendar.day(starts.start), rule)
-    for row, peak_wh in zip(rows, peaks_wh, strict=True):
-        tariff = tariffs[row]
-        peak_kw = max(peak_wh / WH_PER_KWH * 3600 / rule.interval_s, tariff.peak_so_far_kw)
-        tariffs[row] = dataclasses.replace(tariff, peak_so_far_kw=min(peak_kw, tariff.grid_limit_kw))
+    rows_by_rule = defaultdict[PeakRule, list[int]](list)
+    for row, (agent, tariff) in enumerate(zip(agents, tariffs, strict=True)):
+        if tariff.peak_price_per_kw and (agent.household.is_flexible or agent.household.appliances):
+            rows_by_rule[PeakRule(max(tariff.peak_interval_s, starts.step), tariff.is_netted)].append(row)
+    for rule, rows in rows_by_rule.items():
+        peaks_wh = _peaks_so_far_wh([agents[row] for row in rows], ledger.calendar.day(starts.start), rule)
+        for row, peak_wh in zip(rows, peaks_wh, strict=True):
+            tariff = tariffs[row]
+            peak_kw = max(peak_wh / WH_PER_KWH * 3600 / rule.interval_s, tariff.peak_so_far_kw)
+            tariffs[row] = dataclasses.replace(tariff, peak_so_far_kw=min(peak_kw, tariff.grid_limit_kw))
     return tariffs
 
 

@@ -201,7 +201,7 @@ def _last_bill(source: PageBackend, household: Household, bills: Sequence[Settle
 
 
 def _cost(source: PageBackend, household: Household, bill: SettledDay) -> BilledDay:
-    paid_nano = sum(bill.total_nano)
+    paid_nano = sum(bill.paid_nano)
     rebate_nano = sum(bill.rebate_nano)
     # A private trade lowers the bill by an amount paid elsewhere, and looks like any other trade here. So
     # only the utility can tell the gain of a day with trades.

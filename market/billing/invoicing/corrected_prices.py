@@ -116,12 +116,14 @@ class CorrectedPrices:
         )
         return with_changed_invoice(month, invoice, "corrected_nano")
 
-    def reprice(self, tariff: Tariff, slots: ItemisedBills, starts_s: Ints) -> ItemisedBills:
-        """Return a home's bill of one day, as the ledger has it, by the corrected `tariff`."""
+    def reprice(self, tariff: Tariff, own: Tariff, slots: ItemisedBills, starts_s: Ints) -> ItemisedBills:
+        """Return a home's bill of one day by the corrected `tariff`, in which it has the `own` one."""
         billed = slots.inside_nano_per_wh
-        new_utility = narrowest_prices(tariff, starts_s).utility
+        old_utility, new_utility = (
+            narrowest_prices(each, starts_s).utility for each in (self.before, tariff)
+        )
         days = tariff.calendar(starts_s).day
-        inside = self._inside_prices(billed, billed, slots.shortfall_nano_per_wh, new_utility, days)
+        inside = self._inside_prices(billed, billed, old_utility, new_utility, days)
         more_nano = (slots.shared_wh - slots.joint_wh) * (inside - billed)
         shared_anew = replace(
             slots,
@@ -129,7 +131,7 @@ class CorrectedPrices:
             cost_nano=slots.cost_nano + more_nano,
             rebate_nano=slots.rebate_nano - more_nano,
         )
-        return at_own_prices(shared_anew, tariff.prices(starts_s), slots.metered_wh)
+        return at_own_prices(shared_anew, own.prices(starts_s), slots.metered_wh)
 
     def _without_example(
         self, inside: Ints, tariff: Tariff, starts_s: Ints, billed: Sequence[BilledPeriod]

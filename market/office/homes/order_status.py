@@ -24,6 +24,7 @@ class OrderStatus(StrEnum):
     """
 
     LEFT = "left"
+    OUTSIDE = "outside"
     NOT_AGREED = "not-agreed"
     NO_CONSENT = "no-consent"
     PAUSED = "paused"
@@ -85,6 +86,7 @@ def _has_scenarios(forecast: DayForecast, row: int, starts: range, *, is_live: b
 def _by_settings(home: Household, today: date, *, for_staff: bool) -> OrderStatus | None:
     reasons = {
         OrderStatus.LEFT: (home.until or today) < today,
+        OrderStatus.OUTSIDE: (home.outside_from or date.max) <= today,
         OrderStatus.NOT_AGREED: not home.agent_orders,
         OrderStatus.NO_CONSENT: not home.allows(Purpose.TRADING),
         OrderStatus.AGREED: for_staff and not home.allows(Purpose.SUPPORT),  # a pause reveals a holiday

@@ -45,7 +45,14 @@ from market.portal.home import custody, moving
 from market.portal.home.agent_proofs import genesis_hash_of, with_proofs
 from market.portal.home.consent import owes_balance_answer
 from market.portal.market_kind import asks_for_orders
-from market.portal.money.home_bills import earned_by_day, share_of, slot_figures, trading_gain_nano, vat_rates
+from market.portal.money.home_bills import (
+    earned_by_day,
+    own_tariff_nano,
+    share_of,
+    slot_figures,
+    trading_gain_nano,
+    vat_rates,
+)
 from market.portal.money.savings import gain_in
 from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
@@ -176,10 +183,13 @@ def bills() -> Response:
     being_corrected = []
     first_s = now_s - pairing.BILLED_DAYS * DAY_S
     earned_nano = earned_by_day(portal, household, first_s, now_s)
+    own = portal.own_prices(household.home)
     for bill in portal.views.bills(portal.town.party(household.home), first_s, now_s):
         day = portal.local(bill.slot_start_s).date()
         mark = f"{bill.version}/{bill.amount_nano}"
         mark += f"/{earned_nano[day]}" if earned_nano[day] else ""  # an event may be paid after its bill
+        if own.is_one_of_several and (added_nano := own_tariff_nano(portal, household.home, bill)):
+            mark += f"/own{sum(added_nano)}"
         if known.marks.get(day) == mark:
             continue
         slots = slot_figures(portal, household.home, bill)
@@ -188,13 +198,15 @@ def bills() -> Response:
             continue
         rates = vat_rates(portal, household, day)
         gain = gain_in(portal, household, day, day + timedelta(days=1))
+        added_nano = list(own_tariff_nano(portal, household.home, bill))
         shown = SettledDay(
             day=day,
             mark=mark,
             start_s=bill.slot_start_s,
             tariff_nano=int(slots.tariff_nano.sum()),
             metered_wh=slots.metered_wh.tolist(),
-            total_nano=slots.total_nano.tolist(),
+            total_nano=(slots.total_nano - (added_nano or 0)).tolist(),
+            own_tariff_nano=added_nano,
             rebate_nano=slots.rebate_nano.tolist(),
             services_nano=-earned_nano[day],
             on_invoice=share_of(portal, household, bill, rates, earned_nano[day]),
@@ -213,7 +225,7 @@ def bills() -> Response:
 
 def _peak_wh(portal: Portal, household: Household, start_s: int, neighbours_wh: Ints) -> list[int]:
     """Return the energy of a billed day that a peak charge prices; nothing without such a charge."""
-    peaks = portal.tariff.peaks_in_month(portal.local(start_s).date())
+    peaks = portal.own_prices(household.home).tariff.peaks_in_month(portal.local(start_s).date())
     statements = portal.records.statements(start_s, start_s + 1, home=household.home) if peaks else []
     if not statements:
         return []
@@ -356,7 +368,7 @@ def _refuse(status: int, sentence: str) -> NoReturn:
 def _facts(portal: Portal, household: Household) -> MarketFacts:
     settings = portal.town.settings
     endpoint = portal.ledger()
-    tariff = portal.tariff
+    tariff = portal.own_prices(household.home).tariff
     today = portal.today()
     spot = {}
     if tariff.spot is not None:
@@ -366,7 +378,8 @@ def _facts(portal: Portal, household: Household) -> MarketFacts:
         tariff = replace(tariff, spot=tariff.spot.with_source("portal"))  # a URL may be secret
     gate_closure_s = 60 * settings.trading.gate_closure_minutes
     answering = pairing.Answering(market_id=settings.market_id, gate_closure_s=gate_closure_s)
-    has_orders = household.agent_orders and asks_for_orders(portal)
+    is_inside = not household.outside_from
+    has_orders = is_inside and household.agent_orders and asks_for_orders(portal)
     return MarketFacts(
         organisation=settings.organisation,
         chain_id=settings.chain_id,
@@ -383,13 +396,16 @@ def _facts(portal: Portal, household: Household) -> MarketFacts:
             since=household.since,
             until=household.until,
             trades_from=household.trades_from,
-            consents=tuple(each.purpose.value for each in household.consents if each.is_given),
+            consents=tuple(
+                each.purpose.value for each in household.consents if household.allows(each.purpose)
+            ),
             agent_orders=has_orders,
+            outside_from=household.outside_from,
         ),
         tariff=tariff,
         spot_nano_per_wh=spot,
         balance_worth=portal.records.balance_worth(int(portal.now_s())),
-        answering=answering if household.agent_answers else None,
+        answering=answering if is_inside and household.agent_answers else None,
         ordering=answering if has_orders else None,
         owes_balance_answer=owes_balance_answer(portal, household),
         has_declined_balance=household.has_declined(Purpose.BALANCE),

@@ -219,7 +219,7 @@ def _devices() -> DevicesPage:
     portal = the_portal()
     household = own_household()
     slots = portal.slots_of(portal.today())
-    prices = portal.prices(slots)
+    prices = portal.own_prices(household.home).prices(slots)
     times = []
     from_s = slots.start
     for (asked, paid), same in groupby(zip(prices.utility.tolist(), prices.feed_in.tolist(), strict=True)):
@@ -235,11 +235,13 @@ def _devices() -> DevicesPage:
         heat_pump=household.heat_pump,
         cooling=(household.heat_pump and household.heat_pump.cooling) or None,
         boldness=household.boldness,
-        tariff=portal.tariff_name(),
+        tariff=portal.tariff_name(household.home),
         prices=times,
         is_hosted=household.is_hosted,
         follows_balance=follows,
-        offers_balance=household.could_join_balance if household.is_hosted else not follows,
+        offers_balance=household.could_join_balance
+        if household.is_hosted
+        else not (follows or household.outside_from),
         asks_balance=asks_about_balance(household),
         has_declined_balance=household.has_declined(Purpose.BALANCE),
         balance_worth=portal.records.balance_worth(int(portal.now_s())),

@@ -246,5 +246,5 @@ def _home_keys() -> HomeKeys:
             for each in found.agents
             if each.mandate is not None
         ],
-        usual=usual_mandate(household, portal.tariff, now_s=int(portal.now_s())),
+        usual=usual_mandate(household, portal.own_prices(household.home).tariff, now_s=int(portal.now_s())),
     )

@@ -114,7 +114,7 @@ def mandate_for(portal: Portal, household: Household, found: custody.Custody, ow
     # If an earlier move was interrupted, the old key is already revoked, and the new key holds the mandate.
     holder = found.agent or next((each for each in found.agents if each.client_id == new_id), None)
     mandate = (holder and holder.mandate) or usual_mandate(
-        household, portal.tariff, now_s=int(portal.now_s())
+        household, portal.own_prices(household.home).tariff, now_s=int(portal.now_s())
     )
     return custody.authorisation(portal, household.home, mandate, public_key=public_key)
 

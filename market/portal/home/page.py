@@ -76,8 +76,8 @@ def long_day(day: date) -> str:
 
 @bp.app_template_global()
 def tariff_name() -> str:
-    """Return the name of the utility's current tariff."""
-    return the_portal().tariff_name()
+    """Return the name of the home's current tariff."""
+    return the_portal().tariff_name(own_household().home)
 
 
 def _settings(portal: Portal, household: Household) -> MyHomePage:

@@ -9,9 +9,10 @@ from market.billing.bills.itemised import ItemisedBills
 from market.billing.bills.key import BillingError
 from market.billing.index import stamp_of
 from market.billing.invoicing.corrected_prices import CorrectedPrices, PriceCorrection
+from market.office.customers.own_prices import HomePrices
 from market.portal.context import Portal
 from market.read_model.records import BillRecord
-from market.tariffs.tariff import NoPrice, Tariff
+from market.tariffs.tariff import NoPrice
 from market.town.price_corrections import CORRECTIONS, read_corrections
 
 Corrections = tuple[PriceCorrection, ...]
@@ -32,21 +33,23 @@ def _stored(portal: Portal, _stamp: str) -> Corrections:
     return ()
 
 
-def corrected_tariff(portal: Portal, corrections: Corrections) -> Tariff:
-    """Return the market's tariff with some corrections."""
-    tariff = portal.tariff
+def corrected_prices(portal: Portal, home: str, corrections: Corrections) -> HomePrices:
+    """Return a home's own prices with some corrections."""
+    own = portal.own_prices(home)
+    tariff = own.market_tariff
     for correction in corrections:
         tariff = correction.applied_to(tariff)
-    return tariff
+    return HomePrices(tariff, own.choices) if corrections else own
 
 
 def at_corrected_prices(
-    portal: Portal, bill: BillRecord, slots: ItemisedBills, corrections: Corrections
+    portal: Portal, home: str, bill: BillRecord, slots: ItemisedBills, corrections: Corrections
 ) -> ItemisedBills:
     """Return a bill's figures after its corrections."""
     if corrections:
         starts_s = np.array(portal.slots_of(portal.local(bill.slot_start_s).date()))
         corrected = CorrectedPrices(portal.tariff, corrections)
         with suppress(NoPrice):  # the invoice waits too
-            return corrected.reprice(corrected_tariff(portal, corrections), slots, starts_s)
+            own = corrected_prices(portal, home, corrections)
+            return corrected.reprice(own.market_tariff, own.tariff, slots, starts_s)
     return slots

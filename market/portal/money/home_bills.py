@@ -4,13 +4,14 @@ Energy is in whole Wh, positive: bought; money in 1e-9 of the currency (nano), p
 `on_invoice` is without VAT and fixed charges.
 """
 
+from array import array
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, timedelta
 from enum import StrEnum
-from functools import lru_cache
-from typing import Final, NamedTuple
+from functools import lru_cache, wraps
+from typing import Concatenate, Final, NamedTuple, ParamSpec, TypeVar
 
 import msgspec
 import numpy as np
@@ -21,6 +22,7 @@ from chaincode.metering.records import Trades
 from chaincode.services.records import PROOF_S
 from market.billing.bills.itemised import ItemisedBills, itemised_bills
 from market.billing.bills.key import BillingError
+from market.billing.bills.own_bills import at_own_prices
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.home_month import delivered_of, with_registers
 from market.billing.invoicing.self_billing import vat_status
@@ -31,11 +33,12 @@ from market.billing.invoicing.trade_figures import (
 from market.households.household import Household
 from market.local_time import Ints
 from market.office.customers.lookup import customer_of
+from market.office.customers.own_prices import HomePrices
 from market.portal.context import Portal
 from market.portal.money.corrected_days import (
     Corrections,
     at_corrected_prices,
-    corrected_tariff,
+    corrected_prices,
     corrections_of,
 )
 from market.portal.money.trading_result import (
@@ -47,8 +50,12 @@ from market.portal.money.trading_result import (
 from market.read_model.records import AccountMovement, BillBasis, BillRecord, Fact, MovementKind
 from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
 from market.tariffs.private_energy import PrivateSlot, PrivateTotals, Shortfall
-from market.tariffs.tariff import NoPrice, SlotPrices
+from market.tariffs.tariff import NoPrice
 from wattloom import DAY_S
+
+P = ParamSpec("P")
+T = TypeVar("T")
+_OfBill = Callable[Concatenate[Portal, str, P], T]
 
 
 class TradeKind(StrEnum):
@@ -191,10 +198,14 @@ class MonthWithRebate(MonthBill, frozen=True, kw_only=True):
 
 
 class Recomputed(NamedTuple):
-    """A bill's energy and money per slot, and the period and sums from which they follow."""
+    """A bill's energy and money per slot, and the period and sums from which they follow.
+
+    The `slots` are at the home's own prices, which add `own_tariff_nano` to the ledger's amounts.
+    """
 
     slots: ItemisedBills
     basis: BillBasis
+    own_tariff_nano: Ints
 
 
 class _BillSums(NamedTuple):
@@ -204,6 +215,23 @@ class _BillSums(NamedTuple):
 
 class _NotKnown(Exception):
     """A home's statement does not match its bill: one of them is being corrected."""
+
+
+def _cached(size: int) -> Callable[[_OfBill[P, T]], _OfBill[P, T]]:
+    """Cache a function of a home's bill. A correction is another bill, and a new tariff has other prices."""
+
+    def decorate(function: _OfBill[P, T]) -> _OfBill[P, T]:
+        @lru_cache(size)
+        def by_prices(_own: HomePrices, portal: Portal, home: str, /, *args: P.args, **kwargs: P.kwargs) -> T:
+            return function(portal, home, *args, **kwargs)
+
+        @wraps(function)
+        def look_up(portal: Portal, home: str, /, *args: P.args, **kwargs: P.kwargs) -> T:
+            return by_prices(portal.own_prices(home), portal, home, *args, **kwargs)  # type: ignore[arg-type]
+
+        return look_up
+
+    return decorate
 
 
 def shown_nano(billed: DayTotal | MonthBill) -> int:
@@ -284,7 +312,7 @@ def trading_gains_nano(portal: Portal, home: str, bill: BillRecord) -> Mapping[i
         return {}
 
 
-@lru_cache(32_000)  # as for rebates
+@_cached(32_000)  # as for rebates
 def _trading_gains_nano(portal: Portal, home: str, bill: BillRecord) -> Mapping[int, int]:
     figures, _ = _figures(portal, home, bill)
     if (basis := portal.views.basis(bill)) is None:
@@ -302,7 +330,7 @@ def trading_results(
         return {}
 
 
-@lru_cache(8_000)  # a week of 1,000 homes
+@_cached(8_000)  # a week of 1,000 homes
 def _trading_results(
     portal: Portal, home: str, bill: BillRecord, rates: VatRates
 ) -> Mapping[int, TradingResult]:
@@ -367,7 +395,7 @@ def earned_by_day(portal: Portal, household: Household, first_s: int, end_s: int
 
 
 def month_bills(portal: Portal, household: Household, first: date, end: date) -> list[MonthBill]:
-    """Return the costs of the billed days in a range of months, by month."""
+    """Return the ledger's amounts for the billed days in a range of months, by month."""
     from_s, until_s = (portal.slots_of(day).start for day in (first, end))
     bills = portal.views.bills(portal.town.party(household.home), from_s, until_s)
     if not bills:
@@ -379,7 +407,7 @@ def month_bills(portal: Portal, household: Household, first: date, end: date) ->
     for bill in bills:
         day = portal.local(bill.slot_start_s).date()
         slots = slice(*((at_s - starts.start) // starts.step for at_s in (bill.slot_start_s, bill.end_s)))
-        total_nano = _amount_nano(portal, household.home, bill) + sum(paid_nano[slots])
+        total_nano = bill.amount_nano + sum(paid_nano[slots])
         if total_nano or household.takes_part(day):
             total = DayTotal(
                 day=day,
@@ -398,7 +426,7 @@ def _estimated(portal: Portal, household: Household, starts: range) -> set[int]:
 
 
 def with_rebate(portal: Portal, household: Household, month: MonthBill) -> MonthWithRebate:
-    """Return a month with its bills' rebates, its services to the grid, and what it adds to the invoice."""
+    """Return a month at the home's own prices, with rebates, services, and what it adds to the invoice."""
     from_s, until_s = (portal.slots_of(day).start for day in (month.month, month_end(month.month)))
     bills = portal.views.bills(portal.town.party(household.home), from_s, until_s)
     try:
@@ -413,7 +441,11 @@ def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month
         share_of(portal, household, by_day[each.day], rates, earned_nano[each.day]) for each in month.days
     )
     shares = list(filter(None, found))
-    days = month.days
+    days = []
+    for each in month.days:
+        bill = by_day[each.day]
+        added_nano = _amount_nano(portal, household.home, bill) - bill.amount_nano
+        days.append(replace(each, total_nano=each.total_nano + added_nano))
     on_invoice = None
     if len(shares) == len(days):
         days = [replace(day, on_invoice_nano=each.total_nano) for day, each in zip(days, shares, strict=True)]
@@ -446,34 +478,29 @@ def share_of(
     if not household.takes_part(portal.local(bill.slot_start_s).date()):
         return InvoiceShare.summed([])
     try:
-        return _share(
-            portal, household.home, bill, rates, earned_nano, portal.prices, corrections_of(portal, bill)
-        )
+        return _share(portal, household.home, bill, rates, earned_nano, corrections_of(portal, bill))
     except (_NotKnown, NoPrice):
         return None
 
 
-@lru_cache(32_000)  # as for rebates; another tariff brings another function `prices`
+@_cached(32_000)  # as for rebates
 def _share(
-    portal: Portal,
-    home: str,
-    bill: BillRecord,
-    rates: VatRates,
-    earned_nano: int,
-    prices: Callable[[range], SlotPrices],
-    corrections: Corrections,
+    portal: Portal, home: str, bill: BillRecord, rates: VatRates, earned_nano: int, corrections: Corrections
 ) -> InvoiceShare:
     slots, by_meter = _figures(portal, home, bill, corrections)
-    tariff = corrected_tariff(portal, corrections)
-    prices = tariff.prices if corrections else prices
+    own = corrected_prices(portal, home, corrections)
     starts = portal.slots_of(portal.local(bill.slot_start_s).date())
     delivered, _ = delivered_of(
-        slots, prices(starts), np.array(starts), slot_s=starts.step, by_meter=np.full(len(starts), by_meter)
+        slots,
+        own.prices(starts),
+        np.array(starts),
+        slot_s=starts.step,
+        by_meter=np.full(len(starts), by_meter),
     )
     delivered = with_registers(
         delivered, portal.records.statements(starts.start, starts.start + 1, home=home)
     )
-    return invoice_share(tariff, delivered, rates, rebate_nano=slots.rebate_nano, earned_nano=earned_nano)
+    return invoice_share(own.tariff, delivered, rates, rebate_nano=slots.rebate_nano, earned_nano=earned_nano)
 
 
 def slot_figures(portal: Portal, home: str, bill: BillRecord) -> ItemisedBills | None:
@@ -484,17 +511,30 @@ def slot_figures(portal: Portal, home: str, bill: BillRecord) -> ItemisedBills |
         return None
 
 
-@lru_cache(32_000)  # a month of 1,000 homes; a correction is another bill
+def own_tariff_nano(portal: Portal, home: str, bill: BillRecord) -> Sequence[int]:
+    """Return what a home's own tariff adds to a bill in each slot; nothing if that is zero or not known."""
+    try:
+        return _own_tariff_nano(portal, home, bill)
+    except _NotKnown:
+        return ()
+
+
+@_cached(32_000)  # as for rebates
+def _own_tariff_nano(portal: Portal, home: str, bill: BillRecord) -> Sequence[int]:
+    added_nano = _recompute_one(portal, home, bill).own_tariff_nano
+    return array("q", added_nano.tolist()) if added_nano.any() else ()
+
+
+@_cached(32_000)  # a month of 1,000 homes
 def _sums(portal: Portal, home: str, bill: BillRecord, corrections: Corrections) -> _BillSums:
     slots, _ = _figures(portal, home, bill, corrections)
     return _BillSums(int(slots.cost_nano.sum()), int(slots.rebate_nano.sum()))
 
 
 def _amount_nano(portal: Portal, home: str, bill: BillRecord) -> int:
-    """Return a bill's amount, at the corrected prices if its day has any."""
-    if corrections := corrections_of(portal, bill):
-        with suppress(_NotKnown):
-            return _sums(portal, home, bill, corrections).amount_nano
+    """Return a bill's amount, at the home's own prices and after their corrections."""
+    with suppress(_NotKnown):
+        return _sums(portal, home, bill, corrections_of(portal, bill)).amount_nano
     return bill.amount_nano
 
 
@@ -502,14 +542,20 @@ def _figures(
     portal: Portal, home: str, bill: BillRecord, corrections: Corrections = ()
 ) -> tuple[ItemisedBills, bool]:
     """Recompute a bill, and tell whether it is settled by the meter. May raise `_NotKnown`."""
+    found = _recompute_one(portal, home, bill)
+    slots = at_corrected_prices(portal, home, bill, found.slots, corrections)
+    return slots, bool(found.basis.period.by_meter)
+
+
+def _recompute_one(portal: Portal, home: str, bill: BillRecord) -> Recomputed:
     basis = portal.views.basis(bill)
     starts = portal.slots_of(portal.local(bill.slot_start_s).date())
     statements = portal.records.statements(starts.start, starts.start + 1, home=home)
     trades = portal.views.firm_trades(bill.party_id, starts)
-    found = _recompute(bill, basis, statements[0] if statements else None, trades)
+    found = _recompute(bill, basis, statements[0] if statements else None, trades, portal.own_prices(home))
     if found is None:
         raise _NotKnown
-    return at_corrected_prices(portal, bill, found.slots, corrections), bool(found.basis.period.by_meter)
+    return found
 
 
 def recompute_bills(portal: Portal, home: str, bills: Sequence[BillRecord]) -> list[Recomputed | None]:
@@ -522,17 +568,26 @@ def recompute_bills(portal: Portal, home: str, bills: Sequence[BillRecord]) -> l
     for bill, basis in zip(bills, portal.views.bases(bills), strict=True):
         slots = slice(*((at_s - starts.start) // starts.step for at_s in (bill.slot_start_s, bill.end_s)))
         own = Trades(**{name: Int64Array(row.values[slots]) for name, row in trades.items()})
-        found.append(_recompute(bill, basis, statements.get(bill.slot_start_s), own))
+        found.append(_recompute(bill, basis, statements.get(bill.slot_start_s), own, portal.own_prices(home)))
     return found
 
 
 def _recompute(
-    bill: BillRecord, basis: BillBasis | None, statement: Statement | None, trades: Trades
+    bill: BillRecord, basis: BillBasis | None, statement: Statement | None, trades: Trades, own: HomePrices
 ) -> Recomputed | None:
     if basis is None or statement is None or not statement.fits(basis.period):
         return None
     slots = itemised_bills(basis.period, basis.sums, statement.energy(trades))
-    return Recomputed(slots, basis) if int(slots.cost_nano.sum()) == bill.amount_nano else None
+    if int(slots.cost_nano.sum()) != bill.amount_nano:
+        return None
+    repriced = slots
+    with suppress(NoPrice):
+        prices = own.prices(basis.period.starts())
+        # With one tariff, another supply price is a late or corrected one, which pages show apart.
+        if own.is_one_of_several or np.array_equal(prices.utility, slots.shortfall_nano_per_wh):
+            metered_wh = np.array(statement.metered_wh.values, dtype=np.int64)
+            repriced = at_own_prices(slots, prices, metered_wh, by_meter=bool(basis.period.by_meter))
+    return Recomputed(repriced, basis, repriced.total_nano - slots.total_nano)
 
 
 def _slots(

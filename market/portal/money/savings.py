@@ -21,6 +21,7 @@ from market.billing.invoicing.home_month import delivered_of
 from market.billing.invoicing.neighbour_energy import NeighbourEnergy
 from market.households.household import Household
 from market.households.readings import Source
+from market.office.customers.own_prices import HomePrices
 from market.portal.context import Portal
 from market.portal.gain import Gain
 from market.portal.money.corrected_days import Corrections, at_corrected_prices, corrections_of
@@ -179,7 +180,12 @@ def _day_of(portal: Portal, bill: BillRecord) -> date:
 
 @lru_cache(32_000)  # a month of 1,000 homes
 def _remembered(
-    _portal: Portal, _household: Household, _bill: BillRecord, _rates: VatRates, _corrections: Corrections
+    _portal: Portal,
+    _household: Household,
+    _bill: BillRecord,
+    _rates: VatRates,
+    _corrections: Corrections,
+    _own: HomePrices,
 ) -> list[SavedDay]:
     """Return the cache's place for a bill's saving, which is empty until that is known."""
     return []
@@ -189,8 +195,9 @@ def _saved_days(
     portal: Portal, household: Household, bills: Sequence[BillRecord], rates: VatRates
 ) -> dict[BillRecord, SavedDay | _Unknown]:
     """Return the savings of some bills of a month. Those that the cache lacks are read together."""
+    own = portal.own_prices(household.home)
     corrections = {bill: corrections_of(portal, bill) for bill in bills}
-    places = {bill: _remembered(portal, household, bill, rates, corrections[bill]) for bill in bills}
+    places = {bill: _remembered(portal, household, bill, rates, corrections[bill], own) for bill in bills}
     unknown = {}
     if lacking := [bill for bill, place in places.items() if not place]:
         readings = _readings_of(portal, household, lacking)
@@ -206,7 +213,7 @@ def _saved_days(
             ):
                 unknown[bill] = _Unknown.BEING_ESTIMATED
             else:
-                slots = at_corrected_prices(portal, bill, found.slots, corrections[bill])
+                slots = at_corrected_prices(portal, household.home, bill, found.slots, corrections[bill])
                 invoiced = found._replace(slots=slots)
                 saved = _saved_on(household, day, portal.slots_of(day), invoiced, readings, rates)
                 trading_nano = sum(gains_by_trading_nano(*found.basis, found.slots).values())
@@ -236,7 +243,7 @@ def _lacks_estimate(household: Household, readings: Store, slots: range) -> bool
 def _saved_on(
     household: Household, day: date, starts: range, found: Recomputed, readings: Store, rates: VatRates
 ) -> SavedDay:
-    slots, basis = found
+    slots, basis, _ = found
     buy, sell = slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh
     by_slot_nano = gains_on_tariff_nano(basis.period, slots)
     on_bill_nano = int(by_slot_nano.sum())
@@ -262,7 +269,7 @@ def _saved_on(
 
 
 def _neighbour_energy(found: Recomputed, starts: range, rates: VatRates) -> NeighbourEnergy:
-    slots, basis = found
+    slots, basis, _ = found
     prices = SlotPrices(slots.shortfall_nano_per_wh, slots.fee_nano_per_wh, slots.surplus_nano_per_wh)
     by_meter = np.full(len(starts), bool(basis.period.by_meter))
     delivered, _ = delivered_of(slots, prices, np.array(starts), slot_s=starts.step, by_meter=by_meter)

@@ -13,6 +13,7 @@ from market.agents.forecast.balances import forgone_rebate_nano
 from market.billing.bills.itemised import ItemisedBills
 from market.local_time import Ints
 from market.tariffs.invoice_share import VatRates
+from market.tariffs.tariff import SlotPrices
 
 
 class PrivatePart(msgspec.Struct, frozen=True):
@@ -80,7 +81,10 @@ def gains_by_trading_nano(period: Period, sums: Sums, slots: ItemisedBills) -> d
     if not places:
         return {}
     traded_wh = slots.delivered_wh
-    forgone_nano = forgone_rebate_nano(period, sums, traded_wh=traded_wh, metered_wh=slots.metered_wh)
+    own = SlotPrices(slots.shortfall_nano_per_wh, slots.fee_nano_per_wh, slots.surplus_nano_per_wh)
+    forgone_nano = forgone_rebate_nano(
+        period, sums, traded_wh=traded_wh, metered_wh=slots.metered_wh, own=own
+    )
     gains_nano = gains_on_tariff_nano(period, slots) - slots.rebate_nano - forgone_nano
     return {period.starts()[place]: round(gains_nano[place]) for place in places}
 

@@ -134,8 +134,9 @@ def _day_levels(
     cost = (costs_nano(metered_wh + more_wh) - billed_nano) / more_wh
     usual = np.where(metered_wh > 0, billed_nano / np.maximum(metered_wh, 1), cost)
     earning = (costs_nano(feeding_wh) - costs_nano(feeding_wh - more_wh)) / more_wh
-    lowest = found.slots.surplus_nano_per_wh * (1 + float(rates.supplied))
-    highest = found.slots.shortfall_nano_per_wh * (1 + float(rates.bought))
+    shortfall, surplus, _, _ = np.array(prices_of(period)).T  # the costs are at the ledger's prices too
+    lowest = surplus * (1 + float(rates.supplied))
+    highest = shortfall * (1 + float(rates.bought))
     levels = (np.array([cost, earning, usual]) - lowest) / np.maximum(highest - lowest, 1)
     return np.where(highest > lowest, levels, [[1], [0], [1]])
 

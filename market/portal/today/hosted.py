@@ -7,6 +7,7 @@ from chaincode.metering.records import Trades
 from market.agents.month_peak import month_peak
 from market.households.household import Household
 from market.households.readings import Reading
+from market.office.customers.own_prices import HomePrices
 from market.portal.context import Portal
 from market.portal.money.home_bills import vat_rates
 from market.portal.today.ahead import with_sales
@@ -32,6 +33,7 @@ def hosted_day(portal: Portal, household: Household) -> TodayPage:
     ahead = price_ahead(portal, household)
     trades = portal.views.firm_trades(portal.town.party(household.home), ahead.starts)
     desk = desk_of(portal.town, household.home)
+    own = portal.own_prices(household.home)
     figures = home_day(
         household,
         portal.records,
@@ -39,29 +41,29 @@ def hosted_day(portal: Portal, household: Household) -> TodayPage:
         at_s=at_s,
         days=days,
         now=None if heard_s is None else _moment(portal, household, days[max(days)], heard_s),
-        price_nano_per_wh=portal.prices(calendar.slots_of(day)).utility.tolist(),
+        price_nano_per_wh=own.prices(calendar.slots_of(day)).utility.tolist(),
         saving=saving_of(portal, household, day),
         ahead=with_sales(ahead, trades.energy_wh.values, desk, at_s),
     )
     figures = replace(
         figures,
-        traded=_trade_now(portal, trades, ahead.start_s),
+        traded=_trade_now(portal, own, trades, ahead.start_s),
         meter_day=last_meter_day(portal, household, day) if heard_s is None else None,
         awaits_readings=awaits_readings(portal, household, day),
-        peak=month_peak(household, portal.records, calendar, portal.tariff, at_s),
+        peak=month_peak(household, portal.records, calendar, own.tariff, at_s),
     )
     rates = vat_rates(portal, household, day)
     billed = billed_levels(portal, household, ahead, rates)
     return with_expected_prices(figures, rates, area=load_area_sun(portal.town), billed=billed)
 
 
-def _trade_now(portal: Portal, trades: Trades, start_s: int) -> TradeNow | None:
+def _trade_now(portal: Portal, own: HomePrices, trades: Trades, start_s: int) -> TradeNow | None:
     # A request also pays the fee and the utility's part in advance, and neither is a neighbour's price.
     paid_nano = trades.paid_nano[0] - (trades.prepaid_nano[0] if trades.prepaid_nano else 0)
     if not (energy_wh := trades.energy_wh[0] - (trades.grid_wh[0] if trades.grid_wh else 0)):
         return None
     day = portal.slots_of(portal.local(start_s).date())
-    fee_nano_per_wh = int(portal.prices(day).neighbours[day.index(start_s)]) if energy_wh > 0 else 0
+    fee_nano_per_wh = int(own.prices(day).neighbours[day.index(start_s)]) if energy_wh > 0 else 0
     return TradeNow(energy_wh=energy_wh, price_nano_per_wh=round(paid_nano / energy_wh) + fee_nano_per_wh)
 
 

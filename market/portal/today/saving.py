@@ -35,7 +35,7 @@ def saving_of(portal: Portal, household: Household, today: date) -> Saving | Non
         bills,
         earned_nano,
         household,
-        portal.tariff,
+        portal.own_prices(household.home).tariff,
         portal.town.settings,
         vat_rates(portal, household, month),
     )
@@ -60,7 +60,7 @@ def _saving_by(portal: Portal, household: Household, bill: BillRecord) -> Saving
     if not statements or billed is None:
         return None
     trades = portal.views.trades(party, slots)
-    prices = portal.prices(slots)
+    prices = portal.own_prices(household.home).prices(slots)
     utility = prices.utility.tolist()
     feed_in = prices.feed_in.tolist()
     [statement] = statements

@@ -212,7 +212,7 @@ def suggest(
 ) -> SuggestedPrice | None:
     """Return the suggested price of a slot. May raise `ClientError`."""
     settings = portal.town.settings
-    prices = portal.tariff.prices([start_s])
+    prices = portal.book_prices(start_s)
     asked = Interval(market_id=settings.market_id, start_s=start_s, duration_s=settings.slot_s)
     try:
         found = client.evaluate("auction:suggest_price", asked, Suggestion)
@@ -258,7 +258,7 @@ def _open_book(
     sharing: SharingEstimate | None,
 ) -> OpenBook:
     settings = portal.town.settings
-    prices = portal.tariff.prices([start_s])
+    prices = portal.book_prices(start_s)
     slot = client.evaluate(
         "auction:read_slot", SlotRef(market_id=settings.market_id, slot_start_s=start_s), Slot
     )

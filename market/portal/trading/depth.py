@@ -130,7 +130,7 @@ def _accumulated(best_first: Sequence[OrderLevel]) -> list[PriceLevel]:
 
 def _grid_fee(portal: Portal, start_s: int) -> int | None:
     try:
-        return int(portal.tariff.prices([start_s]).neighbours[0])
+        return int(portal.book_prices(start_s).neighbours[0])
     except NoPrice:
         return None
 

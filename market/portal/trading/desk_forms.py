@@ -2,6 +2,7 @@
 
 import re
 import secrets
+from datetime import date
 
 from flask import request
 
@@ -54,6 +55,8 @@ def require_trading(site: DeskSite, during: range) -> None:
     days = map(site.calendar.day, during[::900])
     if not site.may_trade or not all(map(site.household.takes_part, days)):
         raise FormError(gettext("Your home makes no private trades here at this time."))
+    if (site.household.outside_from or date.max) <= site.calendar.day(during[-1]):
+        raise FormError(gettext("With your tariff, your home neither shares nor trades energy."))
     if not site.has_mandate():
         raise FormError(gettext("Your agent's key is revoked. Let it trade again under Home, Keys."))
 

@@ -189,15 +189,18 @@ def slot_outlook(site: DeskSite, start_s: int, *, buys: bool) -> SlotOutlook:
     portal = the_portal()
     slot = range(start_s, start_s + site.calendar.slot_s, site.calendar.slot_s)
     own_wh = (needed_wh if buys else spare_wh)(site, slot).get(start_s)
-    prices = portal.tariff.prices([start_s])
+    prices = portal.own_prices(site.household.home).tariff.prices([start_s])
+    # A buyer's price includes the book's fee, and the invoice adds the rest of the home's own.
+    fee_nano_per_wh = int(portal.book_prices(start_s).neighbours[0])
+    further_fee_nano_per_wh = int(prices.neighbours[0]) - fee_nano_per_wh
     period = portal.views.period(site.calendar.place(start_s)[0])
     return SlotOutlook(
         buys=buys,
         sharing=sharing_during(site, range(slot.start, slot.stop)),
         own_wh=own_wh,
-        utility_nano_per_wh=int(prices.utility[0]),
+        utility_nano_per_wh=int(prices.utility[0]) - further_fee_nano_per_wh,
         feed_in_nano_per_wh=int(prices.feed_in[0]),
-        fee_nano_per_wh=int(prices.neighbours[0]),
+        fee_nano_per_wh=fee_nano_per_wh,
         is_billed_by_meter=period is not None and bool(period.by_meter),
         clearing_nano_per_wh=expected_clearing_price(portal, start_s),
         recent=recent_terms(portal, portal.town.party(site.household.home), start_s),

@@ -77,16 +77,18 @@ def checked_price(portal: Portal, start_s: int, price: float | None) -> int:
             gettext("This day's prices are not known yet. They come at about 13:00 the day before.")
         )
     nano_per_wh = round(price * NANO / WH_PER_KWH)
-    prices = portal.tariff.prices([start_s])
+    prices = portal.book_prices(start_s)
     _check_price(nano_per_wh, int(prices.feed_in[0]), int(prices.utility[0]))
     return nano_per_wh
 
 
 def read_draft(portal: Portal, household: Household, start_s: int, side: Side, price: float | None) -> Draft:
     """Read the form's energy, and check it with a price per kWh; raise `FormRefused` if either is wrong."""
+    if portal.own_prices(household.home).stays_outside(portal.local(start_s).date()):
+        raise FormRefused(gettext("With your tariff, your home neither shares nor trades energy."))
     wh = read_energy_wh(portal, household, request.form)
     nano_per_wh = checked_price(portal, start_s, price)
-    prices = portal.tariff.prices([start_s])
+    prices = portal.book_prices(start_s)
     lowest = int(prices.feed_in[0])
     highest = int(prices.utility[0])
     # At worst the energy is bought and not used, or sold and not there.

@@ -84,6 +84,7 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     period, days : the period of today's price chart, and for a week or a month its days, the oldest first
     ahead : the family's price in the next 24 hours
     last_traded : the latest book in which energy was traded
+    stays_outside : whether the home's tariff keeps it out of sharing and trading today
     """
 
     at_s: int
@@ -97,6 +98,7 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     period: Period = "day"
     days: list[DayPrices] = []
     last_traded: BookRecord | None = None
+    stays_outside: bool = False
 
 
 @bp.get("/market", endpoint="show")
@@ -151,15 +153,16 @@ def _market_days() -> MarketDays:
         comparison=compare_ways(portal, household),
         sharing=sharing,
         period=period,
-        days=price_days(portal, period, day),
+        days=price_days(portal, period, day, household.home),
         last_traded=last_traded_book(portal),
+        stays_outside=portal.own_prices(household.home).stays_outside(day),
     )
 
 
 def _day(portal: Portal, household: Household, day: date) -> TradingDay:
     slots = portal.slots_of(day)
     settled = [each for each in portal.views.sessions(slots.start, slots.stop) if each.phase == SETTLED]
-    prices = portal.prices(slots)
+    prices = portal.own_prices(household.home).prices(slots)
     trades = portal.views.trades(portal.town.party(household.home), slots)
     period = portal.views.period(slots.start)
     return TradingDay(

@@ -1,7 +1,7 @@
 """The market's mean prices by day, for the charts of a week or a month. They name no home."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import date
 
@@ -11,7 +11,7 @@ from market.portal.context import Portal
 from market.portal.periods import Period, days_of
 from market.portal.trading.depth import cleared_books
 from market.read_model.records import BookRecord
-from market.tariffs.tariff import TariffError
+from market.tariffs.tariff import SlotPrices, TariffError
 
 
 class DayPrices(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,8 +31,11 @@ class DayPrices(msgspec.Struct, frozen=True, kw_only=True):
     auction_nano_per_wh: int | None
 
 
-def price_days(portal: Portal, period: Period, last: date) -> list[DayPrices]:
-    """Return the prices of each day of a week or a month that ends with `last`; nothing for a single day."""
+def price_days(portal: Portal, period: Period, last: date, home: str | None = None) -> list[DayPrices]:
+    """Return the prices of each day of a week or a month that ends with `last`; nothing for a single day.
+
+    The tariff is the own one of a `home`, or else the main one.
+    """
     if period == "day":
         return []
     slots = {day: portal.slots_of(day) for day in days_of(period, last)}
@@ -45,10 +48,11 @@ def price_days(portal: Portal, period: Period, last: date) -> list[DayPrices]:
     books = defaultdict[date, list[BookRecord]](list)
     for book in cleared_books(portal, from_s, until_s):
         books[portal.local(book.slot_start_s).date()].append(book)
+    prices = portal.prices if home is None else portal.own_prices(home).prices
     found = []
     for day, starts in slots.items():
         # For a day that was never opened, a spot tariff would give its fallback price.
-        utility, feed_in = _tariff_means(portal, starts) if starts.start in opened else (None, None)
+        utility, feed_in = _tariff_means(prices, starts) if starts.start in opened else (None, None)
         found.append(
             DayPrices(
                 day=day,
@@ -61,9 +65,9 @@ def price_days(portal: Portal, period: Period, last: date) -> list[DayPrices]:
     return found
 
 
-def _tariff_means(portal: Portal, slots: range) -> tuple[int | None, int | None]:
+def _tariff_means(prices_of: Callable[[range], SlotPrices], slots: range) -> tuple[int | None, int | None]:
     with suppress(TariffError):  # the console's checks report it
-        prices = portal.prices(slots)
+        prices = prices_of(slots)
         return _mean(prices.utility.tolist()), _mean(prices.feed_in.tolist())
     return None, None
 

@@ -96,7 +96,7 @@ def portal_site() -> DeskSite:
         household=household,
         store=portal.records,
         calendar=portal.town.settings.calendar,
-        tariff=lambda: portal.tariff,
+        tariff=lambda: portal.own_prices(household.home).tariff,
         now_s=int(portal.now_s()),
         amounts_nano=facts.amounts_nano,
         balance_nano=lambda: signing.available_nano(household.home),

@@ -57,7 +57,7 @@ def publish() -> ResponseReturnValue:
     if order_forms.takes_suggestion() and sharing is not None:
         price = sharing.cautious().buy_nano_per_wh * WH_PER_KWH / NANO
     draft = order_forms.read_draft(portal, household, start_s, Side.BUY, price)
-    prices = portal.tariff.prices([start_s])
+    prices = portal.book_prices(start_s)
     if draft.price_nano_per_wh < (lowest := int(prices.feed_in[0] + prices.neighbours[0])):
         raise FormRefused(
             gettext(

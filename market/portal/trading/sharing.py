@@ -58,6 +58,8 @@ def _estimates_of_request(portal: Portal, household: Household | None) -> DayEst
         basis = _basis(portal, day, portal.today(), position, frozenset(versions.items()))
         if basis is None:
             return {}
+        if household is not None:
+            basis = basis.for_home(household, portal.own_prices(household.home).prices)
         settings = portal.town.settings
         planned_s = moment_s(day - timedelta(days=1), settings.day.session, settings)
         billed_s = moment_s(portal.today(), settings.day.bills, settings)
@@ -70,7 +72,8 @@ def _estimates_of_request(portal: Portal, household: Household | None) -> DayEst
 
 def price_ahead(portal: Portal, household: Household) -> Ahead:
     """Return a home's prices for the next 24 hours, which `price_curve.html` draws."""
-    tariff = prices_ahead(portal.tariff, portal.town.settings.calendar, int(portal.now_s()), portal.prices)
+    own = portal.own_prices(household.home)
+    tariff = prices_ahead(own.tariff, portal.town.settings.calendar, int(portal.now_s()), own.prices)
     return with_sharing(tariff, lambda starts_s: sharing_estimates(portal, starts_s, household))
 
 

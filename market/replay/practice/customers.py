@@ -24,6 +24,9 @@ SUNNY_EVERY: Final = 5
 WITHOUT_MANDATE: Final = 8
 """The customer who pays by transfer."""
 
+HEAT_PUMP_EVERY, OLD_ROOF_EVERY = 6, 10
+"""Each sixth home has the tariff for heat pumps, and each tenth an old roof outside the market."""
+
 
 def iban_of(number: int) -> str:
     """Return a customer's account at a bank that does not exist; 0: the utility's."""
@@ -76,4 +79,11 @@ def _row(number: int) -> dict[str, object]:
         "iban": iban_of(number),
         "mandate_reference": f"M-{number:04d}" if has_mandate else "",
         "mandate_signed_on": date(2026, 3, 2) if has_mandate else "",
+        "tariff": _tariff_of(number),
     }
+
+
+def _tariff_of(number: int) -> str:
+    if number % OLD_ROOF_EVERY == 0:
+        return "Old roof"
+    return "Heat pump" if number % HEAT_PUMP_EVERY == 0 else ""

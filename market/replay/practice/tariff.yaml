@@ -15,3 +15,15 @@ fixed:
 
 feed_in:
   - {cents_per_kwh: 7.0}
+
+tariffs:
+  - name: Heat pump
+    charges:
+      - {name: Energy, part: energy, energy_from: utility, cents_per_kwh: 15.0}
+      - {name: Energy, part: energy, energy_from: utility, cents_per_kwh: 12.0, hours: "22:00-06:00"}
+      - {name: Grid usage, part: grid, energy_from: utility, cents_per_kwh: 6.0}
+      - {name: Grid usage (local), part: grid, energy_from: neighbours, cents_per_kwh: 2.6}
+  - name: Old roof
+    shares: false
+    feed_in:
+      - {cents_per_kwh: 28.74}

@@ -38,6 +38,7 @@ PLANNING_FIELDS: Final = (
     "agent_answers",
     "learns_house",
     "orders_follow_sharing",
+    "outside_from",
 )
 """The fields of a household that a cluster gets. Any other field, including a new one, stays with us."""
 

@@ -1,4 +1,7 @@
-"""Scale each home's credit limit to its invoice period, because its debt grows until it is invoiced."""
+"""Scale each home's credit limit to its invoice period and its tariff.
+
+A home's debt grows until it is invoiced, and the ledger counts it at the narrowest prices of all tariffs.
+"""
 
 from pathlib import Path
 from typing import Final
@@ -11,14 +14,16 @@ from market.billing.bank.collection import read_accounts
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import state_format
 from market.billing.invoicing.terms import PERIOD_MONTHS, read_terms
+from market.office.customers.own_prices import HomePrices
 from market.service.market import Market
-from market.town.agenda import DutyResult
+from market.town.agenda import AHEAD, DutyResult
 from market.town.issuing_limit import fit_own_limit
 from market.units import NANO
 from network.client import Refused
+from wattloom import DAY_S
 
 RAISED: Final = "raised-credit.json"
-"""The file that lists the homes whose credit limit this duty has raised, or still has to grant. The limits of
+"""The file that lists the homes whose credit limit this duty has scaled, or still has to grant. The limits of
 other homes are never lowered.
 """
 
@@ -33,28 +38,42 @@ async def follow_invoice_periods(market: Market) -> list[DutyResult]:
         return [DutyResult(f"credit limits stay as they are: {error}")]
     await fit_own_limit(market.town, market.utility, market.on_ledger, now_s=int(market.clock.seconds()))
     months = {home: PERIOD_MONTHS[terms.period_of(home)] for home in market.on_ledger}
-    longer = {home for home, count in months.items() if count > 1}
-    if longer - raised:  # first, so that a crash leaves no limit that is never lowered
-        _write_raised(folder, raised := raised | longer)
+    percent = _percent_on_ledger(market)
+    scaled = {home for home, count in months.items() if count > 1 or percent[home] < 100}
+    if scaled - raised:  # first, so that a crash leaves no limit that is never set back
+        _write_raised(folder, raised := raised | scaled)
     lowered = set[str]()
     refused = list[str]()
     for home in sorted(raised & months.keys()):
         party_id = market.town.party(home)
-        wanted_nano = settings.credit * months[home] * NANO
+        usual_nano = settings.credit * months[home] * NANO
+        wanted_nano = usual_nano * percent[home] // 100
         try:
             account = (await read_accounts(market.member("bank"), [party_id]))[party_id]
             if account.free_nano < account.credit_limit_nano - wanted_nano:
                 continue  # it owes more than the lower limit, and could not trade until it has paid
+            if wanted_nano < usual_nano < account.credit_limit_nano and months[home] == 1:
+                continue  # the operator has raised it
             if account.credit_limit_nano != wanted_nano:
                 limit = CreditLimit(party_id=party_id, limit_nano=wanted_nano)
                 await market.utility.submit("accounts:set_credit_limit", limit)
-            if home not in longer:
+            if home not in scaled:
                 lowered.add(home)
         except Refused as refusal:
             refused.append(f"{home}: {refusal}")
     if lowered:
         _write_raised(folder, raised - lowered)
     return [DutyResult(f"{len(refused)} credit limits are not changed; {refused[0]}")] if refused else []
+
+
+def _percent_on_ledger(market: Market) -> dict[str, int]:
+    """Return for each home which part of its own supply price the ledger counts, over the coming week."""
+    now_s = int(market.clock.seconds())
+    by_prices: dict[HomePrices, int] = {}
+    for own in map(market.own_prices, market.on_ledger):
+        if own not in by_prices:
+            by_prices[own] = own.percent_on_ledger(range(now_s, now_s + AHEAD * DAY_S, 3_600))
+    return {home: by_prices[market.own_prices(home)] for home in market.on_ledger}
 
 
 def grant_later(market: Market, home: str) -> None:

@@ -45,7 +45,8 @@ and deleted once the ledger uses the certificate from that folder.
 
 async def gather(market: Market, day: date) -> None:
     """Set `market.homes` to the homes that take part on a day, and register arrivals and departures."""
-    households = market.records.households()
+    market.price_book.refresh()
+    households = [_with_outside_from(market, home) for home in market.records.households()]
     # First, because the ledger refuses the keys of a home once it is closed.
     await skip_for_absent(market, households)
     waiting = market.without_key & market.connections_kw.keys()
@@ -54,6 +55,15 @@ async def gather(market: Market, day: date) -> None:
         await match_homes(market)
     shut_out = market.connections_kw.keys() - market.on_ledger
     market.homes = [each for each in households if each.takes_part(day) and each.home not in shut_out]
+
+
+def _with_outside_from(market: Market, home: Household) -> Household:
+    """Store in a home's record from when it stays outside the market, because its agent reads only that."""
+    today = market.day(int(market.clock.seconds()))
+    outside_from = market.own_prices(home.home).outside_from(home, today)
+    if outside_from == home.outside_from:
+        return home
+    return market.records.change_household(home.home, outside_from=outside_from)
 
 
 async def was_registered(market: Market, home: str, day: date) -> bool:
@@ -206,7 +216,7 @@ async def _add_home(market: Market, household: Household) -> bool:
     now_s = int(market.clock.seconds())
     agent = AgentKey(
         public_key=agent_key.public_key.spki,
-        mandate=usual_mandate(household, market.tariff, now_s=now_s),
+        mandate=usual_mandate(household, market.own_prices(household.home).tariff, now_s=now_s),
         until_s=now_s + KEY_DAYS * DAY_S,
     )
     try:

@@ -41,7 +41,14 @@ ESTIMATING: Final = Task(
 
 async def estimate_savings(market: Market, homes: Sequence[Household], day: date) -> None:
     """Simulate a day alone, for those of the homes whose devices the community may have affected."""
-    ledger = StandaloneLedger(market.settings.calendar, market.tariff)
+    affected = [home for home in homes if is_coordinated(market, home, day)]
+    for own, alike in market.by_prices(affected).items():
+        await _estimate_on_tariff(market, StandaloneLedger(market.settings.calendar, own.tariff), alike, day)
+
+
+async def _estimate_on_tariff(
+    market: Market, ledger: StandaloneLedger, homes: Sequence[Household], day: date
+) -> None:
     slots = market.slots_of(day)
     read_prices = cache(partial(DayPrices.of, ledger, slots))
 
@@ -52,8 +59,7 @@ async def estimate_savings(market: Market, homes: Sequence[Household], day: date
             simulated = await market.executor.run("estimate", simulate_alone, days, prices, slots)
             await asyncio.to_thread(save_alone, days, simulated, market.records, slots)
 
-    affected = [home for home in homes if is_coordinated(market, home, day)]
-    await market.executor.for_each(flexible_batches(affected), estimate)
+    await market.executor.for_each(flexible_batches(homes), estimate)
 
 
 async def keep_estimating(market: Market, due: set[date]) -> NoReturn:

@@ -81,6 +81,7 @@ async def opened(town, clock=None, houses=None):
     clock, records = clock or ReplayClock(start_s(OPENS) + 3_600), town.records()
     async with running_ledger(town, clock, asks_directly=True) as endpoint:
         market = Market(town, records, endpoint, clock, houses or SilentHouses())
+        market.endpoint = endpoint  # for a portal
         await prepare(market)
         try:
             yield market

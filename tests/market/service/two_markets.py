@@ -111,7 +111,7 @@ def signed_in(market, role=Role.STAFF, home="ann"):
         closing(Accounts(town.accounts_url)) as accounts,
         patient_portal(),
     ):
-        ledger = endpoint_at(town, market.clock)
+        ledger = getattr(market, "endpoint", None) or endpoint_at(town, market.clock)
         portal = Portal(town, market.records, Views(views), accounts, market.clock.seconds, lambda: ledger)
         with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
             accounts.accept(
