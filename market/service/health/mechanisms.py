@@ -7,6 +7,7 @@ from typing import Final, Literal
 import msgspec
 
 from market.households.household import Household
+from market.meter.reports import ReceiptState
 from market.town.agenda import Duty, moment_s
 from market.town.folder import Town
 from market.town.own_servers import offers_private_trades
@@ -56,7 +57,7 @@ def mechanisms(
     return [
         _planning(town, records, by_key, homes, now_s),
         _auction(town, by_key, homes),
-        _private_trades(town, by_key),
+        _private_trades(town, records, by_key, households),
     ]
 
 
@@ -105,11 +106,30 @@ def _auction(town: Town, checks: Mapping[str, Check], homes: Sequence[Household]
     return _judged("auction", lacks, runs)
 
 
-def _private_trades(town: Town, checks: Mapping[str, Check]) -> Mechanism:
+def _private_trades(
+    town: Town, records: Records, checks: Mapping[str, Check], homes: Sequence[Household]
+) -> Mechanism:
     if not offers_private_trades(town):
         return _off("private_trades", "private_trades = true")
-    runs = Message("families can trade privately on their pages")
-    return _judged("private_trades", _faults("private_trades", town, checks), runs)
+    lacks = _faults("private_trades", town, checks)
+    receipts = checks.get("market.meter_receipts")
+    meters = "" if receipts is None else receipts.message or receipts.sentence
+    if not _has_buyer(records, homes):
+        remedy = Remedy(
+            "enrol certified meters",
+            command=["wattloom", "market", "enrol-meter", town.path, "CERTIFICATE"],
+            page="office.meters.show",
+        )
+        lacks.append(meters or Message("no home has a certified meter, so none can buy", remedy=remedy))
+    runs = join_messages([Message("families can trade privately on their pages"), meters])
+    return _judged("private_trades", lacks, message_of(runs))
+
+
+def _has_buyer(records: Records, homes: Sequence[Household]) -> bool:
+    """Tell whether any home's meter can sign a receipt. An agent at home asks its meter itself."""
+    at_home = {each.meter for each in homes if not each.is_hosted}
+    in_use = (each for each in records.certified_meters() if each.revoked_s is None)
+    return any(each.readiness.state is ReceiptState.READY or each.meter in at_home for each in in_use)
 
 
 def _faults(name: Name, town: Town, checks: Mapping[str, Check]) -> list[Text]:

@@ -30,6 +30,8 @@ RECEIPTS: Final = CheckDefinition(
 def check_receipts(moment: CheckMoment, records: Records, homes: Sequence[Household]) -> Iterator[Check]:
     """Yield the checks of the certified meters that homes have now."""
     in_use = [each for each in records.certified_meters() if each.revoked_s is None]
+    if moment.town.is_simulated:  # its meters report as soon as it runs, so there is nothing to remedy
+        in_use = [each for each in in_use if each.readiness.state is not ReceiptState.UNHEARD]
     owners = homes_of_meters(homes, moment.today) if in_use else {}
     meters = {owners[each.meter].home: each for each in in_use if each.meter in owners}
     if not meters:

@@ -13,9 +13,11 @@ from typer.testing import CliRunner
 
 from chaincode.escrow.records import Term, TermRef
 from market.holds.folder import HoldFolder
+from market.meter.reports import Readiness, ReceiptState
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
 from market.town.own_servers import HOLD_NODE, offers_private_trades, runs_backbone, runs_hold_node
+from market.town.records.certified_meters import CertifiedMeter
 from wattloom.cli import app
 from wattloom.ports import free_ports
 
@@ -76,6 +78,20 @@ def status_once(folder, wanted):
             return found
         time.sleep(1.5)
     raise AssertionError({name: found.get(name) for name in wanted})
+
+
+def enrol_ready_meter(town, home):
+    """Store a meter as the service does once the meter has reported its keys."""
+    with closing(town.records()) as records:
+        meter = CertifiedMeter(
+            lfdi="ab" * 20,
+            meter=records.household(home).meter,
+            serial="m-1",
+            manufacturer="acme",
+            enrolled_s=int(time.time()),
+            readiness=Readiness(ReceiptState.READY),
+        )
+        records.put_meters([(meter, [])])
 
 
 def newest_term(folder):
@@ -141,9 +157,14 @@ def test_one_process_plans_on_its_first_afternoon_and_keeps_its_node_through_a_k
     assert "wattloom market serve" in status(folder)["private_trades"]["sentence"]
     assert "not running" in run("market", "session", folder, code=1).output
 
-    servers_are_up = {"market.hold_nodes": "ok", "market.backbone": "ok", "private_trades": "ready"}
+    servers_are_up = {"market.hold_nodes": "ok", "market.backbone": "ok"}
     with served(folder) as process:
         found = status_once(folder, servers_are_up)
+        assert found["private_trades"]["state"] == "not ready"
+        assert "no home has a certified meter" in found["private_trades"]["sentence"]
+        enrol_ready_meter(town, "ann")
+        found = status_once(folder, {"private_trades": "ready"})
+        assert "1 of 1 meters can sign receipts" in found["private_trades"]["sentence"]
         assert "only 0 of 3 families" in found["auction"]["sentence"]
         with closing(town.records()) as records:
             for home in ("ann", "bob", "carl"):
@@ -157,7 +178,7 @@ def test_one_process_plans_on_its_first_afternoon_and_keeps_its_node_through_a_k
 
     (folder / "run" / "service.json").unlink()
     with served(folder):
-        status_once(folder, servers_are_up | {"planning": "ready"})
+        status_once(folder, servers_are_up | {"planning": "ready", "private_trades": "ready"})
         assert newest_term(folder) == term
 
     settings = folder / "market.toml"
