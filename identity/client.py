@@ -63,6 +63,8 @@ def error_of(error: grpc.RpcError) -> IdentityClientError:
 
 
 TIMEOUT_S: Final = 30.0
+RECONNECTS_WITHIN_MS: Final = 15_000
+"""gRPC would wait up to two minutes, and a market that has restarted would count the meter as stopped."""
 
 
 class IdentityClient:
@@ -82,7 +84,9 @@ class IdentityClient:
         log_key: VerifyingKey | None = None,
         patience_s: float = TIMEOUT_S,
     ) -> None:
-        self._channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(ca_certificate))
+        credentials = grpc.ssl_channel_credentials(ca_certificate)
+        options = [("grpc.max_reconnect_backoff_ms", RECONNECTS_WITHIN_MS)]
+        self._channel = grpc.secure_channel(address, credentials, options)
         self.stub: Final = IdentityStub(self._channel)
         self._log_key = log_key
         self._patience_s = patience_s
