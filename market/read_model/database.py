@@ -37,7 +37,11 @@ class Packed(TypeDecorator[tuple[int, ...]]):
 
     def process_bind_param(self, value: Sequence[int] | None, _: Dialect) -> bytes | None:
         """Pack and compress integers for the database."""
-        return None if value is None else zlib.compress(struct.pack(f"<{len(value)}q", *value), 1)
+        if value is None:
+            return None
+        # A day fits a window of 1 kB. Setting up zlib's usual tables takes ten times as long as this does.
+        compressor = zlib.compressobj(level=1, wbits=10, memLevel=4)
+        return compressor.compress(struct.pack(f"<{len(value)}q", *value)) + compressor.flush()
 
     def process_result_value(self, value: bytes | None, _: Dialect) -> tuple[int, ...] | None:
         """Decompress and unpack integers from the database."""

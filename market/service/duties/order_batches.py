@@ -60,7 +60,8 @@ async def send_batches(
 ) -> DutyResult:
     """Send each batch as soon as its orders are found, so that a slow machine loses only the last ones.
 
-    With `on_standby`, the batches before the first home that sells enter the book only if it gets a seller.
+    With `on_standby`, the batches wait for the first home that sells. If none does, they are sent to stand
+    by, and enter the book only if somebody else sells.
     """
     placed = 0
     refused = Counter[str]()
@@ -69,11 +70,12 @@ async def send_batches(
         on_standby = on_standby and all(terms.side is Side.BUY for terms in orders)
         if orders:
             rows.append((home, [(_bought_wh(terms), terms.price_nano_per_wh) for terms in orders]))
-        if len(rows) == MAX_ROWS:
-            placed += await _send(market, slot_start_s, rows, refused, on_standby=on_standby)
-            rows = []
-    if rows:
-        placed += await _send(market, slot_start_s, rows, refused, on_standby=on_standby)
+        while len(rows) >= MAX_ROWS and not on_standby:
+            placed += await _send(market, slot_start_s, rows[:MAX_ROWS], refused, on_standby=False)
+            rows = rows[MAX_ROWS:]
+    for first in range(0, len(rows), MAX_ROWS):
+        batch = rows[first : first + MAX_ROWS]
+        placed += await _send(market, slot_start_s, batch, refused, on_standby=on_standby)
     unanswered = refused.pop(UNANSWERED, 0)
     results = [summarise_orders(placed + refused.total(), placed, refused, places=MAX_BATCHED_ORDERS)]
     if unanswered:

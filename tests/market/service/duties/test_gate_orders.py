@@ -103,6 +103,19 @@ async def test_bids_stand_by_while_nobody_sells_and_meet_a_late_ask_without_the_
     assert sides == ({Side.BUY, Side.SELL} if sells_late else set())
 
 
+async def test_bids_that_are_found_before_the_first_ask_go_into_the_book_with_it(town, monkeypatch):
+    async def orders():
+        yield "ann", [OrderTerms(side=Side.BUY, energy_wh=50, price_nano_per_wh=150_000)]
+        yield "bob", [OrderTerms(side=Side.SELL, energy_wh=70, price_nano_per_wh=100_000)]
+
+    monkeypatch.setattr("market.service.duties.order_batches.MAX_ROWS", 1)
+    async with opened(town) as market:
+        await delegated_mandates(market, ["ann", "bob"])
+        assert (await send_batches(market, NOON_S, orders(), on_standby=True)).note == ""
+        book = await book_of(market, NOON_S)
+    assert (book.demand_wh, book.supply_wh) == (50, 70)
+
+
 async def test_a_changed_mandate_is_delegated_again_and_a_revoked_key_is_not(town):
     async with opened(town) as market:
         mandates, _ = await delegated_mandates(market, ["ann", "bob"])
