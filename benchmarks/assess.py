@@ -1,8 +1,8 @@
 """CPU time, memory and report size of `wattloom market assess`, for generated monthly files, on Linux.
 
-Usage: python -m benchmarks.assess HOMES DAYS [JOBS [AREAS]]
+Usage: python -m benchmarks.assess HOMES DAYS [JOBS [AREAS [BATTERY_KWH]]]
 
-With AREAS, the same homes are assessed a second time, in so many areas.
+With AREAS, the same homes are assessed a second time, in so many areas; 0 leaves that out.
 """
 
 import json
@@ -44,7 +44,7 @@ def peak_mb() -> int:
     return resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss // 1_000
 
 
-def run(homes: int, days: int, jobs: int = 1, areas: int = 0) -> dict[str, float]:
+def run(homes: int, days: int, jobs: int = 1, areas: int = 0, battery_kwh: int = 0) -> dict[str, float]:
     """Assess a town. The CPU time is that of all processes, and the memory that of the largest."""
     with tempfile.TemporaryDirectory() as scratch:
         meters = Path(scratch, "meters")
@@ -53,6 +53,7 @@ def run(homes: int, days: int, jobs: int = 1, areas: int = 0) -> dict[str, float
         write_town(meters, homes, days)
         wattloom = Path(sys.executable).with_name("wattloom")
         options = ["--to", str(report), "--jobs", str(jobs), "--time-zone", ZONE.key]
+        options += ["--battery-kwh", str(battery_kwh)]
         command = [str(wattloom), "market", "assess", str(meters), *options]
         cpu_s = command_cpu_s(command)
         result = json.loads((report / "assessment.json").read_bytes())
@@ -69,6 +70,7 @@ def run(homes: int, days: int, jobs: int = 1, areas: int = 0) -> dict[str, float
             "times_parsing": round(cpu_s / floor_s, 1),
             "peak_mb": peak_mb(),
         } | {f"{file.suffix[1:]}_kb": file.stat().st_size // 1_000 for file in sorted(report.iterdir())}
+        found |= {f"saving of {name}": case["total"]["saving"] for name, case in result["cases"].items()}
         if areas:
             customers = Path(scratch, "customers.csv")
             write_customers(customers, homes, areas)

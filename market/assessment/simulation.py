@@ -12,6 +12,7 @@ from chaincode.metering.by_meter import HomeSlot
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import Period
 from market.assessment.area_terms import sharing_terms, trading_terms
+from market.assessment.hours import in_hours, in_slots
 from market.assessment.invoices import MonthInvoices, Outcome
 from market.assessment.meter_market import MeterMarket
 from market.assessment.months import Month, StoredMonth
@@ -36,7 +37,8 @@ BlockTerms = Callable[[slice, slice], PeriodTerms]
 class Simulation:
     """One month in some kinds of market. `folder` is a scratch folder that does not exist yet.
 
-    With an `area`, only its homes take part. Batteries are simulated for one area at a time.
+    With an `area`, only its homes take part. Batteries are simulated for one area at a time, and with
+    `in_hours` in hours.
     """
 
     month: StoredMonth
@@ -45,6 +47,7 @@ class Simulation:
     battery_kwh: float
     folder: Path
     area: str | None = None
+    in_hours: bool = False
 
     def run(self, on_day: Callable[[], None] = lambda: None) -> list[Outcome]:
         """Return the markets' outcomes. With sharing, that of the same homes without a market comes first."""
@@ -90,10 +93,16 @@ class Simulation:
         # Only batteries need the solver, which takes seconds to import.
         from market.assessment.batteries import BatteryMarket
 
-        market = BatteryMarket(month, self.tariff, kind, self.battery_kwh, self.folder / kind)
+        simulated = in_hours(month) if self.in_hours else month
+        market = BatteryMarket(simulated, self.tariff, kind, self.battery_kwh, self.folder / kind)
+        days = market.days()
+        if self.in_hours:
+            days = (
+                in_slots(hourly, month, market.tariff, kind, battery_kwh=self.battery_kwh) for hourly in days
+            )
         alone, in_market = MonthInvoices(month, market.tariff), MonthInvoices(month, market.tariff)
         wear_alone_nano = wear_nano = 0
-        for lived in market.days():
+        for lived in days:
             places = month.places(lived.day)
             _add_without_market(alone, places, lived.alone_wh)
             energy = HomeSlot(lived.metered_wh, lived.trades)  # type: ignore[arg-type]
