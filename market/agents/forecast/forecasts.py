@@ -76,7 +76,7 @@ class ForecastProfile:
 
         Where the area's forecast is of use to a home, it replaces the home's usual generation.
         """
-        local, by_sun, is_weekend = _times_of_day(starts, self.zone)
+        local, by_sun, is_weekend = _times_of_day(starts, starts.step, self.zone)
         weekend_kwh = self.load_kwh if self.weekend_kwh is None else self.weekend_kwh
         load_kwh = np.where(is_weekend, weekend_kwh[:, local], self.load_kwh[:, local])
         left = INDEX_MEMORY ** np.maximum((np.array(starts) - self.last_s) // DAY_S, 0)
@@ -89,14 +89,14 @@ class ForecastProfile:
     def clear(self, starts: range) -> FloatArray:
         """Return the clear-sky generation, (N, H) kWh, of the slots that begin at `starts`."""
         clear_kwh = self.sun_kwh if self.clear_kwh is None else self.clear_kwh
-        return clear_kwh[:, _times_of_day(starts, self.zone)[1]]
+        return clear_kwh[:, _times_of_day(starts, starts.step, self.zone)[1]]
 
     def past_days(self, starts: range, rows: slice = ALL_HOMES) -> tuple[FloatArray, FloatArray]:
         """Return use and generation at these times of day on each of the last days, (N, D, H) kWh each."""
         if self.past_kwh is None:
             nothing = np.zeros((len(self.load_kwh[rows]), 0, len(starts)))
             return nothing, nothing
-        local, by_sun, _ = _times_of_day(starts, self.zone)
+        local, by_sun, _ = _times_of_day(starts, starts.step, self.zone)
         past_kwh = self.past_kwh[rows]
         return past_kwh[:, 0][..., local].astype(float), past_kwh[:, 1][..., by_sun].astype(float)
 
@@ -142,7 +142,7 @@ def profile_of(
     loads, suns = np.full((2, len(days), len(load), DAY_S // starts.step), np.nan)
     is_weekend = np.zeros(len(days), dtype=bool)
     for number, (starts, (load, sun)) in enumerate(days.items()):
-        local, by_sun, weekend = _times_of_day(starts, zone)
+        local, by_sun, weekend = _times_of_day(starts, starts.step, zone)
         loads[number][:, local], suns[number][:, by_sun], is_weekend[number] = load, sun, weekend[0]
     age_days = np.rint((starts.start - np.array([each.start for each in days])) / DAY_S)
     recency = 0.5 ** (age_days / LOAD_DAYS)
@@ -168,21 +168,24 @@ def profile_of(
 
 def by_clock(starts: range, zone: tzinfo) -> Ints:
     """Return each slot's index in the day by local time, (H,)."""
-    return _times_of_day(starts, zone)[0]
+    return _times_of_day(starts, starts.step, zone)[0]
 
 
 def by_utc(starts: range, zone: tzinfo) -> Ints:
     """Return each slot's index in the day by UTC, (H,)."""
-    return _times_of_day(starts, zone)[1]
+    return _times_of_day(starts, starts.step, zone)[1]
 
 
 @lru_cache(128)
-def _times_of_day(starts: range, zone: tzinfo) -> tuple[Ints, Ints, npt.NDArray[np.bool_]]:
-    """Return each slot's index in the day by local time and by UTC, and whether it is at a weekend; (H,)."""
+def _times_of_day(starts: range, slot_s: int, zone: tzinfo) -> tuple[Ints, Ints, npt.NDArray[np.bool_]]:
+    """Return each slot's index in the day by local time and by UTC, and whether it is at a weekend; (H,).
+
+    The cache needs `slot_s`, because two ranges of one slot are equal whatever their steps.
+    """
     shown = [local_time(start_s, zone) for start_s in starts]
     clock_s = np.array([3_600 * each.hour + 60 * each.minute for each in shown])
     is_weekend = np.array([each.weekday() >= SATURDAY for each in shown])
-    return clock_s // starts.step, np.array(starts) % DAY_S // starts.step, is_weekend
+    return clock_s // slot_s, np.array(starts) % DAY_S // slot_s, is_weekend
 
 
 def _mean(values: FloatArray, weights: FloatArray) -> FloatArray:

@@ -2,13 +2,14 @@
 
 import json
 from dataclasses import replace
-from datetime import date, timedelta
+from datetime import UTC, date, timedelta
 from zoneinfo import ZoneInfo
 
 import numpy as np
 import pytest
 from typer.testing import CliRunner
 
+from market.agents.forecast.forecasts import by_clock
 from market.assessment import hours
 from market.assessment.areas import ONE_POOL, Areas
 from market.assessment.hours import MIN_BATTERIES, in_hours, suits_hours
@@ -104,11 +105,17 @@ def test_the_report_says_that_it_has_simulated_hours_and_bills_the_files_slots(t
     monkeypatch.setattr(hours, "MIN_BATTERIES", 2)
     (tmp_path / "meters").mkdir()
     write_town(tmp_path / "meters", homes=6, days=9)
-    options = ["--to", str(tmp_path), "--jobs", "1", "--time-zone", ZONE.key, "--battery-kwh", "5", "--json"]
+    options = ["--to", str(tmp_path), "--jobs", "1", "--time-zone", ZONE.key, "--battery-kwh", "5"]
     result = CliRunner().invoke(app, ["market", "assess", str(tmp_path / "meters"), *options])
-    report = json.loads(result.stdout)
+    assert result.exit_code == 0, result.output
+    report = json.loads((tmp_path / "assessment.json").read_bytes())
     assert (report["batteries_in_hours"], report["slot_minutes"]) == (True, 15)
     saving = {name: case["total"]["saving"] for name, case in report["cases"].items()}
     assert saving["sharing with batteries"] > saving["sharing"] > 0
     assert saving["peer-to-peer with batteries"] > saving["batteries without a market"] > 0
     assert "were simulated in hours" in (tmp_path / "assessment.html").read_text()
+
+
+def test_one_process_can_place_a_slot_both_among_hours_and_among_quarter_hours():
+    nine_s = 20_000 * 86_400 + 9 * 3_600
+    assert [by_clock(range(nine_s, nine_s + 1, slot_s), UTC)[0] for slot_s in (3_600, 900)] == [9, 36]
