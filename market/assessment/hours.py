@@ -91,7 +91,7 @@ def _divided_meters_wh(hour_wh: Ints, measured_wh: Ints, power_w: float) -> Ints
     evened = np.minimum(1 - passing, spare_wh / np.abs(swings_wh).max(axis=2).clip(1)).clip(0, 1)
     slot_wh = hour_wh[..., None] / per_hour + (1 - evened[..., None]) * swings_wh
     so_far_wh = np.rint(slot_wh.cumsum(axis=2)).astype(np.int64)  # so that rounding keeps the hour's energy
-    return np.diff(so_far_wh, axis=2, prepend=0).reshape(len(hour_wh), -1)
+    return np.asarray(np.diff(so_far_wh, axis=2, prepend=0).reshape(len(hour_wh), -1))
 
 
 def _divided_trades_wh(hour_wh: Ints, per_hour: int) -> Ints:

@@ -2,6 +2,7 @@ import io
 from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace as changed
@@ -9,6 +10,7 @@ from msgspec.structs import replace as changed
 from market.billing.customers import Customer
 from market.households.readings import Source
 from market.portal.people.accounts import Role
+from market.town.readings.silent_meters import silent_meters
 from tests.market.portal.conftest import copy_of, hidden_fields
 
 MOVE, METER = "/office/homes/home0001/move", "/office/homes/home0001/meter"
@@ -73,6 +75,28 @@ def test_a_file_of_an_unknown_meter_counts_once_the_change_is_entered(portal, si
         each for each in staff.get("/office/readings.json").json["silent"] if each["home"] == "home0001"
     ]
     assert silent["meters"][-1] == "THIRD"
+
+
+def test_a_large_market_searches_for_silent_meters_again_only_after_a_change(
+    portal, sign_in, day, monkeypatch
+):
+    monkeypatch.setattr("market.town.size_cache.HOMES_PER_SECOND_KEPT", 1e-6)
+    search = Mock(wraps=silent_meters)
+    monkeypatch.setattr("market.portal.office.readings.silent_meters", search)
+    staff = sign_in("", Role.STAFF)
+    pages = [staff.get("/office/readings.json").json for _ in range(2)]
+    assert pages[0] == pages[1]
+    assert search.call_count == 1
+
+    start_s = portal.slots_of(day).start
+    readings = portal.records.readings(start_s, start_s + 1, source=Source.METER)[start_s]
+    portal.records.put_readings(start_s, readings, source=Source.METER)
+    staff.get("/office/readings")
+    assert search.call_count == 2
+
+    portal.records.change_household("home0001", connection_kw=30.0)
+    staff.get("/office/readings")
+    assert search.call_count == 3
 
 
 def test_a_wrong_file_is_refused_and_leaves_no_warning_behind(portal, sign_in):
