@@ -4,6 +4,7 @@ A socket's timeout applies to each single read, so a server that sends one byte 
 caller for ever.
 """
 
+import errno
 import io
 import socket
 import ssl
@@ -23,6 +24,8 @@ from urllib.request import (
     ProxyHandler,
     Request,
 )
+
+from wattloom.messages import Message
 
 
 def longest_s(timeout_s: float) -> float:
@@ -86,6 +89,26 @@ class HttpClient:
 def reason_of(error: Exception) -> BaseException | str:
     """Return the cause of a failed request, without urllib's wrapper."""
     return error.reason if isinstance(error, URLError) else error
+
+
+def cause_of(error: Exception) -> Message:
+    """Say why a server cannot be reached, in words for a page."""
+    reason = reason_of(error)
+    if isinstance(reason, ConnectionRefusedError):
+        return Message("the connection is refused")
+    if isinstance(reason, ConnectionError):
+        return Message("the connection has broken off")
+    if isinstance(reason, TimeoutError):
+        return Message("no answer in time")
+    if isinstance(reason, socket.gaierror):
+        return Message("its name is not found")
+    if isinstance(reason, ssl.SSLCertVerificationError):
+        return Message("its certificate is not trusted: %(reason)s", reason=reason.verify_message)
+    if getattr(reason, "errno", None) in (errno.ENETUNREACH, errno.EHOSTUNREACH):
+        return Message("the network has no route to it")
+    return Message(
+        "the connection fails: %(reason)s", reason=getattr(reason, "strerror", None) or str(reason)
+    )
 
 
 def direct_connection(url: str, tls: ssl.SSLContext | None, *, timeout_s: float) -> HTTPConnection:

@@ -4,6 +4,7 @@ The same class runs at home, at a utility and in a replay. Only what devices rep
 was planned. This module does an agent's work within a slot; `market.agents.batch` plans.
 """
 
+import math
 import threading
 from contextlib import suppress
 from datetime import date
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 from market.agents.bounds import steerable
 from market.agents.control.balance import BalanceReport, Signal
 from market.agents.control.comfort import ComfortWatch
+from market.agents.control.mode_stay import ModeStay
 from market.agents.control.override import Button, Override, overridden
 from market.agents.control.peak_rule import Habit
 from market.agents.control.set_points import report_of, set_points
@@ -38,6 +40,7 @@ from market.households.household import Household
 from market.households.kinds import CAR, KINDS, LOADS, without
 from market.units import WH_PER_KWH
 from wattloom.logs import log
+from wattloom.messages import Message, raised_message
 
 HOLD_S: Final = 180
 """Lifetime of a set point, and the longest gap that one reading fills, s. Tick at least twice as often."""
@@ -74,14 +77,15 @@ class EarlierPeak(NamedTuple):
 
 
 class Agent:
-    """The agent of one home. After a restart it resumes from its store, losing only this slot's telemetry.
+    """The agent of one home. After a restart it resumes from its store, which lacks only `open_slots`.
 
     Attributes
     ----------
     model_fault : why the home's model is out of bounds; `household` then has nothing to steer
     devices : None for a home without a link to devices, which only shares
     plan : the last one
-    telemetry : the newest; None while devices do not answer
+    telemetry, read_error : the newest; None while devices do not answer, and then why they do not
+    longest_mean_s : a mean over a longer time than this is not recorded, as it says nothing about its slots
     set_points : the last that devices were given; None while they are left in their normal mode
     signal : the last signal of the live balance that it has got
     weather, weather_fault : the home's own solar and weather forecast, and why it is not used
@@ -118,6 +122,8 @@ class Agent:
         self.busy = threading.Lock()
         self.plan = store.plans(household.home).get(household.home)
         self.telemetry: Telemetry | None = None
+        self.read_error: Message | None = None
+        self.longest_mean_s = math.inf
         self.set_points: SetPoints | None = None
         self.signal: Signal | None = None
         self.weather: Weather | None = None
@@ -137,6 +143,7 @@ class Agent:
         self.runs: tuple[ApplianceRun, ...] = ()
         self.private_changes = 0
         self._comfort = ComfortWatch()
+        self._stay = ModeStay()
         self._heard_s: int | None = None
         self._read_fault = self._steer_fault = ""
 
@@ -205,13 +212,14 @@ class Agent:
             seen = self.telemetry = self.devices.read(at_s)
         except FAULTS as error:
             self.telemetry, self._read_fault = None, self._noted(error, self._read_fault)
+            self.read_error = raised_message(error)
             return
         calendar = self.ledger.calendar
         longest_s = max(seen.mean_s, self.hold_s)
         self._ask_weather(at_s)
         from_s = at_s - seen.mean_s if self._heard_s is None else max(self._heard_s, at_s - longest_s)
-        self._heard_s, self._read_fault = at_s, ""
-        while from_s < at_s:
+        self._heard_s, self._read_fault, self.read_error = at_s, "", None
+        while from_s < at_s and seen.mean_s <= self.longest_mean_s:
             start_s = calendar.start_of(from_s)
             until_s = min(start_s + calendar.slot_s, at_s)
             self._slot_energy(start_s, seen).add(seen, until_s - from_s)
@@ -230,6 +238,7 @@ class Agent:
         energy = self.open_slots.get(targets.start_s)
         try:
             points = set_points(targets, seen, signal, until_s=until_s, energy=energy, before=self.set_points)
+            points = self._stay.delayed(points, self.set_points, targets, seen)
             if (car_w := self._at_once_w(targets, seen, at_s)) is not None:
                 points = replace(points, car_w=car_w)
             button = self.override.button if self.override and self.override.holds(at_s) else None

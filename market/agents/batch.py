@@ -32,9 +32,11 @@ from market.households.consent import Purpose
 from market.households.household import Household
 from market.households.kinds import has_loads
 from market.households.readings import Reading, Source
+from network.client import NotAnswered
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message
 from wattloom.processes import check_stop
 
 AHEAD_S: Final = DAY_S
@@ -45,6 +47,8 @@ TICKS: Final = 2
 
 LEDGER_WITHIN_S: Final = 20
 """Timeout of a query in real time, s. After it, homes plan offline so that no set point expires."""
+
+WITHOUT_TRADES: Final = Message("The ledger cannot be asked, so the plan leaves out firm trades")
 
 SignalOf = Callable[[Sequence[Agent], int], Signal | None]
 """Returns the live balance's signal at a time; called after all agents have read their devices."""
@@ -91,8 +95,9 @@ async def read_exchange(agents: Sequence[Agent], start_s: int) -> tuple[Exchange
             return await _exchange(agents, start_s), []
     except (WattloomError, TimeoutError) as error:
         cause = str(error) or f"no answer within {LEDGER_WITHIN_S} seconds"
+        is_away = isinstance(error, NotAnswered | TimeoutError)
     log.warning("homes plan without their firm trades", reason=cause)
-    fault = AgentFault("ledger", f"The ledger cannot be asked, so the plan leaves out firm trades: {cause}")
+    fault = AgentFault("ledger", str(WITHOUT_TRADES) if is_away else f"{WITHOUT_TRADES}: {cause}")
     homes = [agent.household for agent in agents]
     return await planned_over(agents[0].ledger, homes, slots_ahead(agents, start_s)), [fault]
 

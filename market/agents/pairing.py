@@ -296,8 +296,10 @@ class NewBills(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     proofs : on request, the `BillProof` of those days that can be proven now. They stay JSON, so that a
         proof in a later format does not make the bills unreadable
     being_corrected : billed days that the portal cannot show until their correction is on the ledger
+    void : days of `KnownBills` that have no bill any more, as after a restore
     """
 
     days: list[SettledDay]
     proofs: dict[date, msgspec.Raw] = {}
     being_corrected: list[date] = []
+    void: list[date] = []

@@ -39,6 +39,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     in_other_mode : those of `by_hand` that are only switched off, or in a mode that the agent does not steer
     handed_back : devices whose override has ended with the agent's own value, as after an open window
     notes : sentences for the family about readings that are missing
+    unavailable : those of "sun_w", "battery_w" and "stored_wh" whose sensor has no reading now
     ages_s : real seconds since a reading was reported, by its field's name, where the link knows that
     faults : a sentence for each device that the link can read but not steer
     left_out : devices that the guard does not steer now, so that no plan or promise counts on them
@@ -70,6 +71,12 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     handed_back: tuple[str, ...] = ()
     normal_c: float | None = None
     swing_k: float = SWING_K
+    unavailable: tuple[str, ...] = ()
+
+    @property
+    def is_load_known(self) -> bool:
+        """Whether no sensor is away that `load_w` needs. Otherwise it is only a placeholder."""
+        return "sun_w" not in self.unavailable and "battery_w" not in self.unavailable
 
     @property
     def load_w(self) -> float:

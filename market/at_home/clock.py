@@ -35,6 +35,7 @@ class HomeClock:
         self.is_replayed = is_replayed
         self.not_before_s = not_before_s
         self._block_time_s = 0
+        self._moved_s = time.monotonic()
         self._moved = asyncio.Event()
         self._witnesses: dict[str, float] = {}  # their time minus our monotonic clock, which is never reset
 
@@ -49,6 +50,11 @@ class HomeClock:
     def is_known(self) -> bool:
         """Whether the time is known. In a replay it is unknown until the first block is seen."""
         return not self.is_replayed or self._block_time_s > 0
+
+    @property
+    def still_s(self) -> float:
+        """The real seconds for which a replay's time has stood still."""
+        return time.monotonic() - self._moved_s if self.is_replayed else 0.0
 
     @property
     def is_confirmed(self) -> bool:
@@ -84,6 +90,7 @@ class HomeClock:
         if self.is_replayed:
             if block_time_s > self._block_time_s:
                 self._block_time_s = block_time_s
+                self._moved_s = time.monotonic()
                 self._moved.set()
                 self._moved.clear()
             return

@@ -7,8 +7,10 @@ from typing import Final
 from market.at_home.clock import HomeClock
 from market.at_home.utility import NotAdmitted
 from market.transactive.terms import MASKED_ROUND_S
+from network.client import CommitUnknown, NotAnswered, NotSubmitted
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message, message_of, raised_message
 
 RETRY_S: Final = 10
 """First retry delay of a failed job, s. It doubles each time, up to the job's normal interval."""
@@ -19,6 +21,11 @@ LONGEST_ABSENCE_S: Final = MASKED_ROUND_S // 2
 WELL_AFTER_S: Final = 15
 """A long-running job's fault is cleared once the job has run for this many real seconds without failing."""
 
+UNANSWERED: Final = (NotAnswered, NotSubmitted, CommitUnknown)
+NO_ANSWER: Final = Message(
+    "the ledger does not take the agent's requests now; the agent keeps trying, and logs why"
+)
+
 Job = Callable[[], Awaitable[None]]
 
 
@@ -27,7 +34,7 @@ class Jobs:
 
     def __init__(self, clock: HomeClock) -> None:
         self._clock = clock
-        self.faults: dict[str, str] = {}
+        self.faults: dict[str, Message] = {}
 
     async def repeat(self, name: str, job: Job, pause_s: int, *, waits: bool = False) -> None:
         """Repeat a job at intervals of market time. `waits` marks a job that may block for hours."""
@@ -50,13 +57,28 @@ class Jobs:
             raise
         except Exception as error:  # a flaw in one job must not end the others
             is_foreseen = isinstance(error, WattloomError | OSError)
-            sentence = str(error) if is_foreseen else f"{name}: {type(error).__name__}: {error}"
-            if not is_foreseen and self.faults.get(name) != sentence:
+            message = _message_of(name, error, is_foreseen=is_foreseen)
+            is_new = self.faults.get(name) != message
+            if is_new and not is_foreseen:
                 log.exception("a job of the agent has a flaw", job=name)
-            self.faults[name] = sentence
+            elif is_new and isinstance(error, UNANSWERED):  # the page leaves out the library's words
+                log.info("a request to the ledger has failed", job=name, reason=str(error.__cause__ or error))
+            self.faults[name] = message
             return False
-        self.faults.pop(name, "")
+        self.faults.pop(name, None)
         return True
+
+
+def _message_of(job: str, error: Exception, *, is_foreseen: bool) -> Message:
+    if not is_foreseen:
+        return Message(
+            "the job “%(job)s” has a flaw (%(kind)s); the agent's log has the details",
+            job=job,
+            kind=type(error).__name__,
+        )
+    if isinstance(error, UNANSWERED):
+        return raised_message(error) or NO_ANSWER
+    return message_of(error)
 
 
 async def until_first(*jobs: Awaitable[object]) -> None:

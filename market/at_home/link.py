@@ -15,8 +15,10 @@ from market.at_home.settings import HomeError, HomeSettings
 from market.at_home.status import DayCost, cost_in_words
 from market.at_home.store import FAST_CLOCK
 from market.at_home.utility import PortalClient, WrongClock
+from market.local_time import name_days
 from network.client import AsyncClient, NotAnswered
 from wattloom.logs import log
+from wattloom.messages import Message
 
 TIMEOUT_S: Final = 5.0
 """Timeout of a call to an unreachable ledger, s. It is short because the devices wait for the plan."""
@@ -66,6 +68,10 @@ class MarketLink:
         if facts != self.facts:
             await self._update_facts(facts)
         answer = await asyncio.to_thread(self.utility.call, pairing.BILLS, self.checker.request(), NewBills)
+        if void := [each.day for each in self.bills if each.day in answer.void]:
+            log.warning("the utility has withdrawn bills", days=", ".join(name_days(void)))
+            self.store.delete_bills(void)
+            self.bills = self.store.bills()
         if new := [each for each in answer.days if each not in self.bills]:
             self.store.put_bills(new)
             self.bills = self.store.bills()
@@ -82,7 +88,8 @@ class MarketLink:
         try:
             found = await self.client.describe()
         except NotAnswered as error:
-            raise NotAnswered(f"the ledger at {gateways} cannot be reached ({error})") from error
+            message = Message("the ledger at %(gateways)s cannot be reached", gateways=gateways)
+            raise NotAnswered(message) from error
         if found.chain_id != self.facts.chain_id:
             raise HomeError(f"{gateways}: is the ledger {found.chain_id!r}, not {self.facts.chain_id!r}")
         if found.market_clock != self.clock.fast:

@@ -11,7 +11,7 @@ from typing import Final, Generic, Protocol, TypeVar
 import msgspec
 
 from market.agents.agent import HOLD_S, Agent
-from market.agents.batch import SignalOf, step
+from market.agents.batch import WITHOUT_TRADES, SignalOf, step
 from market.agents.control.override import Override
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.ledger import Ledger
@@ -21,12 +21,13 @@ from market.at_home.alone.tariff import OwnFacts
 from market.at_home.clock import HomeClock
 from market.at_home.first_days import import_days
 from market.at_home.folder import HomeFolder
-from market.at_home.jobs import Jobs, until_first
+from market.at_home.jobs import NO_ANSWER, Jobs, until_first
+from market.at_home.open_slots import load_open_slots, save_open_slots
 from market.at_home.page.server import Serve, serving_page
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.at_home.settings import HomeSettings
 from market.at_home.status import LastStep, check_advice
-from market.at_home.store import APPLIANCES, LEARNS_HOUSE, OVERRIDE, HomeStore
+from market.at_home.store import APPLIANCES, LEARNS_HOUSE, OVERRIDE, HomeStore, StoreFault
 from market.devices.check import DeviceCheck
 from market.devices.links import SET_POINT_OF
 from market.devices.opening import HomeDevices, open_devices
@@ -38,6 +39,7 @@ from market.units import NANO, WH_PER_KWH
 from wattloom.atomic_files import replacing
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message
 
 FIRST_LOOK_S: Final = 10
 """Longest wait before the first step for the portal to confirm the time, or for the first spot prices, s."""
@@ -102,6 +104,8 @@ class AgentProcess(ABC, Generic[SiteT]):
         self._agent = self._agent_type(
             link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s, uses_batches=False
         )
+        self._agent.longest_mean_s = max(hold_s, link.facts.calendar.slot_s)
+        self._agent.open_slots = load_open_slots(link.store, link.facts.calendar)
         self._agent.override = link.store.note(OVERRIDE, Override)
         self._jobs = Jobs(link.clock)
         self._signal_of: SignalOf | None = None
@@ -134,6 +138,8 @@ class AgentProcess(ABC, Generic[SiteT]):
             if self.check is not None:
                 await asyncio.to_thread(self.check.cancel)
             await asyncio.to_thread(self._agent.stop)
+            with suppress(StoreFault):  # the devices are released, which is what counts
+                save_open_slots(link.store, link.facts.calendar, self._agent.open_slots)
             # Close connections last, so that the release of the devices does not wait for a backbone.
             await self._close()
         tell(STOPPED if self._devices is None or self._devices.is_released else NOT_RELEASED)
@@ -199,7 +205,9 @@ class AgentProcess(ABC, Generic[SiteT]):
         if problem := clock.problem():
             raise WattloomError(problem)
         if not clock.is_known:
-            raise WattloomError("the simulated market has not told its time yet")
+            raise WattloomError(Message("the simulated market has not told its time yet"))
+        if clock.still_s > SIMULATED_HOLD_S:  # the set points have expired in real time
+            raise WattloomError(Message("the simulated market's clock stands still, so nothing is steered"))
         self._agent.ledger, now_s = self._ledger(), clock.now_s()
         if self._devices is not None:
             self._devices.household = link.store.household(self._home) or link.store.known
@@ -266,16 +274,18 @@ class AgentProcess(ABC, Generic[SiteT]):
         override = self._agent.override
         # An unreachable ledger makes several jobs fail; report it once.
         duplicates = {"session", "ledger"} if "ledger" in own else set()
-        sentences = [sentence for job, sentence in own.items() if job == "ledger" or job not in duplicates]
+        messages = [message for job, message in own.items() if job == "ledger" or job not in duplicates]
+        sentences = [str(message) for message in messages if not (duplicates and message == NO_ANSWER)]
         # A wrong clock explains why the ledger and the portal refuse requests.
         if problem := self._link.clock.problem():
             sentences = [problem]
         if "step" not in own:
             sentences += [each.sentence for each in self._agent.faults if each.kind not in duplicates]
             sentences += devices.status.notes if devices else ()
+        is_steering = "step" not in own and self._link.clock.still_s <= SIMULATED_HOLD_S
         return AgentStatus(
             telemetry=None if "step" in own else self._agent.telemetry,
-            set_points=devices.status.set_points if devices else None,
+            set_points=devices.status.set_points if devices and is_steering else None,
             has_link=devices is not None,
             dry_run=self._dry_run,
             faults=list(dict.fromkeys(sentences)),
@@ -287,6 +297,10 @@ class AgentProcess(ABC, Generic[SiteT]):
             waiting_runs=[run for run in self._agent.runs if run.awaits_start(self._link.clock.now_s())],
             override=override if override and override.holds(self._link.clock.now_s()) else None,
         )
+
+    def _messages(self) -> list[Message]:
+        read_error = self._agent.read_error
+        return [*self._jobs.faults.copy().values(), WITHOUT_TRADES, *([read_error] if read_error else [])]
 
     def _read_only(self) -> tuple[str, ...]:
         traits = {} if self._devices is None else self._devices.traits
@@ -358,6 +372,7 @@ class AgentProcess(ABC, Generic[SiteT]):
             now_s=lambda: link.clock.now_s() or int(time.time()),
             tariff=lambda: link.tariff,
             status=self._status,
+            messages=self._messages,
             bills=list,
             set_wish=set_wish,
             set_override=set_override,

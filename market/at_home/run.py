@@ -43,6 +43,7 @@ from market.households.readings import Source
 from network.client.release import UPGRADE, find_too_old, newer_rules
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
+from wattloom.messages import Message
 
 PORTAL_S, LEDGER_S, SESSION_S, BILLS_S = 600, 600, 300, 60
 """Intervals of the jobs, in seconds of market time."""
@@ -95,7 +96,7 @@ class HomeProcess(AgentProcess[MarketLink]):
             if self._link.clock.problem():
                 raise
             raise WattloomError(
-                "the portal's clock is wrong, so prices may be old; tell your utility"
+                Message("the portal's clock is wrong, so prices may be old; tell your utility")
             ) from None
         finally:
             self._agent.area_sun = self._link.facts.area_sun
@@ -189,6 +190,9 @@ class HomeProcess(AgentProcess[MarketLink]):
             balance=self._balance.status(self._agent, self._link.clock.now_s()),
         )
 
+    def _messages(self) -> list[Message]:
+        return super()._messages() + self._link.checker.messages
+
     def _figures(self, now_s: int) -> Figures:
         return replace(super()._figures(now_s), bill_faults=tuple(self._link.checker.report.faults))
 
@@ -198,6 +202,8 @@ class HomeProcess(AgentProcess[MarketLink]):
 
     def _ledger(self) -> OwnLedger:
         link, facts = self._link, self._link.facts
+        # A replay's meter does not count these devices, so it would find every promise broken.
+        may_promise = not (self._dry_run or facts.is_replayed)
         return OwnLedger(
             facts.calendar,
             link.tariff,
@@ -207,7 +213,7 @@ class HomeProcess(AgentProcess[MarketLink]):
             facts.battery_resale,
             self._sessions.flows,
             self._limits,
-            None if self._dry_run else OwnServices(link.client, facts.party_id, self._baseline),
+            OwnServices(link.client, facts.party_id, self._baseline) if may_promise else None,
             self._community,
             self._books,
             "" if facts.ordering is None else facts.ordering.market_id,

@@ -33,7 +33,7 @@ class LastStep(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    at_s, written_s : by the market's clock, and by this machine's
+    at_s, written_s : by the market's clock (0 while that is unknown), and by this machine's
     doing : the set points, in words
     session, standing : the newest session's day and how it has ended, as a word and as a sentence
     release : says if the ledger has newer rules than this release knows; `is_too_old` if that stops a job
@@ -121,7 +121,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
     store = folder.store(settings, facts)
     own_tariff = settings.tariff if settings.is_alone else None
     today = facts.calendar.day(int(time.time()))
-    now_s = int(time.time()) if step is None else step.at_s
+    now_s = step.at_s if step and step.at_s else int(time.time())
     return HomeStatus(
         home=facts.party_id,
         portal=settings.portal,
@@ -149,7 +149,8 @@ def in_words(status: HomeStatus, folder: HomeFolder | None = None) -> dict[str, 
     if (step := status.last_step) is not None:
         shown = f"{local_time(step.at_s, time_zone(status.time_zone)):%Y-%m-%d %H:%M}"
         how = ", as a dry run" * step.dry_run + ", but is too old for its market" * step.is_too_old
-        lines["agent"] = f"runs{how}; last step at {shown}"
+        when = f"last step at {shown}" if step.at_s else "it does not know the market's time yet"
+        lines["agent"] = f"runs{how}; {when}"
         if step.release:
             lines["release"] = step.release
         lines["page"], lines["devices"] = step.page_url, step.doing

@@ -187,6 +187,11 @@ class HomeStore:
         with self._open() as db:
             db.executemany("REPLACE INTO bills VALUES (?, ?)", rows)
 
+    def delete_bills(self, days: Iterable[date]) -> None:
+        """Delete the bills of some days."""
+        with self._open() as db:
+            db.executemany("DELETE FROM bills WHERE day = ?", [(day.isoformat(),) for day in days])
+
     def forget_old(self, now_s: int, today: date) -> None:
         """Delete readings and bills that are older than `KEPT_S`."""
         with self._open() as db:

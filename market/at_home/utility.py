@@ -14,7 +14,8 @@ from market.at_home.settings import HomeError
 from market.tariffs.spot import is_loopback
 from network.client.release import UPGRADE
 from wattloom.errors import WattloomError
-from wattloom.timely import HttpClient, reason_of
+from wattloom.messages import Message
+from wattloom.timely import HttpClient, cause_of
 from wattloom.tls import client_context
 from wattloom.unknown_fields import known_part
 
@@ -93,7 +94,7 @@ class PortalClient:
                 status = answer.status
                 data = answer.read(MAX_ANSWER_BYTES)
         except (OSError, HTTPException, ValueError) as error:
-            raise PortalAway(f"the portal at {self.url} cannot be reached ({reason_of(error)})") from None
+            raise self._away(cause_of(error)) from None
         try:
             if status == HTTPStatus.OK:
                 return msgspec.json.decode(known_part(data, result_type).data, type=result_type)
@@ -101,10 +102,16 @@ class PortalClient:
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             what = f"({error})" if isinstance(error, msgspec.ValidationError) else f"(HTTP status {status})"
             sentence = f"{self.url} does not answer as a portal of this release does {what}"
+            if status >= HTTPStatus.INTERNAL_SERVER_ERROR:  # as from a proxy whose portal is stopped
+                raise self._away(Message("HTTP status %(status)s", status=status)) from None
             if status == HTTPStatus.OK and isinstance(error, msgspec.ValidationError):
                 sentence += f"; if your utility has upgraded it, {UPGRADE}"
             raise PortalAway(sentence) from None
         raise self._refusal(status, problem)
+
+    def _away(self, cause: Message) -> PortalAway:
+        message = Message("the portal at %(url)s cannot be reached (%(cause)s)", url=self.url, cause=cause)
+        return PortalAway(message)
 
     def _refusal(self, status: int, problem: pairing.PortalProblem) -> WattloomError:
         sentence = "".join(filter(str.isprintable, problem.error[:500]))

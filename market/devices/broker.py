@@ -19,6 +19,8 @@ from market.agents.ports import DeviceError
 from market.devices.links import TIMEOUT_S, read_secret, tls_context
 from market.devices.settings import BrokerSettings
 from wattloom.logs import log
+from wattloom.messages import Message, Text
+from wattloom.timely import cause_of
 
 KEEP_ALIVE_S: Final = 30
 MAX_PAYLOAD_BYTES: Final = 65_536
@@ -51,7 +53,8 @@ class Broker:
         self._own_topic = own_topic
         self._own_level = quote(home or "", safe="")
         port = settings.port or (8883 if settings.security == "tls" else 1883)
-        self.name = f"the MQTT broker at {settings.host}:{port}"
+        self._address = f"{settings.host}:{port}"
+        self.name = f"the MQTT broker at {self._address}"
         self.online_topic = f"{settings.prefix}/online" if home is None else self.topic(home, "online")
         self._listeners: dict[str, Listener] = {}
         self._is_shared = home is None
@@ -61,7 +64,7 @@ class Broker:
         self._subscribing = threading.Lock()  # the broker's answer may come before its request is noted
         self._requested: dict[int | None, str] = {}
         self._refused: set[str] = set()
-        self._problem = "does not answer; check host, port and `security`"
+        self._problem: Text = "does not answer; check host, port and `security`"
         self._is_login_refused = False
         self._was_tried = threading.Event()
         # With the same ID, a reconnect ends the old session, whose will would later overwrite our "online".
@@ -114,7 +117,8 @@ class Broker:
         if not self._was_tried.is_set() and not self._was_tried.wait(TIMEOUT_S):  # `wait` takes a lock
             self._was_tried.set()
         if self._problem:
-            raise DeviceError(f"{self.name} {self._problem}")
+            problem = self._problem
+            raise DeviceError(problem if isinstance(problem, Message) else f"{self.name} {problem}")
 
     def check_subscription(self, home: str) -> None:
         """Raise `DeviceError` if the broker has refused the subscription to a home's telemetry."""
@@ -201,13 +205,21 @@ class Broker:
         if isinstance(error, ssl.SSLCertVerificationError):
             self._problem = f"has a certificate that is not trusted ({error.verify_message}); check `ca`"
         else:
-            reason = getattr(error, "strerror", None) or "no answer"
-            self._problem = f"cannot be reached ({reason}); check host, port and `security`, and that it runs"
+            self._problem = Message(
+                "the MQTT broker at %(address)s cannot be reached (%(cause)s); "
+                "check host, port and `security`, and that it runs",
+                address=self._address,
+                cause=cause_of(error if isinstance(error, Exception) else TimeoutError()),
+            )
         self._was_tried.set()
 
     def _on_disconnect(self, *_: object) -> None:
         if not self._is_login_refused:
-            self._problem = "has closed the connection; check `security`, and that it runs"
+            self._problem = Message(
+                "the MQTT broker at %(address)s has closed the connection; "
+                "check `security`, and that it runs",
+                address=self._address,
+            )
         self._was_tried.set()
 
     def _on_message(self, _client: Client, _data: object, message: MQTTMessage) -> None:

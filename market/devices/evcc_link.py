@@ -30,7 +30,8 @@ from market.devices.links import (
 )
 from market.devices.record import DeviceRecord
 from market.devices.settings import EvccSettings
-from wattloom.timely import direct_connection
+from wattloom.messages import Message
+from wattloom.timely import cause_of, direct_connection
 
 if TYPE_CHECKING:
     from market.households.household import Household
@@ -126,8 +127,12 @@ class Evcc:
                         return msgspec.json.decode(answer.read(MAX_ANSWER_BYTES), type=kind)
                     problem = f"answers {path} with HTTP status {answer.status}; check the URL, and its log"
         except OSError as error:
-            reason = error.strerror or "no answer in time"
-            problem = f"cannot be reached ({reason}); check the URL, and that it runs"
+            message = Message(
+                "evcc at %(url)s cannot be reached (%(cause)s); check the URL, and that it runs",
+                url=self._url,
+                cause=cause_of(error),
+            )
+            raise LinkDown(message) from None
         except (HTTPException, msgspec.MsgspecError, UnicodeError):
             problem = f"does not answer {path} as evcc 0.313 does; check the URL, and evcc's version"
         raise LinkDown(f"evcc at {self._url} {problem}")

@@ -162,6 +162,7 @@ class MqttDevices:
             ages_s=ages_s,
             faults=self._read_back_faults(values, by_hand),
             notes=tuple(mistakes),
+            unavailable=tuple(name for name in ("sun_w", "battery_w", "stored_wh") if name in stale),
             **states,
         )
 

@@ -45,6 +45,11 @@ class MeasuredHouses:
 
     def devices(self, home: Household, state: DeviceState, at_s: int, /) -> SimulatedDevices:
         """Create a home's simulated devices, which start in `state` at `at_s`."""
+        made = self._devices[home.home] = self.unmetered_devices(home, state, at_s)
+        return made
+
+    def unmetered_devices(self, home: Household, state: DeviceState, at_s: int) -> SimulatedDevices:
+        """Create the same devices for a comparison, which the home's meter does not count."""
         load_wh, sun_wh = self._load[home.meter], self._sun[home.meter]
         around = Surroundings(self._starts, self._zone, load_wh, sun_wh, self._outdoor_c)
         house = None
@@ -53,8 +58,7 @@ class MeasuredHouses:
             around = replace(around, sunshine=self._sunshine)
             indoor_c = cooling.preferred_c if state.indoor_c is None else state.indoor_c
             house = TwoMassHouse(indoor_c, heat_loss=0.5, sun_gain_kw=5.0, noise_k=0.0)
-        made = self._devices[home.home] = _WithAppliances(home, around, state=state, at_s=at_s, house=house)
-        return made
+        return _WithAppliances(home, around, state=state, at_s=at_s, house=house)
 
     @cached_property
     def _sunshine(self) -> FloatArray:

@@ -200,8 +200,11 @@ def last_step(agent_folder):
 
 
 def faults_of(agent_folder):
-    """Return an agent's faults, except that its sensor has missed the energy of the hours that we skip."""
-    return [each for each in last_step(agent_folder)["faults"] if "your own sensor disagree" not in each]
+    """Return an agent's faults, except that the release's agent misreads the hours that we skip."""
+    faults = last_step(agent_folder)["faults"]
+    if agent_folder.name in OLD_AGENTS:
+        return [each for each in faults if "your own sensor disagree" not in each]
+    return faults
 
 
 @pytest.fixture(scope="module")

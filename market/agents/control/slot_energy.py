@@ -61,6 +61,7 @@ class SlotEnergy:
     Attributes
     ----------
     last : the newest telemetry
+    blind_s : the part of `heard_s` in which a sensor was away, so that only the meter's energy is true
     load_wh : the use that nobody steers
     drawn_wh : what each kind of load has taken
     plugged_wh : what the car has taken since the slot began, or since it `was_unplugged` in it
@@ -76,17 +77,25 @@ class SlotEnergy:
     plugged_wh: float = 0.0
     was_unplugged: bool = False
     aim: SlotAim | None = None
+    blind_s: int = 0
 
     @property
     def mean_need_w(self) -> float:
         """The mean net load (consumption minus solar generation) in the slot so far, W."""
         return (self.load_wh - self.sun_wh) * 3600 / max(self.heard_s, 1)
 
+    @property
+    def battery_wh(self) -> float:
+        """The energy that the battery has taken."""
+        return self.net_wh + self.sun_wh - self.load_wh - sum(self.drawn_wh.values())
+
     def add(self, seen: Telemetry, for_s: int) -> None:
         """Add the powers of a reading, held for `for_s` seconds."""
         hours = for_s / 3600
         self.last = seen
         self.heard_s += for_s
+        if seen.unavailable and not seen.is_load_known:
+            self.blind_s += for_s
         self.net_wh += seen.grid_w * hours
         self.load_wh += seen.load_w * hours
         self.sun_wh += seen.sun_w * hours
@@ -115,13 +124,15 @@ def with_value(row: list[Number], place: int, new: Number | None, gap: Number) -
 
 def with_slot(day: Reading, place: int, energy: SlotEnergy, before: DeviceState, *, slot_s: int) -> Reading:
     """Return the day's reading with a finished slot put at index `place`; gaps are marked missing."""
-    last, is_known = energy.last, energy.heard_s >= LEAST_HEARD * slot_s
+    last, is_known = energy.last, energy.heard_s - energy.blind_s >= LEAST_HEARD * slot_s
     scale = slot_s / energy.heard_s if is_known else 0.0
     drawn_wh = {kind: whole_wh(scale * wh) for kind, wh in energy.drawn_wh.items()}
     heard_wh = {kind: wh for kind, wh in drawn_wh.items() if kind.power_w(last) is not None}
     steered_wh = sum(drawn_wh.values())
     car_wh = None if last.car_w is None else energy.taken_wh(before.car_wh)
     stored_wh = before.stored_wh if last.stored_wh is None else whole_wh(last.stored_wh)
+    if "stored_wh" in last.unavailable:
+        stored_wh = max(stored_wh + whole_wh(scale * energy.battery_wh), 0)
     indoor_c = None if last.indoor_c is None else round(last.indoor_c, 3)
     is_whole = is_known and not day.quality and len(day.net_wh) >= place
     energy_rows: dict[str, list[Any]] = {

@@ -135,11 +135,22 @@ def kept(
         return None
     if plan.from_s == start_s - slot_s:
         plan, basis = _shifted(plan, basis, now, slot_s)
+        if _ends_with_new_peak(plan, tariff, slot_s):
+            return None
     if (plan.from_s, basis.digest) != (start_s, now.digest):
         return None
     if not (_is_near(basis.start, now.start, home, within) and _forecasts_agree(basis, now, within)):
         return None
     return _with_new_trades(plan, basis, now, within)
+
+
+def _ends_with_new_peak(plan: Plan, tariff: SlotTariff, slot_s: int) -> bool:
+    """Tell whether the slot that a shift has added, in which the battery rests, would raise a charged peak.
+
+    The control lets the home draw as much as its plan's highest slot, so it would give up today's peak too.
+    """
+    paid_wh = tariff.peak_so_far_kw * WH_PER_KWH * slot_s / 3600
+    return bool(tariff.peak_price_per_kw) and plan.net_wh[-1] > max(paid_wh, *plan.net_wh[:-1])
 
 
 def _with_new_trades(plan: Plan, basis: PlanBasis, now: PlanBasis, within: Tolerances) -> Plan | None:

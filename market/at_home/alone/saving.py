@@ -14,8 +14,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.month_peak import PeakRule, highest_slots
-from market.agents.saving import day_of, wear_nano
+from market.agents.saving import wear_nano
 from market.agents.simulated import SimulatedDevices, Surroundings
+from market.at_home.alone.gaps import bridged
 from market.at_home.store import HomeStore
 from market.households.devices import DeviceState
 from market.households.household import Household
@@ -31,6 +32,9 @@ DAYS_NOTE, STEERED_NOTE = "day_savings", "steered_days"
 
 SHOWN_DAYS: Final = 30
 """Number of recent days whose savings are kept and added up."""
+
+LONGEST_GAPS_S: Final = 12 * 3_600
+"""A day whose gaps add up to more than this gets no estimate, s."""
 
 STOPPED_W: Final = 200
 """A home that feeds in less than this on average may have stopped its export, W."""
@@ -52,6 +56,7 @@ class DaySaving(msgspec.Struct, frozen=True, kw_only=True):
     wear_nano : the cost of extra battery wear, which the saving includes; None in earlier releases
     peak_nano : the part of the saving that comes from a peak charge; see `SavingsBook._with_peak_charge`
     normal_peak_wh : the highest slot of the simulated day; None if the day was not simulated
+    missing_s : the time without readings, which adds nothing to cost and saving
     """
 
     day: date
@@ -63,6 +68,7 @@ class DaySaving(msgspec.Struct, frozen=True, kw_only=True):
     wear_nano: int | None = None
     peak_nano: int = 0
     normal_peak_wh: int | None = None
+    missing_s: int = 0
 
 
 class OwnSavings(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,7 +100,7 @@ class SavingsBook:
             self._store.put_note(STEERED_NOTE, self._steered)
 
     def estimate_before(self, today: date) -> None:
-        """Estimate the recent days that have no estimate yet, except days with missing readings or prices."""
+        """Estimate the recent days that have no estimate yet, except those with long gaps or no prices."""
         for day in (today - timedelta(days=ago) for ago in range(CATCH_UP_DAYS, 0, -1)):
             if (not self._days or self._days[-1].day < day) and (found := self._estimate(day)):
                 self._days = [*self._days[-SHOWN_DAYS:], self._with_peak_charge(found)]
@@ -104,17 +110,20 @@ class SavingsBook:
         home = self._store.known
         slots = self._calendar.slots_of(day)
         eve = day - timedelta(days=1)
-        if (lived := day_of(home, self._store, slots, Source.LIVE)) is None:
+        lived = self._reading(day)
+        if lived is None or (home.battery is not None and not lived.stored_wh):  # as from a recorder
             return None
+        missing_s = (len(slots) - len(lived.load_wh) + len(lived.missing)) * slots.step
+        if missing_s > LONGEST_GAPS_S:
+            return None
+        lived, start_wh = bridged(lived, len(slots), home.battery, self._level_at_end_wh(eve))
         try:
             prices = self._tariff.prices(slots)
         except NoPrice:
             return None
-        real = DaySaving(day=day, cost_nano=_cost_nano(lived.net_wh, prices))
+        real = DaySaving(day=day, cost_nano=_cost_nano(lived.net_wh, prices), missing_s=missing_s)
         if home.battery is None or day not in self._steered:
             return real
-        if (start_wh := self._level_at_end_wh(eve)) is None:
-            return None
         before = next((each for each in self._days if each.day == eve), DaySaving(day=eve, cost_nano=0))
         around = Surroundings(slots, self._calendar.zone, lived.load_wh, lived.sun_wh)
         normal = self_consumption(home, around, start_wh - before.ahead_wh, lowest_wh=min(lived.stored_wh))
@@ -163,11 +172,17 @@ class SavingsBook:
         peak_nano = normal_nano - real_nano - sum(each.peak_nano for each in month.values())
         return replace(saving, saved_nano=saving.saved_nano + peak_nano, peak_nano=peak_nano)
 
+    def _reading(self, day: date) -> Reading | None:
+        start_s = self._calendar.slots_of(day).start
+        found = self._store.readings(start_s, start_s + 1, source=Source.LIVE).get(start_s, {})
+        return found.get(self._store.known.home)
+
     def _level_at_end_wh(self, day: date) -> int | None:
-        slots = self._calendar.slots_of(day)
-        found = self._store.readings(slots.start, slots.start + 1, source=Source.LIVE).get(slots.start, {})
-        reading = found.get(self._store.known.home)
-        return reading.stored_wh[-1] if reading and len(reading.stored_wh) == len(slots) else None
+        slots = len(self._calendar.slots_of(day))
+        reading = self._reading(day)
+        if reading is None or len(reading.stored_wh) < slots or slots - 1 in reading.missing:
+            return None
+        return reading.stored_wh[-1]
 
 
 def self_consumption(home: Household, around: Surroundings, start_wh: int, *, lowest_wh: int) -> Reading:

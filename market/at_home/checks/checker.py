@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from market.agents.pairing import BILLED_DAYS, KnownBills, MarketFacts, NewBills, SettledDay
 from market.at_home.checks.bill_proofs import check_day
-from market.at_home.checks.ledger_bills import prove_differences, verdict_on
+from market.at_home.checks.ledger_bills import Differences, prove_differences, verdict_on
 from market.at_home.checks.results import (
     LINEAGE,
     RESULTS,
@@ -22,7 +22,7 @@ from market.at_home.checks.results import (
     Trusted,
     load_report,
 )
-from market.at_home.checks.sensor import sensor_faults
+from market.at_home.checks.sensor import disagreements, sensor_fault
 from market.at_home.clock import HomeClock
 from market.at_home.folder import HomeFolder
 from market.at_home.store import HomeStore
@@ -31,6 +31,7 @@ from network.proofs import Lineage, StateProof
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message
 
 ASK_AGAIN_S: Final = 3_600
 """Interval at which the portal is asked again for bills that are not checked, in seconds of market time."""
@@ -82,6 +83,7 @@ class BillChecker:
         self._new_days: set[date] = set()
         self._ask_again_s = self._all_days_s = self._open_days_s = 0
         self.report = CheckReport()
+        self.messages: list[Message] = []
         self.trust(link.facts.genesis_hash)
 
     def trust(self, genesis_hash: str) -> None:
@@ -120,6 +122,7 @@ class BillChecker:
         """Check the portal's answer by its proofs, once the link has stored its bills."""
         link = self._link
         self._note_withheld(answer.being_corrected)
+        self._note_withdrawn(answer.void)
         self._refresh()  # a new bill counts as not checked until it is
         genesis_hash = bytes.fromhex(self.report.genesis_hash)
         sent_days = {bill.day for bill in answer.days}
@@ -198,7 +201,7 @@ class BillChecker:
         self._save(replace(self._results, by_gateway=by_gateway, other_ledger=other_ledger))
         self._refresh()
 
-    async def _differences(self, days: Iterable[date]) -> tuple[dict[date, tuple[int, StateProof]], str]:
+    async def _differences(self, days: Iterable[date]) -> tuple[Differences, str]:
         """Return the days that differ, or else the fault that the gateway has another ledger."""
         link = self._link
         shown = {bill.day: bill for bill in link.bills}
@@ -207,10 +210,11 @@ class BillChecker:
         excused = {day for day, since_s in withheld.items() if now_s < since_s + CORRECTION_S}
         asked = sorted(self._recent_days().intersection(days) - excused)
         try:
-            return await prove_differences(self.prove, link.facts, asked, shown, self._results), ""
+            found = await prove_differences(self.prove, link.facts, asked, shown, self._results, now_s=now_s)
         except OtherLedger as error:
             # After a move to a network, the portal may not know the new hash yet.
             return {}, str(error) if link.facts.genesis_hash else ""
+        return found, ""
 
     def _recent_days(self) -> set[date]:
         """Return the days whose bills the portal must send, with a margin at the end of its window."""
@@ -223,6 +227,14 @@ class BillChecker:
         unbilled = self._recent_days() - {bill.day for bill in self._link.bills}
         withheld = {day: at_s for day, at_s in since_s.items() if day in unbilled}
         self._save(replace(self._results, withheld_since_s=withheld))
+
+    def _note_withdrawn(self, void: Iterable[date]) -> None:
+        """Record the days whose bills are gone. A new bill is checked anew, even if it looks the same."""
+        results = self._results
+        gone = {*void, *results.withdrawn} - {bill.day for bill in self._link.bills}
+        by_proof = {day: verdict for day, verdict in results.by_proof.items() if day not in gone}
+        self._new_days.update(void)  # a gateway shows whether the ledger really lacks them
+        self._save(replace(results, by_proof=by_proof, withdrawn=sorted(gone & self._recent_days())))
 
     def _remember(self, lineage: Lineage | None) -> None:
         """Keep the changes of validators, which a pruned node cannot prove any more."""
@@ -238,4 +250,7 @@ class BillChecker:
         link, bills = self._link, self._link.bills
         report = load_report(self._store, bills)
         right = [bill for bill in bills if report.days[bill.day] is not Outcome.WRONG]
-        self.report = replace(report, faults=report.faults + sensor_faults(self._store, right, link.facts))
+        # A replay's meter counts a simulated home, and not the devices that this agent reads.
+        found = {} if link.facts.is_replayed else disagreements(self._store, right, link.facts)
+        self.messages = [sensor_fault(found, link.facts.member.meter)] if found else []
+        self.report = replace(report, faults=[*report.faults, *map(str, self.messages)], disputed=list(found))

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.metering import keys
+from chaincode.metering.archive import KEPT_S
 from chaincode.metering.firm_trades import days_of, in_days
 from chaincode.metering.records import HomeBill, Traded
 from market.agents.pairing import MarketFacts, SettledDay
@@ -23,21 +24,34 @@ from network.proofs import StateProof
 Prove = Callable[[list[tuple[str, str]]], Awaitable[StateProof]]
 """Returns those of some keys that exist, verified against the trusted genesis hash."""
 
+Differences = dict[date, tuple[int | None, StateProof]]
+"""The ledger's total with its proof, by day. The total is None if a checked bill is gone."""
+
 
 async def prove_differences(
-    prove: Prove, facts: MarketFacts, days: Iterable[date], shown: Mapping[date, SettledDay], results: Results
-) -> dict[date, tuple[int, StateProof]]:
-    """Return the ledger's total, with its proof, for each day on which the agent shows another or none."""
+    prove: Prove,
+    facts: MarketFacts,
+    days: Iterable[date],
+    shown: Mapping[date, SettledDay],
+    results: Results,
+    *,
+    now_s: int,
+) -> Differences:
+    """Return each day on which the agent shows another total than the ledger, or none."""
     slots = {day: facts.calendar.slots_of(day) for day in days}
     bill_keys = {day: keys.bill(facts.party_id, starts.start) for day, starts in slots.items()}
     proof = await prove([(METERING, key) for key in bill_keys.values()])
     values = {each.key: each.value.encode() for each in proof.values}
-    found = {}
+    found: Differences = {}
     for day, starts in slots.items():
+        checked = replace(results, by_gateway={}).verdict_of(day, shown.get(day))
         if bill_keys[day] not in values:
-            continue  # no proof shows that a key is absent, and old bills leave the state
+            if (
+                checked.outcome is Outcome.CHECKED and now_s - starts.stop < KEPT_S
+            ):  # older bills leave the state
+                found[day] = None, proof
+            continue
         try:
-            checked = replace(results, by_gateway={}).verdict_of(day, shown.get(day))
             if _is_covered(decode(values[bill_keys[day]], HomeBill), checked):
                 continue
             traded_keys = [keys.traded(facts.party_id, each) for each in days_of(starts)]
@@ -51,9 +65,17 @@ async def prove_differences(
 
 
 def verdict_on(
-    day: date, shown: SettledDay | None, total_nano: int, proof: StateProof, *, currency: str, home: Path
+    day: date,
+    shown: SettledDay | None,
+    total_nano: int | None,
+    proof: StateProof,
+    *,
+    currency: str,
+    home: Path,
 ) -> Verdict:
     """Save the evidence of a difference in the folder `home`, and return the verdict."""
+    if total_nano is None:  # no proof shows that a key is absent
+        return Verdict(digest=digest_of(shown), outcome=Outcome.NOT_CHECKED)
     if shown is None:
         problem = (
             f"is missing: the portal shows none, and the ledger bills {total_nano / NANO:.2f} {currency}"

@@ -57,9 +57,11 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     by_proof : the verdicts by the portal's proofs
-    by_gateway : the days for which a gateway proves another bill, or one that the portal has left out
+    by_gateway : the days for which a gateway proves another bill or one that the portal has left out, or
+        lacks a checked one
     other_ledger : a fault if the gateway's proofs do not follow from the portal's genesis hash
     withheld_since_s : for each day without a bill, when the portal first said that it is being corrected
+    withdrawn : recent days whose bills the utility has withdrawn, and not replaced
     """
 
     by_proof: dict[date, Verdict] = {}
@@ -67,6 +69,7 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     other_ledger: str = ""
     withheld_since_s: dict[date, int] = {}
     has_had_proofs: bool = False
+    withdrawn: list[date] = []
 
     def verdict_of(self, day: date, bill: SettledDay | None) -> Verdict:
         """Return the verdict on a day's bill, or on its absence."""
@@ -87,6 +90,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True):
     days : the outcome for each day that has a bill, in order
     have_proofs_stopped : the newest bill has no proof, although earlier ones had
     faults : a sentence for each wrong bill, and for energy that the home's sensor contradicts
+    withdrawn : as in `Results`
+    disputed : days whose bills match the ledger, but not the home's sensor
     """
 
     genesis_hash: str = ""
@@ -94,6 +99,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True):
     days: dict[date, Outcome] = {}
     have_proofs_stopped: bool = False
     faults: list[str] = []
+    withdrawn: list[date] = []
+    disputed: list[date] = []
 
     def days_with(self, outcome: Outcome) -> list[date]:
         """Return the days with this outcome."""
@@ -107,6 +114,8 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True):
         for outcome, label in ((Outcome.WRONG, "wrong"), (Outcome.NOT_CHECKED, "not checked")):
             if days := self.days_with(outcome):
                 parts.append(f"{label}: {', '.join(name_days(days))}")
+        if self.withdrawn:
+            parts.append(f"withdrawn by your utility: {', '.join(name_days(self.withdrawn))}")
         if self.have_proofs_stopped:
             parts.append(PROOFS_STOPPED)
         lines = {"bills checked": "; ".join(parts), "genesis hash": self.genesis_hash}
@@ -137,12 +146,14 @@ def load_report(store: HomeStore, bills: Sequence[SettledDay]) -> CheckReport:
     verdicts = {day: results.verdict_of(day, shown.get(day)) for day in days}
     faults = [results.other_ledger, *(verdict.fault for verdict in verdicts.values())]
     lacks_proof = bool(bills) and verdicts[bills[-1].day].outcome is Outcome.NOT_CHECKED
+    lacks_proof = lacks_proof and bills[-1].day not in results.by_gateway
     return CheckReport(
         genesis_hash=trusted.genesis_hash,
         new_since=None if store.note(SEEN, Trusted) == trusted else trusted.changed_on,
         days={day: verdict.outcome for day, verdict in verdicts.items()},
         have_proofs_stopped=results.has_had_proofs and lacks_proof,
         faults=[fault for fault in faults if fault],
+        withdrawn=[day for day in results.withdrawn if day not in verdicts],
     )
 
 

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from datetime import date
 from typing import Final, NamedTuple
 
 from market.agents.pairing import MarketFacts, SettledDay
@@ -9,6 +10,7 @@ from market.at_home.store import HANDED_OVER, HomeStore
 from market.households.readings import Reading, Source
 from market.local_time import name_days
 from market.units import WH_PER_KWH
+from wattloom.messages import Message
 
 COMPARED_DAYS: Final = 7
 """Number of recent bills that are compared, so that the fault ends a week after its cause."""
@@ -34,8 +36,14 @@ class Energy(NamedTuple):
             hours[place * slot_s // 3_600] += net_wh[place]
         return cls(sum(max(wh, 0) for wh in hours.values()), sum(max(-wh, 0) for wh in hours.values()))
 
-    def __str__(self) -> str:
-        return f"{self.drawn_wh / WH_PER_KWH:.1f} kWh drawn and {self.fed_in_wh / WH_PER_KWH:.1f} kWh fed in"
+    def in_words(self) -> Message:
+        """Return both energies as a part of a sentence."""
+        drawn, fed_in = (f"{wh / WH_PER_KWH:.1f}" for wh in self)
+        return Message("%(drawn)s kWh drawn and %(fed_in)s kWh fed in", drawn=drawn, fed_in=fed_in)
+
+
+Disagreements = dict[date, tuple[Energy, Energy]]
+"""The billed and the measured energy, by day."""
 
 
 def compare(billed_wh: Sequence[int], own: Reading, slot_s: int) -> tuple[Energy, Energy] | None:
@@ -53,8 +61,8 @@ def compare(billed_wh: Sequence[int], own: Reading, slot_s: int) -> tuple[Energy
     return None
 
 
-def sensor_faults(store: HomeStore, bills: Sequence[SettledDay], facts: MarketFacts) -> list[str]:
-    """Return one fault if the sensor contradicts any of the recent bills, which are in order."""
+def disagreements(store: HomeStore, bills: Sequence[SettledDay], facts: MarketFacts) -> Disagreements:
+    """Return the recent days on which the sensor contradicts the bill. The bills are in order."""
     handed_over_s = store.note(HANDED_OVER, int) or 0
     found = {}
     for bill in bills[-COMPARED_DAYS:]:
@@ -65,15 +73,22 @@ def sensor_faults(store: HomeStore, bills: Sequence[SettledDay], facts: MarketFa
         own = days.get(bill.start_s, {}).get(store.known.home)
         if own is not None and (energies := compare(bill.metered_wh, own, facts.slot_s)):
             found[bill.day] = energies
-    if not found:
-        return []
+    return found
+
+
+def sensor_fault(found: Disagreements, meter: str) -> Message:
+    """Return the one fault for all days on which the sensor contradicts the bill."""
     *earlier, day = found
     billed, measured = found[day]
-    also = f" They also differ on {', '.join(name_days(earlier))}." if earlier else ""
-    fault = (
-        f"your meter and your own sensor disagree: in the hours of {day} that the sensor has seen, you are "
-        f"billed for {billed}, but it has measured {measured}.{also} If the sensor covers the whole home, "
-        f"tell your utility these figures and the number on your meter, and ask whether the readings of "
-        f"{facts.member.meter} are estimated or belong to another home"
+    also = Message("They also differ on %(days)s. ", days=", ".join(name_days(earlier))) if earlier else ""
+    return Message(
+        "your meter and your own sensor disagree: in the hours of %(day)s that the sensor has seen, you are "
+        "billed for %(billed)s, but it has measured %(measured)s. %(also)sIf the sensor covers the whole "
+        "home, tell your utility these figures and the number on your meter, and ask whether the readings of "
+        "%(meter)s are estimated or belong to another home",
+        day=day,
+        billed=billed.in_words(),
+        measured=measured.in_words(),
+        also=also,
+        meter=meter,
     )
-    return [fault]

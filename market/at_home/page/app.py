@@ -35,6 +35,7 @@ from market.portal.trading.desk_figures import SITE, DeskFigures, desk_figures, 
 from market.portal.trading.replies import Waiting, waiting_replies
 from network.client import ClientError
 from wattloom.errors import WattloomError
+from wattloom.messages import Message
 
 LONGEST_FORM: Final = 4 * 1024
 
@@ -56,7 +57,9 @@ def unguarded_page(source: PageBackend) -> Flask:
     app.config.update(MAX_CONTENT_LENGTH=LONGEST_FORM)
     app.jinja_loader = ChoiceLoader([PackageLoader("market.at_home.page"), PackageLoader("market.portal")])
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
-    app.jinja_env.globals.update(at_home=True, waiting=_waiting, **wording.WORDS)
+    app.jinja_env.globals.update(
+        at_home=True, waiting=_waiting, fault_message=_fault_message, **wording.WORDS
+    )
     app.extensions[EXTENSION] = source
     speak(app)
     app.extensions[LACKS_SHARING] = _lacks_sharing
@@ -80,6 +83,11 @@ def _lacks_sharing(_day: date | None) -> bool:
     start_s = source.calendar.start_of(int(source.now_s()))
     estimate = source.sharing(range(start_s, start_s + 1)).get(start_s)
     return estimate is not None and estimate.kind == "peer-to-peer"
+
+
+def _fault_message(sentence: str) -> Message | None:
+    """Return the message behind a fault; None for one that a device's link has only in English."""
+    return next((each for each in _source().messages() if str(each) == sentence), None)
 
 
 def _waiting() -> list[Waiting]:

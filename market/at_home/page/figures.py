@@ -18,7 +18,7 @@ from market.at_home.alone.saving import OwnSavings
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.households.consent import Purpose
 from market.households.household import Household
-from market.households.kinds import LOADS
+from market.households.kinds import NAMES, loads_w
 from market.portal.gain import Gain
 from market.portal.home.house_card import HouseCard, house_card
 from market.portal.today.ahead import Ahead, prices_ahead, with_sales, with_sharing
@@ -98,6 +98,8 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
     if is_late or not household.allows(Purpose.DEVICES):
         seen = None
         status = replace(status, telemetry=None, set_points=None)
+    elif status.set_points is not None and status.set_points.until_s <= at_s:  # the devices have ended them
+        status = replace(status, set_points=None, measured_w={})
     try:
         prices = source.tariff().prices(calendar.slots_of(day)).utility.tolist()
     except NoPrice:
@@ -109,7 +111,7 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
         calendar,
         at_s=at_s,
         days=live_days(household, source.store, calendar, at_s),
-        now=None if seen is None else _moment(seen),
+        now=None if seen is None else _moment(seen, household),
         price_nano_per_wh=prices,
         saving=None,
         ahead=_ahead(source, at_s),
@@ -117,8 +119,7 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
     figures = replace(figures, peak=month_peak(household, source.store, calendar, source.tariff(), at_s))
     if figures.car is not None and (taken_wh := source.car_wh()) is not None:
         figures = replace(figures, car=replace(figures.car, taken_wh=taken_wh))
-    if status.is_learning:  # the plan has no battery, and so no levels to show
-        figures = replace(figures, curve=replace(figures.curve, planned_wh=[]))
+    figures = _without_void_plans(figures, status)
     if status.override is not None:
         figures = _overruled(figures, status.override)
     facts = source.market_facts()
@@ -154,6 +155,25 @@ def _ahead(source: PageBackend, at_s: int) -> Ahead:
     return replace(ahead, sold_w=[sold_now_w, *ahead.sold_w[1:]])
 
 
+def _without_void_plans(figures: TodayPage, status: AgentStatus) -> TodayPage:
+    """Leave out the plan of each device that the agent cannot steer now."""
+    why, curve, ahead = figures.why, figures.curve, figures.ahead
+    is_void = status.telemetry is None or why.offline_since_s is not None
+    void = set(NAMES) if is_void else {*why.unplanned, *status.unsteered}
+    if "battery" in void or status.is_learning:
+        curve = replace(curve, planned_wh=[])
+        ahead = replace(ahead, stored_wh=[], battery_from_grid_w=[])
+    if "car" in void:
+        ahead = replace(ahead, car_from_grid_w=[])
+    done = len(curve.use_w)
+    for kind, powers_w in curve.by_load.items():
+        if kind.name in void:
+            measured_w = [watts if place < done else 0 for place, watts in enumerate(powers_w)]
+            curve = replace(curve, **{kind.power_field: measured_w})
+    actions = [each for each in why.actions if each.device not in void]
+    return replace(figures, why=replace(why, actions=actions), curve=curve, ahead=ahead)
+
+
 def _overruled(figures: TodayPage, override: Override) -> TodayPage:
     """Leave out the part of the plan that a button voids. The battery's later levels are not known either."""
     is_pause = override.button is Button.PAUSE
@@ -177,16 +197,24 @@ def _from(action: Action, from_s: int) -> Action:
     return replace(action, from_s=from_s, energy_wh=round(action.energy_wh * share))
 
 
-def _moment(seen: Telemetry) -> PowerNow:
-    drawn_w = {kind.power_field: round(kind.power_w(seen) or 0) for kind in LOADS}
+def _moment(seen: Telemetry, household: Household) -> PowerNow:
+    def whole(value: float | None, *, is_expected: bool) -> int | None:
+        """Round a reading. A missing one is zero only for a device that is not there."""
+        return None if value is None and is_expected else round(value or 0)
+
+    has_battery = household.battery is not None
+    charge_w = whole(seen.battery_w, is_expected=has_battery)
+    is_use_known = seen.is_load_known and charge_w is not None
+    has_car = household.car is not None and seen.car_is_plugged_in is not False
     return PowerNow(
         from_s=seen.at_s,
         until_s=seen.at_s,
-        sun_w=round(seen.sun_w),
-        use_w=round(seen.load_w) + sum(drawn_w.values()),
-        **drawn_w,
-        charge_w=round(seen.battery_w or 0),
-        stored_wh=round(seen.stored_wh or 0),
+        sun_w=None if "sun_w" in seen.unavailable else round(seen.sun_w),
+        use_w=round(seen.load_w + loads_w(seen)) if is_use_known else None,
+        car_w=whole(seen.car_w, is_expected=has_car),
+        heat_pump_w=whole(seen.heat_pump_w, is_expected=household.heat_pump is not None),
+        charge_w=charge_w,
+        stored_wh=whole(seen.stored_wh, is_expected=has_battery),
         indoor_c=seen.indoor_c,
         neighbours_w=0,
         grid_w=round(seen.grid_w),

@@ -22,6 +22,7 @@ from market.local_time import SlotCalendar
 from market.portal.trading.desk_figures import DeskSite
 from market.tariffs.tariff import Tariff
 from market.transactive.participant import Standing
+from wattloom.messages import Message
 
 
 class SessionDay(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,6 +97,7 @@ class PageBackend:
     link : the name of the link to the devices; empty without one
     set_appliances : keeps the family's appliances
     wake : has the agent take its next step at once
+    messages : the messages behind `AgentStatus.faults`, as far as these can be translated
     confirm_genesis : records that the family has seen this new genesis hash
     """
 
@@ -122,6 +124,7 @@ class PageBackend:
     link: str = ""
     set_appliances: Callable[[tuple[Appliance, ...]], None] = lambda _appliances: None
     wake: Callable[[], object] = lambda: None
+    messages: Callable[[], Sequence[Message]] = tuple
     confirm_genesis: Callable[[str], None] = lambda _genesis_hash: None
     sharing: Callable[[range], Mapping[int, SharingEstimate]] = lambda _starts: {}
 

@@ -28,6 +28,7 @@ from market.households.readings import Reading, Source
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay.clerk import write_customers
+from market.replay.cooling import cool_before_market
 from market.replay.generated import LARGE_ROOF, SLOT_S, generated_homes
 from market.replay.grid import GridScript, HomeOptIn, ScriptStep
 from market.replay.holds import prepare_private_trades
@@ -297,7 +298,11 @@ def _cool_neighbour(example: Replayed) -> None:
     neighbours = cast_of(example)[1:]
     if neighbours and example.houses.outdoor_c(np.array([example.start_s])) is not None:
         with closing(example.town.records()) as records:
-            records.change_household(neighbours[0], heat_pump=HeatPump(cooling=Cooling()), learns_house=True)
+            home = records.change_household(
+                neighbours[0], heat_pump=HeatPump(cooling=Cooling()), learns_house=True
+            )
+            cool_before_market(example, records, home)
+            _measure_history(example, records)
 
 
 def kept_past(path: Path) -> Past | None:

@@ -27,7 +27,9 @@ from market.endpoint import Endpoint
 from market.office.partners.utilities import balance_cents, statement_days
 from market.portal.people.accounts import Accounts
 from market.portal.tour.page import DemoState, Phase
+from market.portal.tour.steps import CooledDay
 from market.replay.clerk import book_first_payment
+from market.replay.cooling import cooling_costs
 from market.replay.failures import FailureLimit
 from market.replay.families import (
     LOOK_S,
@@ -137,6 +139,7 @@ async def _begin_present(run: DemoRun) -> Notes:
             await stack.enter_async_context(running(family.keep_ordering()))
     if state.neighbour_code:
         await _begin_public_offers(run)
+    _compare_cooling(run)
     state.signed_day = run.last_day if has_identity_service(first.town) else None
     # A day is matched after its bills, so the next morning's bills are the first to show the result.
     if run.network is not None and state.has_story and not run.is_peer_to_peer:
@@ -148,6 +151,15 @@ async def _begin_present(run: DemoRun) -> Notes:
     await stack.enter_async_context(running(_keep_skipping(state, markets[0], desks)))
     state.ends_s = first.end_s
     return notes
+
+
+def _compare_cooling(run: DemoRun) -> None:
+    """Find for the tour what each cooled home has saved on the past's last day."""
+    for shown, market in zip(run.examples, run.together.markets, strict=True):
+        for home in market.records.households_of(example.cooled_homes(shown)).values():
+            if costs := cooling_costs(shown, market.records, home, run.last_day):
+                cooled = CooledDay(day=run.last_day, **costs._asdict())
+                run.state.cooled_days[market.settings.organisation] = cooled
 
 
 async def _begin_public_offers(run: DemoRun) -> None:

@@ -23,7 +23,8 @@ import websocket
 from market.agents.ports import DeviceError
 from market.devices.links import TIMEOUT_S, LinkDown, check_clock, read_secret, tls_context
 from market.devices.settings import url_mistake
-from wattloom.timely import answer_in_time, direct_connection
+from wattloom.messages import Message
+from wattloom.timely import answer_in_time, cause_of, direct_connection
 
 T = TypeVar("T")
 
@@ -250,10 +251,13 @@ class HomeAssistant:
             raise LinkDown(f"the certificate of {self._url} {reason}") from None
         except OSError as error:
             self._connection.close()
-            reason = error.strerror or "no answer in time"
-            remedy = "check the URL, and that it runs"
+            message = Message(
+                "Home Assistant at %(url)s cannot be reached (%(cause)s); check the URL, and that it runs",
+                url=self._url,
+                cause=cause_of(error),
+            )
             kind = _TimedOut if isinstance(error, TimeoutError) else LinkDown
-            raise kind(f"Home Assistant at {self._url} cannot be reached ({reason}); {remedy}") from None
+            raise kind(message) from None
         except (HTTPException, websocket.WebSocketException, msgspec.MsgspecError, UnicodeError):
             self._connection.close()
             raise LinkDown(f"{self._url} does not answer as Home Assistant does; check the URL") from None

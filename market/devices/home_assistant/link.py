@@ -131,12 +131,16 @@ class HomeAssistantDevices:
         present = {k: v for k, v in self._active().items() if k != CAR or is_plugged_in is not False}
         self._absent += [each for steering in present.values() for each in steering.entities.absent]
         by_hand = {k: v.notes for k, v in present.items() if v.is_by_hand and (k != CAR or is_plugged_in)}
+        sun_w = self._sun_w(rest_w=grid_w - (battery_w or 0.0) - (car_w or 0.0))
+        stored_wh = self._stored_wh()
+        expected = {"sun_w": sun_w} | ({"battery_w": battery_w, "stored_wh": stored_wh} if battery else {})
         return Telemetry(
             at_s=at_s,
             grid_w=grid_w,
-            sun_w=self._sun_w(rest_w=grid_w - (battery_w or 0.0) - (car_w or 0.0)),
+            sun_w=sun_w or 0.0,
             battery_w=battery_w,
-            stored_wh=self._stored_wh(),
+            stored_wh=stored_wh,
+            unavailable=tuple(field for field, value in expected.items() if value is None),
             other_batteries_w=self._other_batteries_w(),
             car_w=car_w,
             car_is_plugged_in=is_plugged_in,
@@ -237,18 +241,21 @@ class HomeAssistantDevices:
         self._sources[field] = sensors
         return values[0] - sum(values[1:])
 
-    def _sun_w(self, *, rest_w: float) -> float:
-        """Return the solar power. An unavailable sensor is a fault only by day, as many inverters sleep.
+    def _sun_w(self, *, rest_w: float) -> float | None:
+        """Return the solar power. Without a reading it is unknown only by day, as many inverters sleep.
 
         `rest_w` is the home's use less its sun, so it is negative only while the sun shines.
         """
+        if self._settings.sun is None:
+            return 0.0
         absent = list(self._absent)
         sun_w = self._measure("sun_w", WATTS, self._settings.sun)
-        if sun_w is None and self._settings.sun is not None and rest_w > -NOISE_W:
+        if sun_w is None and rest_w > -NOISE_W:
             sky = self._api.find("sun.sun")
             if sky is None or (number(sky, "elevation") or 0.0) < DAYLIGHT_DEGREES:
                 self._absent = absent
-        return sun_w or 0.0
+                return 0.0
+        return sun_w
 
     def _ages_s(self) -> dict[str, float]:
         """Return each reading's age, if known. Of two sensors the newer counts, as one may stay at zero."""

@@ -184,8 +184,10 @@ def bills() -> Response:
     first_s = now_s - pairing.BILLED_DAYS * DAY_S
     earned_nano = earned_by_day(portal, household, first_s, now_s)
     own = portal.own_prices(household.home)
+    void = {day for day in known.marks if day > portal.local(first_s).date()}
     for bill in portal.views.bills(portal.town.party(household.home), first_s, now_s):
         day = portal.local(bill.slot_start_s).date()
+        void.discard(day)
         mark = f"{bill.version}/{bill.amount_nano}"
         mark += f"/{earned_nano[day]}" if earned_nano[day] else ""  # an event may be paid after its bill
         if own.is_one_of_several and (added_nano := own_tariff_nano(portal, household.home, bill)):
@@ -218,9 +220,11 @@ def bills() -> Response:
         )
         found.append((shown, bill))
     if not known.wants_proofs:
-        return answer(pairing.NewBills(days=[shown for shown, _ in found]))
+        return answer(pairing.NewBills(days=[shown for shown, _ in found], void=sorted(void)))
     days, proofs = with_proofs(portal, household.home, found)
-    return answer(pairing.NewBills(days=days, proofs=proofs, being_corrected=being_corrected))
+    return answer(
+        pairing.NewBills(days=days, proofs=proofs, being_corrected=being_corrected, void=sorted(void))
+    )
 
 
 def _peak_wh(portal: Portal, household: Household, start_s: int, neighbours_wh: Ints) -> list[int]:

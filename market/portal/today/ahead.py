@@ -129,7 +129,7 @@ def with_plan(
     household: Household,
     plan: Plan,
     *,
-    level_wh: int,
+    level_wh: int | None,
     levels_wh: Sequence[int],
     car_wh: Sequence[int],
 ) -> Ahead:
@@ -143,7 +143,8 @@ def with_plan(
 
     if household.car is not None:
         ahead = replace(ahead, car_from_grid_w=from_grid_w(car_wh, plan.net_wh))
-    if battery is None or not plan.net_wh or plan.course is None or plan.course.battery is None:
+    is_planned = plan.net_wh and plan.course is not None and plan.course.battery is not None
+    if battery is None or level_wh is None or not is_planned:
         return ahead
     before_wh = plan.basis.start.stored_wh if plan.basis else level_wh
     steps = zip([before_wh, *plan.stored_wh], plan.stored_wh, strict=False)

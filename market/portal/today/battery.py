@@ -21,25 +21,30 @@ class Does(StrEnum):
     SELLS = "sells"
     WAITS = "waits"
     IS_EMPTY = "is-empty"
+    UNKNOWN = "unknown"
 
 
 class BatteryNow(msgspec.Struct, frozen=True, kw_only=True):
-    """A battery's activity, stored energy and capacity."""
+    """A battery's activity, stored energy (None while its sensor has no reading) and capacity."""
 
     does: Does
-    stored_wh: int
+    stored_wh: int | None
     capacity_wh: int
 
 
-def battery_of(*, capacity_wh: int, stored_wh: int, charge_w: int, sun_w: int, use_w: int) -> BatteryNow:
-    """Classify a battery's activity from its power and charge, and the home's solar power and use."""
-    does = _does(charge_w, sun_w, use_w, stored_wh, capacity_wh)
+def battery_of(
+    *, capacity_wh: int, stored_wh: int | None, charge_w: int | None, surplus_w: int | None
+) -> BatteryNow:
+    """Classify a battery's activity from its power and charge, and the home's solar power less its use."""
+    does = _does(charge_w, surplus_w, stored_wh, capacity_wh)
     return BatteryNow(does=does, stored_wh=stored_wh, capacity_wh=capacity_wh)
 
 
-def _does(charge_w: int, sun_w: int, use_w: int, stored_wh: int, capacity_wh: int) -> Does:
+def _does(charge_w: int | None, surplus_w: int | None, stored_wh: int | None, capacity_wh: int) -> Does:
+    if charge_w is None or surplus_w is None or stored_wh is None:
+        return Does.UNKNOWN
     if charge_w >= LEAST_W:
-        return Does.KEEPS_SUN if sun_w - use_w >= charge_w / 2 else Does.FILLS_CHEAPLY
+        return Does.KEEPS_SUN if surplus_w >= charge_w / 2 else Does.FILLS_CHEAPLY
     if charge_w <= -LEAST_W:
-        return Does.POWERS_HOME if use_w - sun_w >= -charge_w / 2 else Does.SELLS
+        return Does.POWERS_HOME if surplus_w <= charge_w / 2 else Does.SELLS
     return Does.IS_EMPTY if stored_wh < LEAST_SHARE * capacity_wh else Does.WAITS

@@ -36,6 +36,13 @@ class DeviceWords(NamedTuple):
     needs: str = ""
 
 
+def battery_level(battery: BatteryNow) -> str:
+    """Return a battery's level as a percentage, or say that it is unknown."""
+    if battery.stored_wh is None:
+        return gettext("unknown")
+    return percent(battery.stored_wh, battery.capacity_wh)
+
+
 def _charging(watts: float) -> str:
     if abs(watts) < LEAST_W:
         return gettext("wait")
@@ -59,9 +66,7 @@ def _battery() -> DeviceWords:
     return DeviceWords(
         name=gettext("Battery"),
         question=gettext("Do you have a battery?"),
-        state=lambda seen, now: (
-            percent(now.stored_wh, now.capacity_wh) if now and seen.stored_wh is not None else ""
-        ),
+        state=lambda _, now: battery_level(now) if now else "",
         set_point=_charging,
         draws_because=_charges_with_surplus() | sentences,
     )

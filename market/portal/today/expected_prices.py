@@ -83,7 +83,7 @@ def measured_surplus_w(figures: TodayPage) -> int | None:
     now = figures.now
     if now is None or figures.at_s - now.until_s >= 2 * figures.curve.slot_s:
         return None
-    return now.sun_w - now.use_w
+    return now.surplus_w
 
 
 def _at_tariff(lowest: float, highest: float) -> FurtherKwh:
@@ -171,7 +171,7 @@ def _spare_w(figures: TodayPage, sun_share: FloatArray) -> list[float]:
     if measured_w is not None:
         spare_w[live] = measured_w
     spare_w = spare_w.clip(min=0)
-    if (battery := figures.battery) is not None:
+    if (battery := figures.battery) is not None and battery.stored_wh is not None:
         # A battery that will not get full takes all of the surplus, and would lack that kWh in the evening.
         rooms_wh = battery.capacity_wh - battery.stored_wh, battery.capacity_wh
         for day_w, room_wh in zip(np.split(spare_w, [today]), rooms_wh, strict=True):

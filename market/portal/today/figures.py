@@ -24,6 +24,8 @@ from market.tariffs.private_energy import PrivateTotals
 class PowerNow(msgspec.Struct, frozen=True, kw_only=True):
     """A home's power flows in the last completed slot; at home, its newest instantaneous telemetry.
 
+    A figure is None if a sensor that it needs has no reading.
+
     Fields
     ------
     car_w, heat_pump_w : parts of `use_w`
@@ -37,12 +39,12 @@ class PowerNow(msgspec.Struct, frozen=True, kw_only=True):
 
     from_s: int
     until_s: int
-    sun_w: int
-    use_w: int
-    car_w: int
-    heat_pump_w: int
-    charge_w: int
-    stored_wh: int
+    sun_w: int | None
+    use_w: int | None
+    car_w: int | None
+    heat_pump_w: int | None
+    charge_w: int | None
+    stored_wh: int | None
     neighbours_w: int
     grid_w: int
     expected_shared_w: int | None = None
@@ -54,9 +56,14 @@ class PowerNow(msgspec.Struct, frozen=True, kw_only=True):
         return replace(self, neighbours_w=self.neighbours_w + moved_w, grid_w=self.grid_w - moved_w)
 
     @property
-    def rest_w(self) -> int:
+    def surplus_w(self) -> int | None:
+        """The solar power less the home's use."""
+        return None if self.sun_w is None or self.use_w is None else self.sun_w - self.use_w
+
+    @property
+    def rest_w(self) -> int | None:
         """The home's use without the steered loads."""
-        return max(0, self.use_w - round(loads_w(self)))
+        return None if self.use_w is None else max(0, self.use_w - round(loads_w(self)))
 
 
 class Curve(msgspec.Struct, frozen=True, kw_only=True):

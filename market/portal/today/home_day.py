@@ -69,7 +69,8 @@ def home_day(
     if plan is not None and now is not None:
         levels_wh = _levels_wh(household, plan, today, (plan.from_s - slots.start) // slots.step, slots.step)
         car_wh = loads_wh(household, plan)[CAR]
-        ahead = with_plan(ahead, household, plan, level_wh=now.stored_wh, levels_wh=levels_wh, car_wh=car_wh)
+        level_wh = now.stored_wh
+        ahead = with_plan(ahead, household, plan, level_wh=level_wh, levels_wh=levels_wh, car_wh=car_wh)
     return TodayPage(
         home=household.home,
         at_s=at_s,
@@ -80,7 +81,7 @@ def home_day(
         heard_s=heard_until(days, slots.step) if now is None else now.until_s,
         curve=_curve(household, plan, slots, today, profile, price_nano_per_wh),
         battery=None if now is None else _battery(household, now),
-        car=car_of(household, calendar, days, at_s=at_s, car_w=0 if now is None else now.car_w),
+        car=car_of(household, calendar, days, at_s=at_s, car_w=(now and now.car_w) or 0),
         why=why_of(household, plan, at_s=at_s, slot_s=slots.step, is_heard=now is not None),
         sun_wh=sum(today.sun_wh),
         kept_sun_wh=max(0, sum(today.sun_wh) + sum(min(wh, 0) for wh in today.net_wh)),
@@ -102,8 +103,7 @@ def _battery(household: Household, now: PowerNow) -> BatteryNow | None:
         capacity_wh=round(household.battery.capacity_kwh * WH_PER_KWH),
         stored_wh=now.stored_wh,
         charge_w=now.charge_w,
-        sun_w=now.sun_w,
-        use_w=now.use_w,
+        surplus_w=now.surplus_w,
     )
 
 

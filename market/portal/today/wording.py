@@ -18,7 +18,7 @@ from market.portal.today import pledges, price_hours
 from market.portal.today.advice import advice
 from market.portal.today.battery import LEAST_W, BatteryNow, Does
 from market.portal.today.day_table import day_table, shown_loads, use_layers
-from market.portal.today.device_words import WORDS_OF, device_name
+from market.portal.today.device_words import WORDS_OF, battery_level, device_name
 from market.portal.today.energy import sum_of_days
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.why import action_because, next_action
@@ -32,6 +32,7 @@ def speak(app: Flask) -> None:
     sentences = (
         advice,
         battery_does,
+        battery_level,
         action_because,
         next_action,
         device_name,
@@ -67,15 +68,18 @@ def silence(figures: TodayPage) -> str:
 def flow_sentence(now: PowerNow) -> str:
     """Say in words what the picture of the energy's flow shows."""
     ways = (
-        (now.sun_w, gettext("%(power)s from the sun"), ""),
-        (-now.charge_w, gettext("%(power)s from the battery"), gettext("%(power)s into the battery")),
+        (now.sun_w or 0, gettext("%(power)s from the sun"), ""),
+        (-(now.charge_w or 0), gettext("%(power)s from the battery"), gettext("%(power)s into the battery")),
         (now.neighbours_w, gettext("%(power)s from neighbours"), gettext("%(power)s to neighbours")),
         (now.grid_w, gettext("%(power)s from the grid"), gettext("%(power)s to the grid")),
     )
     come = [words % {"power": power(watts)} for watts, words, _ in ways if watts >= LEAST_W]
     go = [words % {"power": power(watts)} for watts, _, words in ways if watts <= -LEAST_W]
-    sentences = [gettext("Your home uses %(power)s.", power=power(now.rest_w))]
-    parts = [(getattr(now, kind.power_field), WORDS_OF[kind.name]().needs) for kind in LOADS]
+    if now.rest_w is None:
+        sentences = [gettext("What your home uses is unknown, because a sensor has no reading.")]
+    else:
+        sentences = [gettext("Your home uses %(power)s.", power=power(now.rest_w))]
+    parts = [(getattr(now, kind.power_field) or 0, WORDS_OF[kind.name]().needs) for kind in LOADS]
     if steered := [words % {"power": power(watts)} for watts, words in parts if watts >= LEAST_W]:
         sentences.append(gettext("On top of that, it needs %(ways)s.", ways=_all_of(steered)))
     if come:
@@ -98,5 +102,6 @@ def battery_does(battery: BatteryNow) -> str:
         Does.SELLS: gettext("It is selling energy that you won't need."),
         Does.WAITS: gettext("It is waiting for a better time."),
         Does.IS_EMPTY: gettext("It is empty."),
+        Does.UNKNOWN: gettext("What it does is unknown, because a sensor has no reading."),
     }
     return sentences[battery.does]

@@ -37,7 +37,7 @@ from market.portal.tour.picture import (
     newest_blocks,
 )
 from market.portal.tour.skips import bill_of_last_trade, next_session_or_bill
-from market.portal.tour.steps import EARLY_PAGES, Milestone, TourLink, TourStep, tour_steps
+from market.portal.tour.steps import EARLY_PAGES, CooledDay, Milestone, TourLink, TourStep, tour_steps
 from market.portal.tour.takeover import take_over_on_first_trade
 from market.town.agenda import Event
 from wattloom.ports import is_loopback
@@ -80,6 +80,7 @@ class DemoState:
     ----------
     percent : how much of the past is replayed
     signed_day : a billed day for which the shown homes have signed readings
+    cooled_days : the past's last day in each utility's cooled home
     shared_day : a day whose bills include the energy that the two utilities' homes have shared
     statement_month : the first day of the month whose statement between the utilities the tour shows
     neighbour_code : the trading code of the simulated neighbour, once that home answers offers
@@ -101,6 +102,7 @@ class DemoState:
     phase: Phase = Phase.STARTING
     percent: int = 0
     signed_day: date | None = None
+    cooled_days: dict[str, CooledDay] = field(default_factory=dict)
     statement_month: date | None = None
     neighbour_code: str = ""
     shared_day: date | None = None
@@ -357,6 +359,7 @@ def _steps() -> list[TourStep]:
         has_cooling=any(each.is_cooled for each in _the_demo().sign_ins),
         has_request=state.has_story and any(known.is_neighbour for known in _the_demo().sign_ins),
         has_invoices=state.has_invoices,
+        cooling=state.cooled_days.get(the_portal().town.settings.organisation),
     )
 
 

@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from market.portal.formats import money, weekday
 from market.portal.language import gettext, lacks_sharing
 from market.portal.people.accounts import Role
 
@@ -36,6 +37,14 @@ EARLY_PAGES: Final = {
     Milestone.SALE: ("/console/escrow",),
 }
 """The beginnings of the paths that open during the replay. Trading forms and bills wait for its end."""
+
+
+class CooledDay(msgspec.Struct, frozen=True, kw_only=True):
+    """What a day's cooling has cost, and what it would have cost with a plain thermostat."""
+
+    day: date
+    planned_nano: int
+    thermostat_nano: int
 
 
 class TourLink(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,10 +84,11 @@ def tour_steps(
     has_cooling: bool,
     has_request: bool = False,
     has_invoices: bool = True,
+    cooling: CooledDay | None = None,
 ) -> list[TourStep]:
     """Return the tour. A link or step is left out if the argument that it needs is empty."""
     return [
-        *_home_steps(has_cooling=has_cooling),
+        *_home_steps(cooling, has_cooling=has_cooling),
         *_market_steps(offer_path, has_request=has_request),
         *_billing_steps(signed_day, has_invoices=has_invoices),
         *([_utilities_step(statement_month, shared_day)] if statement_month else []),
@@ -86,7 +96,19 @@ def tour_steps(
     ]
 
 
-def _home_steps(*, has_cooling: bool) -> list[TourStep]:
+def _cooling_text(cooling: CooledDay | None) -> str:
+    if cooling is None:
+        return gettext("Robin's agent cools the house while energy is cheap.")
+    return gettext(
+        "Robin's agent cools ahead. On %(day)s that cost %(planned)s before VAT, against %(plain)s with a "
+        "plain thermostat at the same mean temperature.",
+        day=weekday(cooling.day),
+        planned=money(cooling.planned_nano),
+        plain=money(cooling.thermostat_nano),
+    )
+
+
+def _home_steps(cooling: CooledDay | None, *, has_cooling: bool) -> list[TourStep]:
     today = _family(
         gettext("Your home"),
         "/today",
@@ -101,7 +123,7 @@ def _home_steps(*, has_cooling: bool) -> list[TourStep]:
         role=Role.HOME,
         is_cooled=True,
         is_neighbour=True,
-        text=gettext("Robin's agent cools the house while energy is cheap."),
+        text=_cooling_text(cooling),
     )
     appliances = _family(
         gettext("Washing machine"),

@@ -25,7 +25,7 @@ from tests.network.waiting import wait_for
 
 SHOWN_AT_STOP = {
     "Your home": r"€\d\.\d\d better off",
-    "Cooled home": r"\d\d\.\d °C",
+    "Cooled home": r"\d\d\.\d °C Cools (until|from|tomorrow)",
     "Washing machine": "Plan the start",
     "Iterations": r"Prices after iteration \d+.*Anna's home sells \d",
     "Market": r"Last clearing price \d.* kWh at ",

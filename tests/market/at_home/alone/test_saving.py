@@ -1,6 +1,7 @@
 """The estimate against the inverter's own mode, on days that can be worked out by hand."""
 
 import dataclasses
+import re
 from datetime import date, timedelta
 from itertools import accumulate
 from operator import add
@@ -39,7 +40,7 @@ class Days:
     def __init__(self, folder, battery=BATTERY, level_wh=0):
         self.store = HomeStore(folder / "home.db", Household(home="home", meter="home", battery=battery))
         self.level_wh = level_wh
-        self.live(FIRST - timedelta(days=1), {}, is_steered=False, quality=[0] + [1] * 23)
+        self.live(FIRST - timedelta(days=1), {}, is_steered=False, quality=[0] * 13 + [1] * 11)
 
     def book(self, tariff=TARIFF):
         return SavingsBook(self.store, CALENDAR, tariff)
@@ -91,11 +92,43 @@ def test_what_the_inverter_takes_from_below_the_reserve_is_no_saving(tmp_path):
     assert days.saved_cents(SECOND) == [0]
 
 
-def test_a_day_without_steering_saves_nothing_and_one_with_a_gap_is_left_out(tmp_path):
+def test_a_day_without_steering_saves_nothing_and_one_that_lacks_most_hours_is_left_out(tmp_path):
     days = Days(tmp_path)
     days.live(FIRST, {3: 1_000, 18: -1_000}, is_steered=False)
-    days.live(SECOND, {3: 1_000, 18: -1_000}, quality=[1] * 23 + [0])
+    days.live(SECOND, {3: 1_000, 18: -1_000}, quality=[1] * 11 + [0] * 13)
     assert days.saved_cents(THIRD) == [0]
+
+
+@pytest.mark.parametrize(
+    ("gap", "saved_cents", "cost_cents"),
+    [
+        ({8}, 36, 8 * 20 + 15 * 40),
+        ({0, 1, 23}, 36, 6 * 20 + 15 * 40),
+        ({19}, 36, 8 * 20 + 16 * 40),
+        ({3}, 2 * (40 - 20), 5 * 20 + 16 * 40),
+    ],
+    ids=["idle", "both ends", "discharging", "charging"],
+)
+def test_a_gap_costs_the_saving_only_its_own_time(tmp_path, gap, saved_cents, cost_cents):
+    """2 kWh cost 20 cents, and replace 40. From a gap, the simulated battery gets them for the night."""
+    days = Days(tmp_path)
+    days.live(FIRST, {3: 2_000, 18: -1_000, 19: -1_000}, quality=[int(hour not in gap) for hour in range(24)])
+    assert days.saved_cents(SECOND) == [saved_cents]
+    [day] = days.book().recent(SECOND).days
+    assert day.cost_nano == cost_cents * CENT
+    assert day.missing_s == len(gap) * 3_600
+
+
+def test_the_lines_of_the_saving_add_up_to_its_total():
+    family = Family().lived()
+    amounts = {"saved_nano": 2_404_000_000, "peak_nano": 1_576_000_000, "cost_nano": 4_130_000_000}
+    day = DaySaving(day=DAY - timedelta(days=1), is_steered=True, missing_s=900, **amounts)
+    family.source = dataclasses.replace(family.source, own_savings=lambda: OwnSavings(days=[day]))
+    card = family.browser().get("/today").text.partition('id="saving"')[2].partition("</section>")[0]
+    assert '<span class="big">€2.40</span>' in card
+    assert re.findall("<dd>(.*?)</dd>", card) == ["€0.82", "€1.58"]
+    assert "cost €4.13" in card
+    assert "leave out 15 minutes" in card
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import shutil
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -14,10 +15,13 @@ from market.agents import pairing
 from market.at_home.checks import checker, evidence
 from market.at_home.checks.results import LINEAGE, Outcome
 from market.at_home.folder import HomeFolder
+from market.at_home.link import MarketLink
 from market.at_home.page.app import unguarded_page
 from market.at_home.run import HomeProcess
 from market.at_home.settings import HomeError
 from market.at_home.status import in_words, status_of
+from market.at_home.store import HANDED_OVER
+from market.households.readings import Reading, Source
 from market.tariffs.invoice_share import InvoiceShare
 from market.town.clock import ReplayClock
 from market.town.folder import Town
@@ -415,3 +419,90 @@ async def test_the_portal_leaves_out_an_invoices_share_that_the_ledger_cannot_pr
     monkeypatch.setattr("market.portal.home.agent_api.share_of", lambda *_: InvoiceShare.summed([]))
     assert (await rig.report(ann)).days == ALL_CHECKED
     assert [day["on_invoice"] for day in (await rig.answer(ann))["days"]] == [None, None]
+
+
+async def test_a_bill_that_a_restore_has_voided_is_withdrawn_until_its_day_is_billed_anew(
+    rig, ann, monkeypatch
+):
+    assert (await rig.report(ann)).days == ALL_CHECKED
+    kept = rig.portal.views.bills("town.ann", 0, start_s(FIRST) + 1)
+    with monkeypatch.context() as restored:
+        restored.setattr(rig.portal.views, "bills", lambda *_: kept)
+        async with rig.link(ann) as link:
+            await link.ask_portal()
+            report = link.checker.report
+            assert [bill.day for bill in link.store.bills()] == [FIRST]
+            page = page_of(link)
+    assert report.days == {FIRST: Outcome.CHECKED}
+    assert report.in_words()["bills checked"].endswith(f"withdrawn by your utility: {SECOND}")
+    assert "Withdrawn by your utility" in page
+    report = await rig.report(ann)
+    assert report.days == ALL_CHECKED
+    assert report.withdrawn == []
+
+
+async def test_a_portal_cannot_hide_a_bill_by_calling_it_void(rig, ann):
+    def call_void(answer):
+        answer.update(days=[], void=[str(FIRST)])
+
+    await rig.report(ann)
+    [fault] = (await rig.report(ann, of_bills(call_void))).faults
+    assert f"{FIRST} is missing" in fault
+
+
+async def test_a_recent_bill_that_the_gateway_lacks_is_no_longer_called_checked(rig, ann):
+    async with rig.link(ann) as link:
+        await link.ask_portal()
+        nothing = await link.checker.prove([])
+        link.client.prove_state = AsyncMock(return_value=nothing)
+        await link.checker.ask_gateway()
+        report = link.checker.report
+    assert report.days == {FIRST: Outcome.NOT_CHECKED, SECOND: Outcome.NOT_CHECKED}
+    assert not report.have_proofs_stopped
+    assert (await rig.report(ann)).days == ALL_CHECKED
+
+
+def page_of(link, language="en"):
+    page = unguarded_page(HomeProcess(link, dry_run=True)._source())
+    return page.test_client().get("/today", headers={"Accept-Language": language}).text
+
+
+async def test_a_bill_that_the_sensor_contradicts_has_one_verdict_and_none_in_a_replay(rig, ann):
+    async with rig.link(ann) as link:
+        link.store.put_note(HANDED_OVER, 0)
+        for day in (FIRST, SECOND):
+            net_wh = [5_000] * len(link.facts.calendar.slots_of(day))
+            link.store.put_readings(start_s(day), {"ann": Reading(net_wh=net_wh)}, source=Source.LIVE)
+        await link.ask_portal()
+        assert link.checker.report.faults == []
+        assert "Checked and right" in page_of(link)
+        assert HomeProcess(link, dry_run=False)._ledger().services is None
+
+        link.facts = replace(link.facts, is_replayed=False)
+        link.checker.trust(link.facts.genesis_hash)
+        assert "Checked and right" not in page_of(link)
+        assert "As on the ledger, but your sensor disagrees" in page_of(link)
+        assert "Ihr Zähler und Ihr eigener Sensor widersprechen sich" in page_of(link, "de")
+        assert HomeProcess(link, dry_run=False)._ledger().services is not None
+
+
+async def test_a_market_that_is_away_is_reported_in_sentences_and_in_german(ann, monkeypatch):
+    """Its portal and its ledger have ended with the fixture that made them."""
+    monkeypatch.setattr("market.at_home.link.TIMEOUT_S", 0.1)
+    folder = HomeFolder(ann)
+    link = MarketLink(folder, folder.settings())
+    process = HomeProcess(link, dry_run=True)
+    jobs = {"portal": process._ask_portal, "ledger": link.ask_ledger, "orders": link.client.describe}
+    for name, job in (jobs | {"step": process._step}).items():
+        assert not await process._jobs.attempt(name, job)
+    await process._report()
+    page = unguarded_page(process._source()).test_client().get("/today", headers={"Accept-Language": "de"})
+    await link.close()
+    portal, ledger, time = process._status().faults
+    assert re.fullmatch(r"the portal at \S+ cannot be reached \(the connection is refused\)", portal)
+    assert re.fullmatch(r"the ledger at \S+ cannot be reached", ledger)
+    assert time == "the simulated market has not told its time yet"
+    assert "ist nicht erreichbar (die Verbindung wird abgelehnt)" in page.text
+    assert 'class="problem" lang="en"' not in page.text
+    monkeypatch.setattr(HomeFolder, "is_running", lambda _: True)
+    assert in_words(status_of(folder))["agent"].endswith("it does not know the market's time yet")

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.pairing import SettledDay
-from market.at_home.checks.sensor import compare, sensor_faults
+from market.at_home.checks.sensor import compare, disagreements, sensor_fault
 from market.at_home.store import HANDED_OVER, HomeStore
 from market.data.curves.quality import Quality
 from market.households.household import Household
@@ -15,7 +15,7 @@ from market.households.readings import Reading, Source
 from tests.market.service.town import FIRST, start_s
 
 BILLED_WH = [500] * 8 + [-1_000] * 8 + [1_000] * 8
-FACTS = SimpleNamespace(slot_s=3_600, member=SimpleNamespace(meter="AT1"))
+FACTS = SimpleNamespace(slot_s=3_600)
 
 
 def scaled(factor, offset_wh=0):
@@ -78,7 +78,7 @@ def store(tmp_path):
 
 
 def test_the_fault_has_both_energies_and_says_what_to_tell_the_utility(store):
-    [fault] = sensor_faults(store, bills(2), FACTS)
+    fault = str(sensor_fault(disagreements(store, bills(2), FACTS), "AT1"))
     assert "2024-06-03" in fault
     assert "billed for 12.0 kWh drawn and 8.0 kWh fed in" in fault
     assert "measured 6.0 kWh drawn and 4.0 kWh fed in. They also differ on 2024-06-02." in fault
@@ -86,15 +86,15 @@ def test_the_fault_has_both_energies_and_says_what_to_tell_the_utility(store):
 
 
 def test_the_fault_ends_after_a_week_of_further_bills(store):
-    assert sensor_faults(store, bills(8), FACTS) != []
-    assert sensor_faults(store, bills(9), FACTS) == []
+    assert list(disagreements(store, bills(8), FACTS)) == [bills(2)[1].day]
+    assert disagreements(store, bills(9), FACTS) == {}
 
 
 def test_readings_that_the_utility_has_handed_over_are_not_compared(store):
     store.put_note(HANDED_OVER, bills(2)[1].start_s)
-    assert sensor_faults(store, bills(2), FACTS) == []
+    assert disagreements(store, bills(2), FACTS) == {}
 
 
 def test_days_before_the_home_has_joined_are_not_compared(store):
     store.known = replace(store.known, since=FIRST + timedelta(days=2))
-    assert sensor_faults(store, bills(2), FACTS) == []
+    assert disagreements(store, bills(2), FACTS) == {}
