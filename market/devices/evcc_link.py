@@ -208,6 +208,7 @@ class EvccDevices:
             sun_w=state.pv_power or 0.0,
             battery_w=0.0 - batteries.power if batteries.devices else None,
             stored_wh=stored_wh,
+            unavailable=("stored_wh",) if battery is not None and stored_wh is None else (),
             by_hand=(BATTERY,) if is_taken_over else (),
             notes=tuple(notes),
             faults=faults,

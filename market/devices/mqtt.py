@@ -23,6 +23,7 @@ from market.devices.links import (
     check_clock,
     device_label,
 )
+from market.devices.plausibility import NOISE_W
 from market.households.appliances import OVER_MQTT, Appliance
 from market.households.household import Household
 from market.households.kinds import KINDS, DeviceName
@@ -156,13 +157,16 @@ class MqttDevices:
             states.pop("indoor_c", None)
         if stale:
             mistakes += [f"no {name} has come on {self._topic} in {FRESH_S} s" for name in stale]
+        unavailable = [name for name in ("sun_w", "battery_w", "stored_wh") if name in stale]
+        if "sun_w" in stale and _may_be_night(received["sun_w"].value, states):
+            unavailable.remove("sun_w")
         return Telemetry(
             at_s=at_s,
             by_hand=by_hand,
             ages_s=ages_s,
             faults=self._read_back_faults(values, by_hand),
             notes=tuple(mistakes),
-            unavailable=tuple(name for name in ("sun_w", "battery_w", "stored_wh") if name in stale),
+            unavailable=tuple(unavailable),
             **states,
         )
 
@@ -290,3 +294,9 @@ def _values(name: str, payload: bytes) -> dict[str, Any]:
         except msgspec.ValidationError as error:
             raise DeviceError(f"{field}: {str(error)[:100]}") from None
     return values
+
+
+def _may_be_night(last_sun_w: float | None, states: dict[str, Any]) -> bool:
+    """Tell whether a silent inverter may be asleep: its power had faded, and the home has no surplus."""
+    surplus_w: float = states.get("battery_w", 0.0) - states["grid_w"]
+    return (last_sun_w or 0.0) < NOISE_W and surplus_w < NOISE_W

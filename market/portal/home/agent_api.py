@@ -59,6 +59,7 @@ from market.portal.people.passwords import network_may_try
 from market.service.private_trading import desk_of, trading_facts
 from market.tariffs.charges import exempts_neighbours
 from market.town.area_sun import load_area_sun
+from market.town.read_model_lag import lag_of
 from market.units import WH_PER_KWH
 from network.client import ClientError, Refused
 from wattloom import DAY_S
@@ -219,6 +220,8 @@ def bills() -> Response:
             peak_wh=_peak_wh(portal, household, bill.slot_start_s, slots.neighbours_wh),
         )
         found.append((shown, bill))
+    if void and lag_of(portal.town, portal.records, portal.views, portal.by_size):
+        void.clear()  # a read model that is being rebuilt lacks true bills too
     if not known.wants_proofs:
         return answer(pairing.NewBills(days=[shown for shown, _ in found], void=sorted(void)))
     days, proofs = with_proofs(portal, household.home, found)

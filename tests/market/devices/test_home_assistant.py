@@ -147,6 +147,7 @@ def test_a_sleeping_inverter_is_a_fault_only_while_the_sun_is_high(rig, opened):
         api.put_state("sun.sun", "above_horizon", {"elevation": elevation})
         seen = devices.read(EVENING_S)
         assert (seen.sun_w, seen.notes) == (0, notes)
+        assert seen.unavailable == (("sun_w",) if notes else ())
 
 
 def test_a_further_battery_is_read_with_its_sign(rig, opened):

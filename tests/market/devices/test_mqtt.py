@@ -146,6 +146,29 @@ def test_a_plug_state_that_expires_is_named(monkeypatch):
     assert link.read(0).notes == ("no car_is_plugged_in has come on telemetry in 120 s",)
 
 
+@pytest.mark.parametrize(
+    ("field", "last", "grid_w", "is_unknown"),
+    [
+        ("battery_w", 0, 400, True),
+        ("sun_w", 2_000, 400, True),
+        ("sun_w", 20, 400, False),
+        ("sun_w", 20, -900, True),
+    ],
+)
+def test_a_power_that_stays_away_is_unknown_unless_the_sun_has_set(
+    monkeypatch, field, last, grid_w, is_unknown
+):
+    clock = Mock(**{"monotonic.return_value": 0.0})
+    monkeypatch.setattr("market.devices.mqtt.time", clock)
+    broker = Mock(**{"is_limited.return_value": False, "topic.return_value": "telemetry"})
+    link = MqttDevices(broker, "anna")
+    deliver = broker.listen.call_args.args[1]
+    deliver(f"telemetry/{field}", str(last).encode(), False)
+    clock.monotonic.return_value = 121.0
+    deliver("telemetry/grid_w", str(grid_w).encode(), False)
+    assert link.read(0).is_load_known is not is_unknown
+
+
 def link_with_message(monkeypatch, *, late_s):
     """Return a link that has just got a message whose `at_s` is `late_s` ago, and the link's clock."""
     now_s = time.time()

@@ -441,6 +441,13 @@ async def test_a_bill_that_a_restore_has_voided_is_withdrawn_until_its_day_is_bi
     assert report.withdrawn == []
 
 
+async def test_a_read_model_that_is_being_rebuilt_voids_no_bill(rig, ann, monkeypatch):
+    await rig.report(ann)
+    for query in ("bills", "totals"):
+        monkeypatch.setattr(rig.portal.views, query, lambda *_: [])
+    assert (await rig.report(ann)).days == ALL_CHECKED
+
+
 async def test_a_portal_cannot_hide_a_bill_by_calling_it_void(rig, ann):
     def call_void(answer):
         answer.update(days=[], void=[str(FIRST)])
