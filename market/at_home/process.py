@@ -47,6 +47,9 @@ FIRST_LOOK_S: Final = 10
 SIMULATED_HOLD_S: Final = 30
 """Lifetime of a set point on a fast clock, in real seconds. On such a clock a step may outlast a slot."""
 
+STALLED_S: Final = 60
+"""Nothing is steered once a replay has stood still for so many real seconds, as set points soon expire."""
+
 HISTORY_S: Final = 3_600
 """Interval at which an agent that knows too little of its home asks for Home Assistant's history, s."""
 
@@ -101,6 +104,10 @@ class AgentProcess(ABC, Generic[SiteT]):
         self.check = None if self._devices is None else DeviceCheck(self._devices, link.clock.now_s)
         self._is_check_advised = False
         hold_s = max(HOLD_S, SIMULATED_HOLD_S * link.clock.pace)
+        if (
+            link.clock.is_replayed
+        ):  # its time jumps by whole slots, and an expiry would flip the devices' modes
+            hold_s = HOLD_S * link.clock.pace
         self._agent = self._agent_type(
             link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s, uses_batches=False
         )
@@ -206,7 +213,7 @@ class AgentProcess(ABC, Generic[SiteT]):
             raise WattloomError(problem)
         if not clock.is_known:
             raise WattloomError(Message("the simulated market has not told its time yet"))
-        if clock.still_s > SIMULATED_HOLD_S:  # the set points have expired in real time
+        if clock.still_s > STALLED_S:
             raise WattloomError(Message("the simulated market's clock stands still, so nothing is steered"))
         self._agent.ledger, now_s = self._ledger(), clock.now_s()
         if self._devices is not None:
@@ -282,7 +289,7 @@ class AgentProcess(ABC, Generic[SiteT]):
         if "step" not in own:
             sentences += [each.sentence for each in self._agent.faults if each.kind not in duplicates]
             sentences += devices.status.notes if devices else ()
-        is_steering = "step" not in own and self._link.clock.still_s <= SIMULATED_HOLD_S
+        is_steering = "step" not in own and self._link.clock.still_s <= STALLED_S
         return AgentStatus(
             telemetry=None if "step" in own else self._agent.telemetry,
             set_points=devices.status.set_points if devices and is_steering else None,

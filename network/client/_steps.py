@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from hashlib import sha256
 from importlib.metadata import version
-from typing import Any, ClassVar, TypeAlias, TypeVar, cast
+from typing import Any, ClassVar, Final, TypeAlias, TypeVar, cast
 
 import msgspec
 from google.protobuf.message import Message
@@ -113,6 +113,9 @@ class Pause:
 
     seconds: float
 
+
+CLOCK_LAG_S: Final = 0.5
+"""How long a clock that follows a replay's blocks may take to learn of a jump, s."""
 
 Steps: TypeAlias = Generator[Call | Pause, Any, T]
 
@@ -623,6 +626,8 @@ class ClientSteps:
             try:
                 return (yield from ask_until_answered(method, request, answer, budget))
             except Refused as refused:
+                if refused.code == TransactionExpired.code and not self._expired_on_its_way(refused):
+                    yield Pause(CLOCK_LAG_S)
                 if budget.is_spent() or not self._expired_on_its_way(refused):
                     raise
 

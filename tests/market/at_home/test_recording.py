@@ -15,7 +15,7 @@ from market.at_home.alone.tariff import OwnTariff
 from market.at_home.clock import HomeClock
 from market.at_home.folder import HomeFolder
 from market.at_home.page.settings import PageSettings
-from market.at_home.process import SIMULATED_HOLD_S
+from market.at_home.process import STALLED_S
 from market.at_home.settings import HomeSettings
 from market.households.household import HomeBattery
 from market.households.readings import Source
@@ -98,8 +98,13 @@ async def test_nothing_is_steered_while_a_replays_clock_stands_still(site):
     site.clock = HomeClock(is_replayed=True)
     site.clock.see_block(midnight_of(site))
     process = AloneProcess(site, dry_run=False)
-    site.clock._moved_s -= SIMULATED_HOLD_S + 1
+    site.clock._moved_s -= STALLED_S + 1
     assert not await process._jobs.attempt("step", process._step)
     assert process._status().faults == ["the simulated market's clock stands still, so nothing is steered"]
     site.clock.see_block(midnight_of(site) + 1)
     assert await process._jobs.attempt("step", process._step)
+
+
+async def test_a_set_point_outlasts_several_jumps_of_a_replays_clock(site):
+    site.clock = HomeClock(is_replayed=True)
+    assert AloneProcess(site, dry_run=False)._agent.hold_s >= 3 * 3_600

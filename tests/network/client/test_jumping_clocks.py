@@ -5,6 +5,7 @@ import time
 import pytest
 
 from network.client import Refused
+from network.client._steps import Pause
 
 from ..notes import Name, Note, key
 
@@ -50,3 +51,18 @@ def test_a_read_is_answered_if_the_clock_jumps_but_not_if_it_stays_behind(
     with pytest.raises(Refused) as refusal:
         finds_the_note(connect(gateway.address, clock=lambda: time.time() - BEHIND_S))
     assert refusal.value.code == "TRANSACTION_EXPIRED"
+
+
+def test_a_query_is_answered_if_the_clock_learns_of_its_jump_only_after_the_refusal(
+    connect, gateway, client, monkeypatch
+):
+    client.submit("notes:write", Note(name="n"))
+    behind_s = [BEHIND_S]
+
+    def catch_up(seconds):
+        behind_s[0] = 0
+        return Pause(seconds / 100)
+
+    monkeypatch.setattr("network.client._steps.Pause", catch_up)
+    late = connect(gateway.address, clock=lambda: time.time() - behind_s[0])
+    assert late.evaluate("notes:read", Name(name="n"), Note) == Note(name="n")
