@@ -15,7 +15,7 @@ class ModeStay:
     """Delays changes of mode. The modes are normal, charge, hold (or pause) and discharge."""
 
     def __init__(self) -> None:
-        self._changed_s: dict[str, int] = {}
+        self._changes: dict[str, tuple[int, int | None]] = {}
 
     def delayed(
         self, wanted: SetPoints, before: SetPoints | None, targets: SlotTargets, seen: Telemetry
@@ -25,11 +25,13 @@ class ModeStay:
             before_w = getattr(before, field, None)
             if _mode(getattr(wanted, field)) == _mode(before_w):
                 continue
-            is_young = 0 < seen.at_s - self._changed_s.get(field, 0) < STAY_S
+            changed_s, mode = self._changes.get(field, (0, None))
+            # A mode that a fault or a button has set need not last.
+            is_young = mode == _mode(before_w) and 0 < seen.at_s - changed_s < STAY_S
             if is_young and device is not None and not _is_urgent(targets, seen):
                 wanted = replace(wanted, **{field: before_w})
             else:
-                self._changed_s[field] = seen.at_s
+                self._changes[field] = seen.at_s, _mode(getattr(wanted, field))
         return wanted
 
 

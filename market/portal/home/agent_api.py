@@ -5,7 +5,7 @@ signature admits it, the latter only while the key has its mandate on the ledger
 """
 
 import time
-from datetime import timedelta
+from datetime import date, timedelta
 from http import HTTPStatus
 from typing import Final, NoReturn, TypeVar
 
@@ -59,7 +59,6 @@ from market.portal.people.passwords import network_may_try
 from market.service.private_trading import desk_of, trading_facts
 from market.tariffs.charges import exempts_neighbours
 from market.town.area_sun import load_area_sun
-from market.town.read_model_lag import lag_of
 from market.units import WH_PER_KWH
 from network.client import ClientError, Refused
 from wattloom import DAY_S
@@ -220,14 +219,19 @@ def bills() -> Response:
             peak_wh=_peak_wh(portal, household, bill.slot_start_s, slots.neighbours_wh),
         )
         found.append((shown, bill))
-    if void and lag_of(portal.town, portal.records, portal.views, portal.by_size):
-        void.clear()  # a read model that is being rebuilt lacks true bills too
+    # A read model that is being rebuilt lacks true bills too, but the records have their statements.
+    void = {day for day in void if not _has_statement(portal, household, day)}
     if not known.wants_proofs:
         return answer(pairing.NewBills(days=[shown for shown, _ in found], void=sorted(void)))
     days, proofs = with_proofs(portal, household.home, found)
     return answer(
         pairing.NewBills(days=days, proofs=proofs, being_corrected=being_corrected, void=sorted(void))
     )
+
+
+def _has_statement(portal: Portal, household: Household, day: date) -> bool:
+    start_s = portal.town.settings.slots_of(day).start
+    return bool(portal.records.statements(start_s, start_s + 1, home=household.home))
 
 
 def _peak_wh(portal: Portal, household: Household, start_s: int, neighbours_wh: Ints) -> list[int]:

@@ -428,6 +428,7 @@ async def test_a_bill_that_a_restore_has_voided_is_withdrawn_until_its_day_is_bi
     kept = rig.portal.views.bills("town.ann", 0, start_s(FIRST) + 1)
     with monkeypatch.context() as restored:
         restored.setattr(rig.portal.views, "bills", lambda *_: kept)
+        restored.setattr(rig.portal.records, "statements", lambda *_, **__: [])
         async with rig.link(ann) as link:
             await link.ask_portal()
             report = link.checker.report
@@ -443,8 +444,7 @@ async def test_a_bill_that_a_restore_has_voided_is_withdrawn_until_its_day_is_bi
 
 async def test_a_read_model_that_is_being_rebuilt_voids_no_bill(rig, ann, monkeypatch):
     await rig.report(ann)
-    for query in ("bills", "totals"):
-        monkeypatch.setattr(rig.portal.views, query, lambda *_: [])
+    monkeypatch.setattr(rig.portal.views, "bills", lambda *_: [])
     assert (await rig.report(ann)).days == ALL_CHECKED
 
 
