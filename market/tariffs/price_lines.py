@@ -1,7 +1,7 @@
 """Name the single prices of a tariff, and change one for some days without touching anything else."""
 
 import hashlib
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
@@ -10,7 +10,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from market.tariffs.charges import Rate
+from market.tariffs.charges import Discount, Fixed, JoiningFee, MeterFee, Rate, SharedFee
 from market.tariffs.errors import TariffError
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import Validity
@@ -30,6 +30,15 @@ PRICE_FIELDS: Final = {
     "discounts": ("percent",),
 }
 """The fields that hold a price, in each list of a tariff."""
+
+FEES: Final[dict[str, Callable[..., Validity]]] = {
+    "fixed": Fixed,
+    "meter_fees": MeterFee,
+    "joining_fees": JoiningFee,
+    "shared_fees": SharedFee,
+    "discounts": Discount,
+}
+"""The lists in which a price of 0 needs no line, each with the type of its lines."""
 
 DAY: Final = timedelta(days=1)
 
@@ -139,6 +148,15 @@ def repriced(
         if days.valid_until and days.end < line.end:
             result.append(replace(line, valid_from=days.valid_until + DAY))
     return result
+
+
+def fee_in_gaps(lines: Sequence[Validity], key: PriceKey, price: Price, days: Validity) -> list[Validity]:
+    """Return lines of a fee for those of some days that have no line in its list."""
+    fee = FEES[key.part](name=key.name, **{key.field: price.amount})
+    gaps = [replace(fee, valid_from=days.valid_from, valid_until=days.valid_until)]
+    for line in lines:
+        gaps = repriced(gaps, [key], None, line)
+    return gaps
 
 
 def with_lists(tariff: Tariff, name: str, lists: dict[str, list[Validity]]) -> Tariff:

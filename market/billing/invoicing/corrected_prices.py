@@ -27,7 +27,7 @@ from market.local_time import Ints, local_time
 from market.tariffs.charges import percent_of
 from market.tariffs.invoice_lines import make_invoice
 from market.tariffs.narrowest import narrowest_prices
-from market.tariffs.price_lines import INSIDE, Price, PriceKey, repriced, with_lists
+from market.tariffs.price_lines import INSIDE, Price, PriceKey, fee_in_gaps, repriced, with_lists
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import Validity
 
@@ -39,6 +39,7 @@ class PriceCorrection(Validity, frozen=True, kw_only=True, forbid_unknown_fields
     ------
     tariff : the name of the further tariff that has the price; empty for the main one
     inside_percent, earlier_percents : those of the sharing key when the correction was entered
+    fills_gaps : whether a fee also holds on the days without any line of its kind, on which it was 0
     """
 
     entered_on: date
@@ -47,6 +48,7 @@ class PriceCorrection(Validity, frozen=True, kw_only=True, forbid_unknown_fields
     tariff: str = ""
     inside_percent: Decimal | None = None
     earlier_percents: tuple[Decimal, ...] | msgspec.UnsetType = msgspec.UNSET
+    fills_gaps: bool | msgspec.UnsetType = msgspec.UNSET
 
     def touches(self, month: date) -> bool:
         """Tell whether it has days in the month that begins on `month`."""
@@ -55,9 +57,13 @@ class PriceCorrection(Validity, frozen=True, kw_only=True, forbid_unknown_fields
     def applied_to(self, tariff: Tariff) -> Tariff:
         """Return a tariff with the right price. May raise `TariffError`."""
         owner = tariff.find(self.tariff) if self.tariff else tariff
-        if not (lines := getattr(owner, self.key.part, None)):
+        own = getattr(owner, self.key.part, msgspec.UNSET)
+        if self.tariff and own is msgspec.UNSET:  # it has the main tariff's lines
             return tariff
-        return with_lists(tariff, self.tariff, {self.key.part: repriced(lines, [self.key], self.price, self)})
+        lines = repriced(own or (), [self.key], self.price, self)
+        if self.fills_gaps:
+            lines += fee_in_gaps(lines, self.key, self.price, self)
+        return with_lists(tariff, self.tariff, {self.key.part: lines}) if lines else tariff
 
 
 @dataclass(frozen=True, slots=True)

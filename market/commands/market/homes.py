@@ -243,7 +243,11 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
     taken = take_file(town, records, file, layouts=[] if layout is None else [layout])
     log_readings(records, command_user(), file.name, taken.homes, len(taken.days))
     typer.echo(f"{file}: {taken.understood}", err=True)
-    typer.echo(f"{len(taken.homes)} homes, new readings on {len(taken.days)} days", err=True)
+    typer.echo(
+        f"{len(taken.homes)} homes, new readings on {len(taken.days - taken.partial_days)} days", err=True
+    )
+    if partial := taken.days & taken.partial_days:
+        typer.echo(f"and on parts of {len(partial)} more days", err=True)
     if taken.history_days:
         history = f"{len(taken.history_days)} days from before the homes' first days are not billed"
         typer.echo(f"{history}; those of the last eight weeks serve forecasts", err=True)

@@ -24,10 +24,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain, islice, repeat
 from pathlib import Path
-from typing import IO, Final, NamedTuple, cast
+from typing import IO, Final, NamedTuple, Self, cast
 
 from market.data.findings import FileFindings
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, prefixed
 
 MAX_SENTENCE_CHARACTERS: Final = 4_000
 
@@ -76,6 +77,13 @@ class DataError(WattloomError):
         self.problem = problem
         self.remedy = remedy
         self.part = part
+
+    @classmethod
+    def of(cls, file: Path, message: Message) -> Self:
+        """Return the error for a whole file, with a message that pages can translate."""
+        error = cls(file=file, problem=str(message), remedy="")
+        error.args = (prefixed(file.name, message),)
+        return error
 
     def __reduce__(self) -> tuple[object, ...]:
         """Pickle the error by its attributes, so that it can leave a worker process."""
@@ -193,7 +201,13 @@ def reading(file: Path) -> Iterator[None]:
         raise DataError(file=file, problem="is a folder", remedy="name a file in it") from None
     except (*DAMAGED_ARCHIVE, OSError, UnicodeError) as failure:
         remedy = "check that it is a whole file that may be read"
-        raise DataError(file=file, problem=f"cannot be read: {failure}", remedy=remedy) from failure
+        # The libraries' own words for a damaged archive are English, and tell a user nothing more.
+        problem = (
+            "is a damaged ZIP archive"
+            if isinstance(failure, zipfile.BadZipFile)
+            else f"cannot be read: {failure}"
+        )
+        raise DataError(file=file, problem=problem, remedy=remedy) from failure
     except MemoryError:
         remedy = "split it into files of fewer homes or days"
         raise DataError(file=file, problem="needs more memory than there is", remedy=remedy) from None

@@ -3,6 +3,7 @@
 import hashlib
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -16,13 +17,16 @@ from market.billing.choices import Choice, with_choice
 from market.billing.customers import MAX_CUSTOMERS_BYTES, Utility, is_qr_iban, plain_iban
 from market.billing.invoicing.numbering import last_number
 from market.billing.pdf.logo import BadLogo, make_logo
+from market.billing.vat import TREATMENTS
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
 from market.office.changes.change_log import changing_utility
 from market.office.customers import second_person
 from market.office.customers.customer_cells import customer_from
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.office.customers.member_cells import foreign_treatments
+from market.tariffs.errors import TariffError
 from market.town.folder import Town
+from market.town.own_prices import is_example
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
 from wattloom import form
@@ -97,18 +101,38 @@ def save_community(
         kept = parse_texts(text)["utility"] if written else _of_new_community(town)
         tree = {name: value for name, value in (kept | fields).items() if value != ""}
         try:
-            is_changed = as_record(tree, Utility) != before
+            utility = as_record(tree, Utility)
         except form.FieldError as error:
             sentence = CellProblem("cannot be used: %(reason)s", re.split(r"s?[.\[]", error.field)[0])
             sentence.values["reason"] = error.what
             raise BadCells([sentence]) from error
+        _require_vat_id(town, utility, before)
         if logo is not None:  # also under an unchanged name, because the file may have been lost
             files.replace(town.path / cells["logo"], logo, mode=files.PRIVATE)
-        if not is_changed:
+        if utility == before:
             return False
         mode = file.stat().st_mode & 0o777 if written else files.PRIVATE
         files.replace(file, _with_utility(text, tree).encode(), mode=mode)
     return True
+
+
+def _require_vat_id(town: Town, utility: Utility, before: Utility | None) -> None:
+    """Raise `CellProblem` if invoices would charge VAT without the sender's VAT ID.
+
+    A utility's operator enters the tariff, so its clerks are only kept from deleting the ID.
+    """
+    if utility.vat_id or not (town.mode.has_treasurer or (before and before.vat_id)):
+        return
+    charges_vat = False
+    if utility.vat_treatments:
+        treatment = TREATMENTS.get(utility.vat_treatments[-1].name)
+        charges_vat = treatment is not None and treatment.percent > 0
+    elif not town.mode.has_member_terms:
+        with suppress(TariffError):  # a check names it
+            tariff = town.stated_tariff()
+            charges_vat = tariff.vat_percent > 0 and not is_example(town, tariff)
+    if charges_vat:
+        raise CellProblem("invoices that charge VAT must state your VAT ID; fill it in", "vat_id")
 
 
 def _logo_name(content: bytes) -> str:

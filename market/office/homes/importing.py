@@ -28,7 +28,7 @@ from market.office.customers.customer_cells import cells_of, customer_from, doub
 from market.office.customers.damage import PADDED
 from market.office.customers.home_cells import home_cells, household_from, read_connection_kw
 from market.office.customers.home_table import HomeTable, Row, write_table
-from market.office.customers.lookup import CUSTOMERS, homes_customers
+from market.office.customers.lookup import CUSTOMERS, customers_in_file, homes_customers
 from market.office.customers.member_cells import (
     CHOICES,
     MEMBER_COLUMNS,
@@ -339,6 +339,7 @@ class _ImportPlan:
         rows = [
             row._replace(cells=self._roster.with_meters_as_stored(row.cells)) for row in self._members.rows
         ]
+        self._roster.note_listed(row.cells for row in rows)
         self._rounded = rounded_ids(rows)
         self._lines = dict[str, int]()
         self._doubted: set[str] = set()
@@ -515,6 +516,7 @@ class _ImportPlan:
             self.customers_before[name] = row.customer_before
 
     def _doubts(self, row: _GoodRow) -> Iterator[CellProblem]:
+        yield from self._roster.doubts_of_home(row.home, row.before)
         if row.before is None and self._roster.is_billed_afterwards(row.home):
             yield CellProblem(
                 "%(day)s is past; the days since then on which the market ran are billed afterwards",
@@ -564,6 +566,13 @@ class _ImportPlan:
         if self._added and self.customers and not (town.path / CUSTOMERS).is_file():
             yield CellProblem(
                 "invoices need the utility's name, address and IBAN in customers.yaml", remedy="community"
+            )
+        written = customers_in_file(town)
+        has_mandates = self._currency != FRANCS and any(each.mandate for each in self.customers.values())
+        if has_mandates and written and not written.utility.creditor_id:
+            yield CellProblem(
+                "direct debits need your creditor ID; until you enter it, invoices ask for a transfer",
+                remedy="community",
             )
 
     def _remarks(self, line: int, problems: Sequence[CellProblem]) -> list[Remark]:

@@ -6,6 +6,7 @@ from typing import Final
 
 from market.office.cells import CellProblem, Cells, read_day
 from market.office.customers.home_table import HomeTable, Row
+from market.office.homes.members import point_cells
 from market.town.records.points import MeteringPoint
 
 DAY: Final = timedelta(days=1)
@@ -52,6 +53,35 @@ def ending_rows(home: str, periods: Sequence[MeteringPoint], last_day: str) -> l
         | {"until": "" if last == date.max else str(max(last, each.since - DAY))}
         for each in periods
         if (each.until or date.max) >= min(last, final)
+    ]
+
+
+def correcting_rows(home: str, periods: Sequence[MeteringPoint], right: Cells) -> list[dict[str, str]]:
+    """Return the rows that give a metering point another ID, direction or first day, and keep its prices.
+
+    A blank cell of `right` leaves its field as it is.
+    """
+    removal = removing_rows(home, periods)
+    periods = sorted(periods, key=lambda each: each.since)
+    first = read_day(right.get("since", ""), "since") or periods[0].since
+    typed = {column: right[column] for column in ("meter", "direction") if right.get(column, "").strip()}
+    kept = [each for each in periods if (each.until or date.max) >= first] or periods[-1:]
+    rows = [{column: str(cell) for column, cell in point_cells(each).items()} | typed for each in kept]
+    for row in rows:
+        row["home"] = home
+        row["cents_per_kwh"] += " ct" if row["cents_per_kwh"] else ""  # the price was confirmed before
+    rows[0]["since"] = str(first)
+    return removal + rows
+
+
+def removing_rows(home: str, periods: Sequence[MeteringPoint]) -> list[dict[str, str]]:
+    """Return the rows that remove a member's periods, by ending each before its first day."""
+    if not periods:
+        raise CellProblem("the member does not have this metering point; choose another", "point")
+    return [
+        {"home": home, "meter": each.point, "direction": each.direction.value, "since": str(each.since)}
+        | {"until": str(each.since - DAY)}
+        for each in periods
     ]
 
 

@@ -34,6 +34,9 @@ DIRECTIONS: Final = {
     PointDirection.CONSUMPTION: re.compile(r"consum|verbrauch|bezug|import", re.IGNORECASE),
     PointDirection.GENERATION: re.compile(r"generat|produ[ck]|erzeug|einspeis|feed|export", re.IGNORECASE),
 }
+NATIONAL: Final = re.compile(r"(AT|CH)[0-9]")
+NATIONAL_LENGTH: Final = 33
+"""Austrian and Swiss metering points have this many characters."""
 
 Points = Mapping[str, Sequence[MeteringPoint]]
 
@@ -178,6 +181,18 @@ def _with_point(
     new = _read_point(cells)
     if any(new.overlaps(each) for each in named):
         raise CellProblem("is in two rows on the same days; leave one", "meter")
+    # A stored ID is accepted, so that a row can end or remove it.
+    if (
+        NATIONAL.match(new.point)
+        and len(new.point) != NATIONAL_LENGTH
+        and all(old.point != new.point for old in points)
+    ):
+        raise CellProblem(
+            "%(text)s has %(count)s characters, but a metering point has 33; copy it from the grid operator",
+            "meter",
+            text=new.point,
+            count=len(new.point),
+        )
     cents = new.cents_per_kwh
     is_known = any((old.key, old.cents_per_kwh) == (new.key, cents) for old in points)
     if cents and is_below_one_cent(cents) and not is_known and not has_cent_unit(cells["cents_per_kwh"]):
@@ -195,8 +210,10 @@ def _with_point(
         )
         if old.since < new.since and (old.cents_per_kwh, old.tariff) != (new.cents_per_kwh, new.tariff):
             kept.append(replace(old, until=new.since - timedelta(days=1)))
+    if (new.until or date.max) < new.since:
+        return kept
     named.append(new)
-    return kept if (new.until or date.max) < new.since else [*kept, new]
+    return [*kept, new]
 
 
 def _read_point(cells: Cells) -> MeteringPoint:

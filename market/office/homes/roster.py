@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, timedelta
 from functools import cached_property
 from itertools import count
@@ -14,7 +14,8 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import GAP
 from market.data.meter_ids import ByMeter, ungrouped
 from market.households.household import Household
-from market.office.cells import CellProblem, Cells, lost_zeros, read_day, read_id
+from market.office.cells import BadCells, CellProblem, Cells, lost_zeros, read_day, read_id
+from market.office.customers.customer_cells import customer_from
 from market.office.customers.lookup import homes_customers
 from market.office.homes.home_copies import read_copied_homes
 from market.office.homes.lost_homes import is_same_home, read_lost_homes
@@ -24,6 +25,7 @@ from market.town.records import Records
 from market.town.records.points import MeteringPoint
 
 METERS: Final = ("meter", "feed_in_meter")
+LOOK_ALIKES: Final = str.maketrans("OIL", "011")
 TOTAL: Final = re.compile(r"(grand |sub|gesamt|zwischen)?(total|sum|summe|ergebnis)\W*|(ins)?gesamt\W*", re.I)
 
 
@@ -37,6 +39,7 @@ class ImportRoster:
         self.customers: Final = homes_customers(town, records)
         self._has_run = records.last_entry() is not None
         self._read = records.last_read_days()
+        self._billed = records.first_billed_days()
         self._earliest = town.earliest_day(today)
         self._opened = min(town.tariffs.first_days(), default=date.max)
         self._by_meter: dict[str, set[str]] = defaultdict(set)
@@ -47,6 +50,7 @@ class ImportRoster:
         self._padded = {each.lstrip("0"): each for each in self._by_meter if re.fullmatch(r"0\d+", each)}
         self._stored = ByMeter(dict.fromkeys(self._by_meter))
         self._named = named
+        self._listed = set[str]()
         self._known = self.homes.keys() | self.customers.keys()
         used = named | self._known
         names = (f"home{number:04d}" for number in count(1))
@@ -69,6 +73,10 @@ class ImportRoster:
         return {**cells} | {
             column: meter if meter in self._stored else ungrouped(meter) for column, meter in meters.items()
         }
+
+    def note_listed(self, rows: Iterable[Cells]) -> None:
+        """Note the meters that the table names, so that no row takes one of them for a typing mistake."""
+        self._listed = {cells.get(column, "") for cells in rows for column in METERS} - {""}
 
     def home_of(self, cells: Cells) -> str:
         """Return the home that a row names, or else the one with its meter on its days; empty for none.
@@ -113,7 +121,42 @@ class ImportRoster:
                 "meter",
                 homes=", ".join(each.home for each in found),
             )
-        return found[0].home if found else ""
+        if found:
+            return found[0].home
+        return "" if meter in self._stored else self._mistyped_home(meter, cells)
+
+    def _mistyped_home(self, meter: str, cells: Cells) -> str:
+        """Return the home of the same customer whose meter ID a row corrects; empty if there is none.
+
+        A row on its own may add a customer's second meter, so it must differ only in look-alike characters.
+        """
+        try:
+            name = self.namesake(customer_from(cells))
+        except BadCells:
+            return ""
+        if name is None or not meter or name in self._read or name in self._named:
+            return ""
+        home = self.homes[name]
+        if home.meter not in self._stored or home.meter in self._listed or self._has_bills(home):
+            return ""
+        is_known_list = any(each in self._stored for each in self._listed)
+        is_alike = home.meter.upper().translate(LOOK_ALIKES) == meter.upper().translate(LOOK_ALIKES)
+        return name if is_known_list or is_alike else ""
+
+    def doubts_of_home(self, home: Household, before: Household | None) -> Iterator[CellProblem]:
+        """Yield warnings about a corrected meter ID, and about a first day that is far ahead."""
+        for column in METERS if before else ():
+            if (old := getattr(before, column)) not in ("", getattr(home, column)):
+                yield CellProblem(
+                    "replaces %(meter)s on all days; if the meter was changed, enter a meter change",
+                    column,
+                    meter=old,
+                    home=home.home,
+                    remedy="change-meter",
+                )
+        is_new_day = before is None or before.since != home.since
+        if is_new_day and home.since and home.since > self._today + timedelta(days=366):
+            yield CellProblem("%(day)s is more than a year ahead; check the year", "since", day=home.since)
 
     def new_name(self) -> str:
         """Return the next unused pseudonym, such as home0007."""
@@ -179,7 +222,7 @@ class ImportRoster:
             meter = getattr(home, column)
             if meter in self._padded and meter not in self._by_meter:
                 yield lost_zeros(meter, self._padded[meter], column)
-            elif before and meter != getattr(before, column) and self._has_past(before):
+            elif before and meter != getattr(before, column) and self._has_bills(before):
                 yield CellProblem(
                     "the home has %(meter)s, and bills rest on it; enter a meter change with its time",
                     column,
@@ -190,7 +233,8 @@ class ImportRoster:
             else:
                 yield from self._others_with(meter, home, column)
         earliest = self._earliest
-        if before is None and max(home.since or date.min, self._opened) < earliest:
+        is_new_day = before is None or (before.since != home.since and not self._has_bills(before))
+        if is_new_day and max(home.since or date.min, self._opened) < earliest:
             yield CellProblem(
                 "days before %(day)s cannot be billed any more; write a later one", "since", day=earliest
             )
@@ -198,7 +242,7 @@ class ImportRoster:
             yield CellProblem(
                 "the home has asked for erasure; leave its last day, %(day)s", "until", day=before.until
             )
-        for column in ("since", "until") if before else ():
+        for column in ("since", "until") if before and self._has_bills(before) else ():
             old = getattr(before, column)
             new = getattr(home, column)
             if old != new and self._is_past(column, old, new):
@@ -248,8 +292,9 @@ class ImportRoster:
                 )
                 return
 
-    def _has_past(self, home: Household) -> bool:
-        return home.home in self._read or bool(home.former_meters) or self._is_past("since", home.since)
+    def _has_bills(self, home: Household) -> bool:
+        """Tell whether a home has a bill, or days that the ledger has closed and the tariff bills."""
+        return home.home in self._billed or max(home.since or date.min, self._opened) < self._earliest
 
     def _is_past(self, column: str, *days: date | None) -> bool:
         """Tell whether changing a first or last day affects days already traded, which include tomorrow."""

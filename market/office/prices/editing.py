@@ -18,6 +18,7 @@ from market.billing.bills.inside_prices import inside_history, with_inside_price
 from market.billing.bills.key import BillingError, NoGain, SharingKey, make_period
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
 from market.office.changes.change_log import changing_tariff
+from market.office.customers.lookup import customers_in_file
 from market.office.invoice_runs.progress import forget_preview
 from market.office.prices.price_doubts import with_confirmed
 from market.office.prices.price_form import PriceForm
@@ -329,6 +330,8 @@ def _with_main_prices(form: PriceForm, cells: Cells) -> tuple[Tariff, SharingKey
         tariff = wider.changed(cells, days.valid_from, replaces_later=True)
     with noting(problems):
         tariff = _with_vat(tariff, read_number(cells.get("vat_percent", ""), "vat_percent", VAT_RATE), days)
+        if tariff.vat_percent and _lacks_vat_id(town):
+            raise CellProblem("first enter your VAT ID on the page Community", "vat_percent")
     if problems:
         raise BadCells(problems)
     rows = price_rows(tariff)
@@ -339,6 +342,12 @@ def _with_main_prices(form: PriceForm, cells: Cells) -> tuple[Tariff, SharingKey
         tariff = replace(tariff, includes_suppliers_vat=not tariff.vat_percent or msgspec.UNSET)
     source = FORM_SOURCE if stated.source == EXAMPLE_SOURCE else stated.source
     return replace(tariff, source=source, valid_from=first if is_from_start else stated.valid_from), key
+
+
+def _lacks_vat_id(town: Town) -> bool:
+    """Tell whether the tariff's VAT is charged by a community that has entered no VAT ID."""
+    written = None if town.mode.has_member_terms else customers_in_file(town)
+    return written is not None and not written.utility.vat_id
 
 
 def _with_vat(tariff: Tariff, percent: Decimal, days: Validity) -> Tariff:

@@ -5,8 +5,10 @@ markets the ledger's prices are final, so the correction is stored beside them a
 """
 
 import hashlib
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import date, timedelta
+from decimal import Decimal
 
 import msgspec
 from msgspec.structs import replace
@@ -31,9 +33,10 @@ from market.office.prices.editing import (
     save_plan,
 )
 from market.office.prices.price_doubts import with_confirmed
+from market.office.prices.price_form import PriceForm
 from market.office.prices.price_kinds import read_price
 from market.tariffs.marketable import require_marketable
-from market.tariffs.price_lines import INSIDE, PER_KWH, Price, PriceKey, prices_of, prices_on
+from market.tariffs.price_lines import FEES, INSIDE, PER_KWH, Price, PriceKey, prices_of, prices_on
 from market.tariffs.tariff import Tariff
 from market.tariffs.unit_slips import is_below_one_cent
 from market.town.agenda import AHEAD
@@ -99,7 +102,21 @@ def billed_prices(town: Town, records: Records) -> list[BilledPrice]:
         for own in tariff.tariffs or ():
             prices = prices_of(tariff.named(own.name))
             keys |= {(own.name, key): None for key, *_ in prices if getattr(own, key.part, None)}
+    keys |= dict.fromkeys(_fees_of_zero(town, stated, keys))
     return [BilledPrice(choice=f"{key.cell}:{name}", tariff=name, key=key) for name, key in keys]
+
+
+def _fees_of_zero(
+    town: Town, stated: Tariff, known: Iterable[tuple[str, PriceKey]]
+) -> Iterator[tuple[str, PriceKey]]:
+    """Yield the tariff and the key of each usual fee that has no line, because it has always been 0."""
+    with_lines = {(name, key.part) for name, key in known}
+    for name in ("", *(each.name for each in stated.tariffs or ())):
+        for field in PriceForm(town, stated, name, date.min, stated.valid_from).fields():
+            part = field.key.part
+            is_own = not name or getattr(stated.find(name), part, None) == ()
+            if part in FEES and is_own and (name, part) not in with_lines:
+                yield name, field.key
 
 
 def plan_correction(town: Town, records: Records, cells: Cells, today: date) -> CorrectionPlan:
@@ -127,7 +144,7 @@ def plan_correction(town: Town, records: Records, cells: Cells, today: date) -> 
                 tariffs[month] = tariff
             continue
         own = tariff.named(correction.tariff)
-        billed = (prices_on(own, day).get(correction.key) for day in days)
+        billed = (_billed_price(own, correction, day) for day in days)
         if replaced := [price for price in billed if price is not None and price != correction.price]:
             require_marketable(corrected := correction.applied_to(tariff))
             corrected.named(correction.tariff).calendar([town.settings.slots_of(day).start for day in days])
@@ -209,6 +226,7 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
         raise BadCells(problems)
     key = town.sharing_key()
     earlier = tuple(each.inside_percent for each in key.earlier_prices or () if each.inside_percent)
+    is_plain_fee = chosen.key.part in FEES and not chosen.key.applies_to and bool(price.amount)
     return PriceCorrection(
         valid_from=first,
         valid_until=last,
@@ -218,7 +236,16 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
         tariff=chosen.tariff,
         inside_percent=key.inside_percent,
         earlier_percents=earlier or msgspec.UNSET,
+        fills_gaps=is_plain_fee or msgspec.UNSET,
     )
+
+
+def _billed_price(tariff: Tariff, correction: PriceCorrection, day: date) -> Price | None:
+    """Return the price that a correction replaces on a day; None if it leaves the day alone."""
+    prices = prices_on(tariff, day)
+    if correction.fills_gaps and all(key.part != correction.key.part for key in prices):
+        return Price(Decimal(0))
+    return prices.get(correction.key)
 
 
 def _billed_tariffs(town: Town, records: Records, correction: PriceCorrection) -> dict[date, Tariff]:

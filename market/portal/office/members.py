@@ -1,4 +1,4 @@
-"""The forms that add a home or member, and that add, end or hand over a member's metering points."""
+"""The forms that add a home or member, and that change a member's metering points."""
 
 from collections.abc import Callable, Sequence
 from typing import Final
@@ -14,11 +14,13 @@ from market.office.cells import CellProblem, Cells
 from market.office.customers.home_cells import home_cells
 from market.office.homes.importing import HOME_COLUMNS, ImportResult, Remark, customer_columns
 from market.office.homes.member_forms import (
+    correcting_rows,
     ending_rows,
     form_table,
     handover_rows,
     new_customer_cells,
     point_choices,
+    removing_rows,
 )
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
@@ -87,7 +89,7 @@ def points(name: str) -> PageResponse[PointsPage]:
 
 @bp.post("/office/homes/<name>/points")
 def change_points(name: str) -> ResponseReturnValue:
-    """Preview a `task` (add, end, hand-over or leave); with the digest of that preview, do it."""
+    """Preview a `task` (add, correct, remove, end, hand-over or leave); with the preview's digest, do it."""
     figures = _points_page(name)
     form = request.form
     task = form.get("task")
@@ -105,6 +107,10 @@ def change_points(name: str) -> ResponseReturnValue:
                 return [{"home": name} | {each: form.get(each, "") for each in POINT_FIELDS}]
             case "end":
                 return ending_rows(name, _chosen_periods(name), last_day)
+            case "correct":
+                return correcting_rows(name, _chosen_periods(name), form)
+            case "remove":
+                return removing_rows(name, _chosen_periods(name))
             case "leave":
                 return ending_rows(name, figures.points, last_day)
             case "hand-over" if receiver != name:

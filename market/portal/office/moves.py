@@ -26,6 +26,7 @@ class PeriodsPage(msgspec.Struct, frozen=True, kw_only=True):
     home: Tenancy
     next_home: Tenancy | None
     earliest: date
+    has_bills: bool
 
 
 @bp.get("/office/homes/<name>/move", endpoint="move")
@@ -54,6 +55,8 @@ def enter_move(name: str) -> ResponseReturnValue:
         first_day, last_day, next_first_day = (
             day_of_text(form.get(field, "").strip()) for field in ("first_day", "last_day", "next_first_day")
         )
+        if "remove" in form and (since := _figures(name).home.since):
+            last_day = since - moves.DAY  # a home without any day is never billed
         entered = Move(
             home=name,
             first_day=first_day,
@@ -138,4 +141,5 @@ def _figures(name: str) -> PeriodsPage:
         home=tenancy_of(known[name], calendar),
         next_home=None if after is None else tenancy_of(after, calendar),
         earliest=the_portal().town.earliest_day(the_portal().today()),
+        has_bills=name in portal.records.first_billed_days(),
     )

@@ -32,6 +32,7 @@ from market.town.records.change_log import ChangeAuthor
 from wattloom import DAY_S
 from wattloom.health import is_foreseen, reason_of
 from wattloom.logs import log
+from wattloom.messages import Message
 
 LARGEST_SPLIT_MB: Final = 500
 LONGEST_SPLIT_UPLOAD: Final = (LARGEST_SPLIT_MB + 1) << 20
@@ -49,6 +50,7 @@ class SplitUpload(msgspec.Struct, frozen=True, kw_only=True):
     homes: int = 0
     days: int = 0
     sentences: list[str] = []
+    refusal: Message | None = None
 
 
 def take_upload() -> SplitUpload | None:
@@ -120,6 +122,7 @@ def _read(
                 homes=len(taken.homes),
                 days=len(taken.days),
                 sentences=[*taken.left_out, *taken.warnings][:MAX_SENTENCES],
+                refusal=taken.refusal,
             )
         except Exception as error:  # such as a full disk; the page gets the reason
             log.warning("an upload fails", reason=reason_of(error), exc_info=not is_foreseen(error))

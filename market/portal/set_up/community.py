@@ -80,8 +80,8 @@ def create_community(folder: Path, kind: CommunityKind, cells: Cells, *, ledger_
                 is_named = author.name and author.name.isprintable()
                 problems.append(CellProblem(str(error), "password" if is_named else "account"))
             with noting(problems):
-                save_community(town, records, details, author)
-            with noting(problems):
                 save_prices(town, records, prices, author)
+            with noting(problems):  # second, because the rate of VAT decides whether it needs a VAT ID
+                save_community(town, records, details, author)
         if problems:
             raise BadCells(problems)

@@ -27,7 +27,7 @@ async def bill_completed_days(market: Market) -> None:
         return
     morning = Morning(market, Event(entry.at_s, Duty.BILL, entry.subject_s, entry.at_s))
     async with market.billing:
-        file_notes = await asyncio.to_thread(import_inbox, town, records)
+        file_notes = await asyncio.to_thread(import_inbox, town, records, int(market.clock.seconds()))
         results = [DutyResult(note) for note in file_notes if note not in entry.note]
         if days := await asyncio.to_thread(completed_days, town, records):
             await apply_signed_readings(morning)

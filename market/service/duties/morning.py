@@ -71,7 +71,8 @@ Step = Callable[[Morning], Awaitable[list[DutyResult] | None]]
 
 
 async def _import_meter_files(morning: Morning) -> list[DutyResult]:
-    notes = await asyncio.to_thread(import_inbox, morning.market.town, morning.market.records)
+    market = morning.market
+    notes = await asyncio.to_thread(import_inbox, market.town, market.records, int(market.clock.seconds()))
     return list(map(DutyResult, notes))
 
 

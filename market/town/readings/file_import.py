@@ -48,7 +48,7 @@ from market.town.readings.directions import (
 from market.town.readings.held import note_unread
 from market.town.readings.long_intervals import keep_spread
 from market.town.readings.messages import KeptMessages, keep_messages
-from market.town.readings.split_import import take_split_file
+from market.town.readings.split_import import UnknownMeters, take_split_file
 from market.town.records import Records
 from market.town.records.changes import Owner
 from wattloom import DAY_S
@@ -71,21 +71,11 @@ MAX_DAYS: Final = 1_100
 Nobody else can write to the records while the days are stored.
 """
 
-MAX_DAYS_AHEAD: Final = 366
-"""Maximum number of days that a reading may lie in the future.
-
-Exports may be padded to the end of the year, and a practice market gets files while its service is behind.
-"""
-
 HOME_FILE_S: Final = 60
 """Timeout for reading one file that a home uploads, s. The bills and slots of all homes wait meanwhile."""
 
 UNKNOWN: Final = "no home has the meter"
 """The words that mark an unknown meter in stored notes; the inbox searches for them, so never reword."""
-
-
-class UnknownMeters(DataError):
-    """A file is readable, but no home has any of its meters."""
 
 
 @dataclass(slots=True)
@@ -97,6 +87,8 @@ class ImportedFile:
     understood : a description of the detected format
     homes : the homes that got readings
     days : the start of each day whose readings have changed
+    refusal : the message of the error that has refused the whole file, if it has one
+    partial_days : the start of each day of which no meter in the file has all slots
     history_days : the start of each day that serves the forecasts of a home from before its first day
     left_out : a sentence for each part that was not imported
     warnings : a sentence for each part that was imported, but should be checked
@@ -120,6 +112,8 @@ class ImportedFile:
     netted_wh: int = 0
     late_days: dict[str, set[date]] = field(default_factory=dict)
     held: set[str] = field(default_factory=set)
+    refusal: Message | None = None
+    partial_days: set[int] = field(default_factory=set)
 
     @property
     def is_taken(self) -> bool:
@@ -171,6 +165,7 @@ def take_file(
     uploaded_by: str = "",
     layouts: Sequence[Path] = (),
     replaces: bool = True,
+    clock_s: int = 0,
 ) -> ImportedFile:
     """Import a meter file; its readings replace stored ones of the same or a lower quality.
 
@@ -179,6 +174,7 @@ def take_file(
     uploaded_by : the home that sent the file, if any; then only its meters count, and as estimates
     layouts : layout files that take precedence over the stored ones
     replaces : False for an old file, which must not undo later corrections
+    clock_s : the service's time, which may be ahead of its journal while it catches up
 
     Raises
     ------
@@ -191,11 +187,12 @@ def take_file(
         return _take_split(town, records, file)
     read = _read_file(town, records, file, layouts, uploaded_by)
     imported = ImportedFile(read.found.understood, layout=read.found.findings.layout)
-    wanted_s, imported.left_out = _wanted_days(town, records, file, read.days)
+    wanted_s, imported.left_out = _wanted_days(town, file, read.days, _market_s(town, records, clock_s))
     _require_created_in_past(read)
     imported.warnings = _warnings(town, read)
     by_day = _match_meters(town, read, wanted_s, imported)
     _report_unused_meters(town, read, imported)
+    imported.partial_days = _partial_days(read, wanted_s)
     imported.homes, imported.days, halves = _keep(
         town,
         records,
@@ -295,6 +292,12 @@ def _match_meters(
             imported.two_way_wh[day.day_start_s] += sum(reading.two_way_or_zero_wh)
             by_day.setdefault(day.day_start_s, {})[spelling(home.home_id)] = reading
     return by_day
+
+
+def _partial_days(read: _ReadFile, wanted_s: range) -> set[int]:
+    of_meters = (read.days[meter.home_id] for meter in read.ours)
+    days = [day for own in of_meters if isinstance(own, list) for day in own if day.day_start_s in wanted_s]
+    return {day.day_start_s for day in days} - {day.day_start_s for day in days if day.quality.all()}
 
 
 def _reading_of(town: Town, read: _ReadFile, meter: str, day: MeterDay) -> Reading:
@@ -487,17 +490,25 @@ def _take_split(town: Town, records: Records, file: Path) -> ImportedFile:
     return ImportedFile(understood, found.homes, found.days, warnings=found.warnings, is_split=True)
 
 
+def _market_s(town: Town, records: Records, clock_s: int) -> int:
+    """Return the time by the market's own clock. That of a simulation may be years from the machine's."""
+    last = records.last_entry()
+    if last is None:
+        return max(clock_s, int(time.time()))
+    return max(clock_s, last.at_s, 0 if town.is_simulated else int(time.time()))
+
+
 def _wanted_days(
-    town: Town, records: Records, file: Path, days: Mapping[str, list[MeterDay] | DataError]
+    town: Town, file: Path, days: Mapping[str, list[MeterDay] | DataError], now_s: int
 ) -> tuple[range, list[str]]:
     """Return the range of Unix times whose days are imported, and warnings about the days outside it."""
-    last = records.last_entry()
     day_of = town.settings.calendar.day
-    now_s = max(int(time.time()), 0 if last is None else last.at_s)  # a simulation may be ahead
-    first_s, end_s, sentences = 0, now_s + MAX_DAYS_AHEAD * DAY_S, []
+    first_s = 0
+    end_s = town.settings.slots_of(day_of(now_s)).stop
+    sentences = []
     starts_s = sorted({day.day_start_s for own in days.values() if isinstance(own, list) for day in own})
     if ahead_s := [each for each in starts_s if each >= end_s]:
-        problem = f"its days from {day_of(ahead_s[0])} on are left out, for they are more than a year ahead"
+        problem = f"its days from {day_of(ahead_s[0])} on are left out, because they are in the future"
         remedy = "check the file's dates and this computer's clock"
         sentences.append(f"{file}: {problem}; {remedy}")
     if (too_many := len(starts_s) - len(ahead_s) - MAX_DAYS) > 0:

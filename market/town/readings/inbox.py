@@ -25,14 +25,16 @@ from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.table import DataError, shortened
 from market.town.folder import Town
 from market.town.periods import homes_by_meter
-from market.town.readings.file_import import UNKNOWN, ImportedFile, UnknownMeters, take_file
+from market.town.readings.file_import import UNKNOWN, ImportedFile, take_file
 from market.town.readings.held import NOTE as NOTE
 from market.town.readings.held import REFUSED as REFUSED
 from market.town.readings.held import note_unread, release_held
+from market.town.readings.split_import import UnknownMeters
 from market.town.records import Records
 from market.town.records.certified_meters import FindingKind
 from wattloom.atomic_files import replacing
 from wattloom.logs import log
+from wattloom.messages import raised_message
 from wattloom.processes import check_stop
 
 DONE: Final = "done"
@@ -77,8 +79,11 @@ class _Age(NamedTuple):
     stated_s: int
 
 
-def import_inbox(town: Town, records: Records) -> list[str]:
-    """Import all files in the inbox, the oldest first; return a note for each that needs attention."""
+def import_inbox(town: Town, records: Records, clock_s: int = 0) -> list[str]:
+    """Import all files in the inbox, the oldest first; return a note for each that needs attention.
+
+    `clock_s` is as in `take_file`.
+    """
     inbox = town.inbox
     notes = [f"{name} is taken again" for name in take_again(town, records)]
     homes = records.households()
@@ -104,7 +109,7 @@ def import_inbox(town: Town, records: Records) -> list[str]:
                 continue
             try:
                 plain = file if name == file.name else file.rename(_free_place(file.parent, name))
-                problem = _verdict(_take_waiting(town, records, plain))
+                problem = _verdict(_take_waiting(town, records, plain, clock_s=clock_s))
             except OSError as fault:  # such as a folder that others own
                 problem = f"stays in the inbox ({fault.strerror})"
             spent_s[file.parent] += time.monotonic() - began_s
@@ -319,7 +324,13 @@ def _plain(name: str) -> str:
 
 
 def _take_waiting(
-    town: Town, records: Records, file: Path, *, is_old: bool = False, keeps_faulty: bool = True
+    town: Town,
+    records: Records,
+    file: Path,
+    *,
+    is_old: bool = False,
+    keeps_faulty: bool = True,
+    clock_s: int = 0,
 ) -> ImportedFile:
     """Import a meter file, and move it to `done/` or `refused/` with its note."""
     origin = town.inbox if is_old else file.parent
@@ -331,11 +342,13 @@ def _take_waiting(
         span_s = range(arrived_s - CORRECT_S, arrived_s)
     is_unread = True
     try:
-        imported = take_file(town, records, file, uploaded_by=uploaded_by, replaces=not is_old)
+        imported = take_file(
+            town, records, file, uploaded_by=uploaded_by, replaces=not is_old, clock_s=clock_s
+        )
         is_unread = False
     except DataError as fault:
         is_unread = not isinstance(fault, UnknownMeters)
-        imported = ImportedFile("", left_out=[str(fault)])
+        imported = ImportedFile("", left_out=[str(fault)], refusal=raised_message(fault))
     # Otherwise this file would stop the import of the other files every morning.
     except (ArithmeticError, ValueError, LookupError) as failure:
         log.exception("a meter file cannot be stored", file=file.name)

@@ -2,8 +2,8 @@
 
 A newer file replaces the values of an older one, but provisional values never replace final ones. Values that
 a file cancels count as missing, and an older file does not bring them back. Values of metering points that
-belong to no member are stored too, so files and members can be imported in any order. SDAT files, which may
-hold one series each, can also arrive in any order.
+belong to no member are stored too, so that members can be imported later. SDAT files, which may hold one
+series each, can arrive in any order.
 """
 
 from collections.abc import Iterator, Sequence
@@ -29,6 +29,7 @@ from market.town.readings.communities import CommunityCheck, DeliveredMonth, che
 from market.town.readings.split_months import month_slots, some_points
 from market.town.records import Records
 from market.town.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
+from wattloom.messages import Message, Remedy
 from wattloom.processes import check_stop
 
 MAX_MILLI_WH: Final = 10**10
@@ -40,6 +41,10 @@ MAX_POINTS: Final = 10_000
 """Most metering points in one file. Each stores a whole month, and other writers are blocked meanwhile."""
 
 NOT_STORED: Final = (SeriesKind.OFFERED, SeriesKind.RENEWABLE)
+
+
+class UnknownMeters(DataError):
+    """A file is readable, but no home has any of its meters."""
 
 
 @dataclass(slots=True)
@@ -69,12 +74,32 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
     )
     _require_shares(file, found)
     require_past(file, found.created_s or 0, now_s)
+    _require_no_future(town.settings.calendar, file, found, now_s)
+    unknown = _match_members(records, found, imported)
+    if unknown and not imported.homes and records.points() and not _is_of_known_community(records, found):
+        remedy = Remedy("if it is yours, import these members first", page="office.importing.show")
+        sentence = Message(
+            "no member has any of its metering points, such as %(point)s, so it may be another community's",
+            point=min(unknown)[0],
+            remedy=remedy,
+        )
+        raise UnknownMeters.of(file, sentence)
     # Generate the months one at a time, to save memory.
     months = partial(_months, town.settings.calendar, found, now_s)
     check = check_communities(town, records, file, months())
     imported.warnings += check.warnings
     changes = ((*each.key, partial(_merged, town, imported, each, check)) for each in months())
     records.change_values(changes, check.communities)
+    if unknown:
+        problem = f"no member has {some_points(unknown)}"
+        imported.warnings.append(f"{file}: {problem}; the values are kept, and billed once you import it")
+    if named := ", ".join(sorted(imported.passed_over)[:5]):
+        imported.warnings.append(f"{file}: some values, such as of {named}, stay: they are newer, or final")
+    return imported
+
+
+def _match_members(records: Records, found: SplitFile, imported: ImportedSplit) -> set[PointKey]:
+    """Note the members that a file has values of, and return the points with shares that no member has."""
     keys = {(each.point, each.direction) for each in found.points}
     known = set[PointKey]()
     for home, points in records.points().items():
@@ -82,12 +107,23 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
             imported.homes.add(home)
             known |= own
     totals = {(each.point, each.direction) for each in found.points if _is_total_only(found, each)}
-    if unknown := keys - known - totals:
-        problem = f"no member has {some_points(unknown)}"
-        imported.warnings.append(f"{file}: {problem}; the values are kept, and billed once you import it")
-    if named := ", ".join(sorted(imported.passed_over)[:5]):
-        imported.warnings.append(f"{file}: some values, such as of {named}, stay: they are newer, or final")
-    return imported
+    return keys - known - totals
+
+
+def _is_of_known_community(records: Records, found: SplitFile) -> bool:
+    """Tell whether a file names a community of earlier files, as a future member's own message does."""
+    accepted = {text.partition("\n")[0] for text in records.communities().values()} - {""}
+    return any(point.community in accepted for point in found.points)
+
+
+def _require_no_future(calendar: SlotCalendar, file: Path, found: SplitFile, now_s: int) -> None:
+    """Raise `DataError` if a file has shared energy after today. Exports may be padded with zeros."""
+    end_s = calendar.slots_of(calendar.day(now_s)).stop
+    for point in (each for each in found.points if each.end_s > end_s):
+        first_ahead = max(end_s - point.start_s, 0) // STEP_S
+        if point.shared().milli_wh[first_ahead:].any():
+            sentence = Message("has shared energy of future days; check its dates and this computer's clock")
+            raise DataError.of(file, sentence)
 
 
 def _require_shares(file: Path, found: SplitFile) -> None:

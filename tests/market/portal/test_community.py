@@ -239,7 +239,8 @@ def test_the_vat_of_another_country_is_refused(portal, staff, own, foreign):
     refused = staff.post("/office/community", data=COMMUNITY | {"vat_treatment": foreign})
     assert refused.status_code == 422
     assert customers_in_file(portal.town) is None
-    assert staff.post("/office/community", data=COMMUNITY | {"vat_treatment": own}).status_code == 303
+    taxed = COMMUNITY | {"vat_treatment": own, "vat_id": "ATU12345675"}
+    assert staff.post("/office/community", data=taxed).status_code == 303
     if portal.town.settings.is_official:
         page = staff.get("/office/community").text
         assert "is another country" in refused.text
@@ -264,7 +265,11 @@ def test_the_vat_of_another_country_is_refused(portal, staff, own, foreign):
 @pytest.mark.parametrize("portal", ["AT"], indirect=True)
 def test_a_later_vat_treatment_and_later_fees_keep_the_earlier_ones(portal, staff):
     details = COMMUNITY | {"iban": "AT611904300234573201", "vat_treatment": "at-small-business"}
-    later = details | {"vat_treatment": "at-vat-20", "vat_treatment_since": "2026-07-01"}
+    later = details | {
+        "vat_treatment": "at-vat-20",
+        "vat_treatment_since": "2026-07-01",
+        "vat_id": "ATU12345675",
+    }
     for wrong in (
         {"vat_treatment_since": "2026-07-02"},
         {"vat_treatment": "private"},

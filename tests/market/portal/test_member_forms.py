@@ -3,8 +3,10 @@
 # ruff: noqa: F811 - fixtures are imported
 import re
 from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
 
 import pytest
+from msgspec.structs import replace
 
 from market.households.household import Household
 from market.office.invoice_runs.progress import Job, save_job
@@ -263,3 +265,54 @@ def test_a_treasurers_pages_speak_of_members(portal, staff, app):
     assert {path: words for path, words in found.items() if words} == {}
     assert "EEG Sonnenhang" in pages["/console"]
     assert "Add a member" in staff.get("/homes").text
+
+
+@austrian
+def test_a_metering_point_of_the_wrong_length_is_refused_in_its_field(portal, staff):
+    refused = staff.post(NEW, data=ANNA | point(1) | {"meter": point_id(1)[:-2]}, follow_redirects=True)
+    assert re.search('id="fault-meter">[^<]*has 31 characters', refused.text)
+    assert portal.records.households() == []
+
+
+@austrian
+def test_a_wrong_metering_point_is_corrected_with_its_price_or_removed(portal, staff):
+    save(staff, NEW, ANNA | point(7, "2025-02-01"))
+    [wrong] = portal.records.points()["home0001"]
+    stored = replace(wrong, point=point_id(7)[:-2], cents_per_kwh=Decimal("0.5"))  # as 0.10.0 took it
+    with portal.records.transaction() as transaction:
+        transaction.put_points({"home0001": [stored]})
+    save(staff, POINTS, {"task": "correct", "point": stored.point, "meter": point_id(1)})
+    assert portal.records.points()["home0001"] == [replace(stored, point=point_id(1))]
+    form = {"task": "correct", "point": point_id(1), "meter": "", "direction": "generation"}
+    save(staff, POINTS, form | {"since": "2025-01-01"})
+    save(staff, POINTS, form | {"since": "2025-03-01"})
+    [right] = portal.records.points()["home0001"]
+    assert (right.direction, right.since, right.cents_per_kwh) == (
+        "generation",
+        date(2025, 3, 1),
+        Decimal("0.5"),
+    )
+    assert portal.records.household("home0001").since == date(2025, 3, 1)
+    save(staff, POINTS, {"task": "remove", "point": point_id(1)})
+    assert periods(staff, "home0001") == []
+    save(staff, NEW, BERND | point(1, direction="generation"))
+
+
+def test_a_home_that_was_entered_by_mistake_is_taken_back_and_frees_its_meter(portal, staff):
+    home = {"meter": "CH1", "since": str(first_month(portal))}
+    save(staff, NEW, ANNA | home)
+    path = "/office/homes/home0001/move"
+    assert 'name="remove"' in staff.get(path).text
+    confirm(staff, staff.post(path, data={"remove": "1"}), save="1")
+    assert staff.get(f"{path}.json").json["home"]["is_taken_back"]
+    save(staff, NEW, BERND | home)
+
+
+def test_half_a_day_is_not_counted_as_a_day_with_new_readings(portal, staff):
+    day = first_month(portal)
+    save(staff, NEW, ANNA | {"meter": "CH1", "since": str(day)})
+    start = datetime.fromtimestamp(portal.town.settings.slots_of(day).start, UTC)
+    text = sdat(metering_data("CH1", start, [1] * 144), created=f"{day + timedelta(days=2)}T12:00:00Z")
+    page = upload(staff, "/office/readings", "CH1.xml", text).text
+    assert "Days with new readings: 1." in page
+    assert "covers only in part: 1." in page

@@ -360,3 +360,19 @@ def test_a_members_own_price_below_one_cent_needs_its_unit(town, portal):
     assert "write 9 if you mean that" in problem
     assert problems("0,09 ct") == []
     assert problems("0.09") == [], "an export can be imported again"
+
+
+def test_fees_of_zero_can_be_corrected_after_the_invoices(town, portal, staff):
+    import_values(town, VALUES)
+    enter(staff, first="2025-01-01", energy_cents="10", fee="0", meter_fee="0", vat_percent="0")
+    invoice(town)
+    billed = invoiced_cents(town)
+    assert faults(preview_correction(staff, "Membership", "0", "2025-01-01")) == ["value"]
+    for label, euros in (("Membership", "3,10"), ("Meter fee", "6,20")):
+        assert confirm(staff, preview_correction(staff, label, euros, "2025-01-01")).status_code == 303
+    assert faults(preview_correction(staff, "Membership", "3,10", "2025-01-01")) == ["value"]
+    invoice(town)
+    corrected = invoiced_cents(town)
+    # January has 31 days, so the two fees are 10 and 20 cents a day.
+    assert {n: corrected[n] - billed[n] for n in DAYS} == {n: 30 * len(DAYS[n]) for n in DAYS}
+    assert [each.per_month for each in town.stated_tariff().fixed] == [Fraction(31, 10)]

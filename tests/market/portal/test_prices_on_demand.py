@@ -88,3 +88,16 @@ def test_a_percentage_and_a_shared_fee_are_billed_and_corrections_change_only_in
     # Bob has left a day earlier. Ann's 6 kWh now cost 4 * 80 + 2 * 20 cents, and she has 2 of the 3 days.
     town.change_home(portal.records, "bob", until=DAYS[0], meter=None, today=date(2024, 10, 28))
     assert invoices(town, date(2024, 10, 28))[0] == {"ann": 360 - 60 + 667 - 501, "bob": 60 + 334 - 500}
+
+
+def test_a_fee_of_zero_is_corrected_on_the_chosen_days_and_only_once(town, portal, sign_in):
+    enter(sign_in("", Role.STAFF), first="2024-03-01", energy_cents="30", inside_cents="20", fee="0")
+    invoices(town, APRIL, DAYS)
+    with with_ledger(portal) as running:
+        browser = create_app(running).test_client()
+        browser.post("/sign-in", data={"name": "staff@", "password": PASSWORD})
+        for first in ("2024-03-31", "2024-03-01"):
+            assert (
+                confirm(browser, preview_correction(browser, "Membership", "3,10", first)).status_code == 303
+            )
+    assert invoices(town, LATER)[0] == {"ann": 2 * 10, "bob": 2 * 10}

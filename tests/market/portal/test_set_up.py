@@ -12,9 +12,14 @@ from typer.testing import CliRunner
 from identity.backups.recovery_code import RecoveryCode
 from market.commands.market.main import app as commands
 from market.commands.market.start import _first_page
+from market.office.administration.community import save_community
+from market.office.cells import BadCells, CellProblem
+from market.office.changes.change_log import command_user
 from market.office.customers.lookup import customers_in_file
+from market.office.prices.editing import price_rows, save_prices
 from market.portal.people.accounts import Accounts, Role
 from market.portal.set_up.app import SetUp
+from market.portal.set_up.community import DETAILS, PRICES
 from market.town.folder import Town
 from market.town.new_market import DRAFT, finish_set_up
 from tests.market.portal.set_up_forms import FORMS, code_on
@@ -146,3 +151,84 @@ def test_a_utilitys_market_and_a_taken_port_are_refused_with_the_remedy(folder):
         assert "choose another port" in command("start", folder, "--port", taken.getsockname()[1]).output
     command("init", folder)
     assert "run it with `wattloom market serve" in command("start", folder).output
+
+
+MISTAKES = {
+    "at": {
+        "name": "",
+        "contact": "k" * 201,
+        "address": "",
+        "iban": "AT48 3200 0000 1234 5846",
+        "creditor_id": "AT61ZZZ01234567809",
+        "vat_treatment": "ch-exempt",
+        "energy_cents": "0,12",
+        "feed_in_cents": "0,09",
+        "fee": "one",
+        "first": "2025-13-01",
+        "account": "",
+        "password": "1234567890",
+    },
+    "vzev": {
+        "qr_iban": FORMS["vzev"]["iban"],
+        "inside_cents": "0,10",
+        "vat_percent": "81",
+        "vat_id": "C" * 36,
+    },
+}
+
+
+def marked(page):
+    return re.findall(r'id="of-(\w+)"[^>]*aria-invalid', page.text)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", MISTAKES)
+def test_a_mistake_in_any_field_is_marked_there_and_makes_no_market(set_up, folder, kind):
+    assert {*MISTAKES["at"], *MISTAKES["vzev"]} == {*DETAILS, *PRICES, "account", "password"}
+    for field, mistake in MISTAKES[kind].items():
+        assert marked(send(set_up, kind, **{field: mistake})) == [field]
+    assert list(folder.iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("kind", "vat"), [("at", {"vat_treatment": "at-vat-20"}), ("vzev", {"vat_percent": "8.1"})]
+)
+def test_vat_needs_a_vat_id(set_up, folder, kind, vat):
+    assert marked(send(set_up, kind, **vat)) == ["vat_id"]
+    assert "Your recovery code" in send(set_up, kind, **vat, vat_id="ATU12345675").text
+
+
+def test_every_field_of_the_set_up_can_be_corrected_before_the_first_bill(set_up, folder):
+    slips = {
+        "name": "Sonenweg",
+        "contact": "x",
+        "address": "Weg 1, 8000 Zürich",
+        "iban": "CH93 0076 2011 6238 5295 7",
+    }
+    slips |= {"energy_cents": "125", "feed_in_cents": "90", "inside_cents": "100", "fee": "100"}
+    send(set_up, "vzev", **slips, vat_percent="8.1", vat_id="CHE-116.281.710", first="2052-01-01")
+    town = Town(folder)
+    right = FORMS["vzev"] | {"vat_id": ""}
+    with closing(town.records()) as records:
+        details = {name: right[name] for name in DETAILS if name in right}
+        with pytest.raises(CellProblem, match="must state your VAT ID"):
+            save_community(town, records, details, command_user())
+        save_prices(town, records, {name: right[name] for name in PRICES}, command_user())
+        save_community(town, records, details, command_user())
+        with pytest.raises(BadCells, match="first enter your VAT ID"):
+            save_prices(town, records, right | {"vat_percent": "8.1"}, command_user())
+    tariff = town.stated_tariff()
+    [row] = price_rows(tariff)
+    assert (str(row.first), row.energy_cents, row.feed_in_cents, row.fee) == (
+        "2025-01-01",
+        Decimal("12.5"),
+        9,
+        1,
+    )
+    assert (tariff.vat_percent, town.sharing_key().inside_cents_per_kwh) == (0, 10)
+    utility = customers_in_file(town).utility
+    assert (utility.name, utility.contact, utility.vat_id) == (right["name"], right["contact"], "")
+    assert (utility.address, utility.iban) == (
+        ("Seestrasse 12a", "8002 Zürich"),
+        right["iban"].replace(" ", ""),
+    )

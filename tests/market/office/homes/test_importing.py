@@ -194,8 +194,9 @@ def test_what_may_be_right_is_taken_with_a_warning(take):
     assert FieldChange("since", "", "2024-07-03") in result.new[1].fields
 
 
-def test_an_import_never_rewrites_days_that_are_traded(records, take):
+def test_an_import_never_rewrites_days_that_are_billed(records, take, monkeypatch):
     take(ROWS, apply=True, today=OPENS)
+    monkeypatch.setattr(records, "first_billed_days", lambda: {"home0001": start_s(FIRST)})
     later = OPENS + timedelta(days=9)
     for column, cell, remedy in (
         ("meter", "0099", "change-meter"),

@@ -2,6 +2,7 @@ import json
 import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import date, timedelta
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from market.data.tables.table import DataError
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.town.agenda import Duty, Event
-from market.town.folder import Town
+from market.town.folder import SIMULATED, Town
 from market.town.readings import file_import
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
@@ -213,9 +214,9 @@ def test_days_far_ahead_are_left_out_unless_the_markets_own_clock_is_there(town,
         write_days(town.inbox / "homes" / "ann" / name, [far if name == "far.csv" else FIRST])
     assert import_inbox(town, records) == ["far.csv is refused"]
     note = (town.inbox / "refused" / "far.csv.txt").read_text()
-    assert "its days from 2099-01-01 on are left out, for they are more than a year ahead; check" in note
+    assert "its days from 2099-01-01 on are left out, because they are in the future; check" in note
     assert stored_days(records) == [start_s(FIRST)]
-    records.note(Event(start_s(far - timedelta(days=366)), Duty.BILL, 0, 0), "done")
+    records.note(Event(start_s(far - timedelta(days=1)), Duty.BILL, 0, 0), "done")
     taken = take_file(town, records, write_days(tmp_path / "a.csv", [far - timedelta(days=1), far]))
     assert (taken.days, len(taken.left_out)) == ({start_s(far - timedelta(days=1))}, 1)
 
@@ -333,3 +334,16 @@ def test_one_homes_many_notes_hide_none_of_the_grid_operators(town, records):
     shown, noted = file_notes(town, 4)
     assert noted == 10
     assert {"correction.csv", "partly.csv"} < {each.path.stem for each in shown}
+
+
+def test_a_simulated_market_refuses_the_days_after_its_own_today(tmp_path):
+    town = make_town(tmp_path / "practice", chain_id=SIMULATED)
+    days = [FIRST + timedelta(days=later) for later in range(4)]
+    with closing(town.records()) as records:
+        records.note(Event(start_s(days[1]), Duty.BILL, 0, 0), "done")
+        taken = take_file(town, records, write_days(tmp_path / "ahead.csv", days))
+        assert f"its days from {days[2]} on are left out" in taken.left_out[0]
+        assert stored_days(records) == list(map(start_s, days[:2]))
+        write_days(town.inbox / "after-a-stop.csv", days)
+        assert import_inbox(town, records, start_s(days[3])) == []
+        assert stored_days(records) == list(map(start_s, days))

@@ -220,3 +220,25 @@ def test_a_file_of_another_format_is_named_by_its_content(market, tmp_path, text
     with pytest.raises(DataError) as refusal:
         read_meter_file(file)
     assert name in str(refusal.value)
+
+
+def test_a_workbook_in_which_no_member_matches_is_refused_and_leaves_nothing(market):
+    points = samples.community(date(2025, 3, 3))
+    for number, point in enumerate(points, 50):
+        point.id = point_id(number)
+    imported = hand_in(*market, "other.csv", samples.report_csv(points).encode())
+    assert imported.left_out[0].startswith("other.csv: no member has any of its metering points")
+    assert imported.refusal.remedies()[0].page == "office.importing.show"
+    assert (imported.is_taken, market[1].value_months()) == (False, [])
+
+
+def test_a_future_members_message_is_kept_if_it_names_our_community(market):
+    said(market, record(OURS, 1))
+    assert "the values are kept" in said(market, record(OURS, 2).replace(point_id(1), point_id(50)))
+    assert said(market, record(OTHER, 4).replace(point_id(1), point_id(51))).startswith("refused")
+    assert stored_kwh(market[1]) == 3
+
+
+def test_shared_energy_of_future_days_is_refused(market):
+    assert "has shared energy of future days" in said(market, record(OURS, 1, day=date(2099, 3, 3)))
+    assert market[1].value_months() == []
