@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Text, raised_message
+from wattloom.messages import Message, Remedy, Text, raised_message
 
 GB: Final = 10**9
 
@@ -65,6 +65,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     since_s : since when it has this state, Unix seconds; 0 until `dated` has seen it
     affects, remedy : who suffers, and what the operator can do; empty while it is ok. Neither names a home
     message : `sentence` with its values apart, which a page translates; it is for staff alone too
+    task : the page that does what `remedy` says, if there is one
     """
 
     part: Part
@@ -75,6 +76,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     affects: str = ""
     remedy: str = ""
     message: Message | None = None
+    task: Remedy | None = None
 
     @property
     def key(self) -> str:
@@ -90,6 +92,7 @@ class CheckDefinition:
     name: str
     affects: str
     remedy: str
+    task: Remedy | None = None
 
     def ok(self, sentence: Text) -> Check:
         """Return the check when all is well."""
@@ -109,8 +112,8 @@ class CheckDefinition:
         check = self.ok(sentence)
         if state is State.OK:
             return check
-        remedy = remedy or self.remedy
-        return replace(check, state=state, since_s=since_s, affects=self.affects, remedy=remedy)
+        check = replace(check, state=state, since_s=since_s, affects=self.affects)
+        return replace(check, remedy=remedy) if remedy else replace(check, remedy=self.remedy, task=self.task)
 
     def run(self, probe: Callable[[], Check]) -> Check:
         """Run a probe and return its check; if the probe raises, return a failing check."""

@@ -21,7 +21,7 @@ class Remedy:
     Attributes
     ----------
     sentence : an imperative without values, such as "change the connection limit"; it is the link's text
-    command : the command that does it, quoted for a shell
+    command : the command that does it, quoted for a shell; or else the `place` in a file
     page : the endpoint of the portal's page that does it, such as `office.customer.show`
     arguments : the arguments of that page's URL
     """
@@ -37,11 +37,12 @@ class Remedy:
         /,
         *,
         command: Sequence[object] = (),
+        place: str = "",
         page: str = "",
         arguments: Mapping[str, str] | None = None,
     ) -> None:
         self.sentence = sentence
-        self.command = shlex.join(map(str, command))
+        self.command = shlex.join(map(str, command)) or place
         self.page = page
         self.arguments = dict(arguments or {})
 

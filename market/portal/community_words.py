@@ -7,6 +7,7 @@ from typing import Final
 from market.service.health import bank, checks, files, ledger, servers
 
 SENTENCES: Final = {
+    "My utility's people may open my pages": "My community's people may open my pages",
     "Visits by your utility": "Visits by your community",
     "Nobody of your utility has opened your pages.": "Nobody of your community has opened your pages.",
     "Staff and auditors can open your pages, and change nothing. Each visit stands here for a year. Your "
@@ -113,7 +114,7 @@ MEMBERS: Final = {
     "Homes of this customer": "Members who share this account",
     "Another home of the same customer": "Another member who shares this account",
     "Customer or member number": "Member number",
-    "invoices need the utility's name, address and IBAN in customers.yaml": (
+    "invoices need the utility's name, address and IBAN": (
         "invoices need the community's name, address and IBAN"
     ),
     "Home and meters": "Membership and meters",

@@ -20,6 +20,7 @@ from market.service.market import Market
 from network.client import ClientError
 from wattloom.health import Check, CheckDefinition, Part, State
 from wattloom.logs import log
+from wattloom.messages import Remedy
 from wattloom.supervision import Supervisor, Task
 
 LOOK_S: Final = 300
@@ -41,6 +42,7 @@ UNSENT: Final = CheckDefinition(
     "unsent_mail",
     "The customers of the documents named: they may lack an invoice, a reminder or the notice of a debit.",
     "`wattloom market mail` says what to do with each. If it names all, look at the mail server.",
+    task=Remedy("see what to do with each document", page="office.letters.mail"),
 )
 
 CHANGES_S: Final = 60

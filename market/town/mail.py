@@ -25,6 +25,7 @@ import idna
 from identity import files
 from market.town.settings import MAIL_ADDRESS, MailSettings
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, Remedy, message_of
 from wattloom.timely import answer_in_time
 from wattloom.tls import client_context
 
@@ -152,9 +153,9 @@ def connected(settings: MailSettings, folder: Path, *, is_awaited: bool = False)
                 server.login(settings.user, password.decode())
         except smtplib.SMTPResponseException as error:
             answer = _answer(error.smtp_code, error.smtp_error, settings.sender)
-            raise NoMailServer(f"{host}:{port}: {answer}; see [mail] in market.toml") from error
+            raise NoMailServer(_with_settings(f"{host}:{port}: {answer}")) from error
         except (OSError, UnicodeError, WattloomError) as error:
-            raise NoMailServer(f"{host}:{port}: {error}; see [mail] in market.toml") from error
+            raise NoMailServer(_with_settings(f"{host}:{port}: {error}")) from error
         yield server
         with suppress(OSError):
             server.quit()
@@ -192,7 +193,7 @@ def send(
         not
     """
     if not (sender := ascii_address(sender)):
-        raise NoMailServer("the sender's domain is not valid; see [mail] in market.toml")
+        raise NoMailServer(_with_settings("the sender's domain is not valid"))
     if not (to := ascii_address(to)):
         raise MailRefused("the recipient's address is not valid")
     # The library decodes what looks like an encoded word (RFC 2047), even to line breaks and invalid text.
@@ -240,8 +241,13 @@ def _blame_sender(code: int, reason: bytes, sender: str, *, has_message: bool) -
     # Exchange Online says this of every message while the sender's own mailbox is full.
     is_full = has_message and code == FAILED and re.match(rb"5\.2\.2\b(?!.*Deliver\.)", reason, re.DOTALL)
     if code >= PERMANENT and (is_full or SENDERS_FAULT.search(reason)):
-        remedy = "the fault is the sender's, so check the account under [mail] in market.toml"
-        raise SenderRefused(f"{_answer(code, reason, sender)}; {remedy}")
+        raise SenderRefused(_with_settings(f"{_answer(code, reason, sender)}; the fault is the sender's"))
+
+
+def _with_settings(problem: str) -> Message:
+    """Add the remedy for a fault of the mail server. It names no file, because lists of e-mails store it."""
+    remedy = Remedy("check the e-mail settings", page="office.mail_settings.show")
+    return Message("%(problem)s", problem=message_of(problem), remedy=remedy)
 
 
 def _error_of(code: int, reason: bytes) -> type[MailError]:

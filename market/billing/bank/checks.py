@@ -21,7 +21,8 @@ class FieldFault(NamedTuple):
     what: str
 
     def __str__(self) -> str:
-        return f"{self.field}: {self.what}"
+        field = self.field.removesuffix(".new").removesuffix(".returned")  # these are states, not fields
+        return f"{field}: {self.what}"
 
 
 class PostalAddress(NamedTuple):

@@ -11,36 +11,49 @@ import msgspec
 
 from market.billing.bank import swiss
 from market.billing.invoicing.issued import IssuedInvoice
+from wattloom.messages import Message, Remedy, Text
 
 MAX_NAMED: Final = 5
 """Most homes or letters that one warning lists."""
 
 
-def missing_particulars(invoices: Sequence[IssuedInvoice]) -> list[str]:
+def missing_particulars(invoices: Sequence[IssuedInvoice]) -> list[Text]:
     """Return a warning with its remedy for each detail that some of these invoices lack."""
     taxed = [
         e
         for e in invoices
         if e.invoice.vat_cents or (e.invoice.self_billed and not e.invoice.income_treatment)
     ]
-    warnings = [
-        f"invoices charge VAT, so they need the utility's {name}; add `{field}` under `utility` in "
-        "customers.yaml"
-        for field, name in (("vat_id", "VAT ID"), ("address", "address"))
-        if any(not getattr(each.utility, field) for each in taxed)
-    ]
+    warnings = list[Text]()
+    if any(not each.utility.vat_id for each in taxed):
+        warnings.append(Message("invoices charge VAT, so they need your VAT ID", remedy=_enter("vat_id")))
+    if any(not each.utility.address for each in taxed):
+        warnings.append(Message("invoices charge VAT, so they need your address", remedy=_enter("address")))
     if homes := [each.home for each in taxed if not each.customer.address]:
-        warnings.append(f"invoices charge VAT, so they need the address of {_some(homes)}; add `address`")
-    if any(not (each.utility.complaints or each.utility.contact) for each in invoices):
+        remedy = Remedy("enter it", page="office.customer.show", arguments={"name": homes[0]})
         warnings.append(
-            "invoices do not say where to complain; add `complaints` under `utility` in customers.yaml"
+            Message(
+                "invoices charge VAT, so they need the address of %(homes)s",
+                homes=_some(homes),
+                remedy=remedy,
+            )
         )
+    if any(not (each.utility.complaints or each.utility.contact) for each in invoices):
+        warnings.append(Message("invoices do not say where to complain", remedy=_enter("complaints")))
     in_francs = {each.utility for each in invoices if each.invoice.currency == swiss.FRANCS}
     if any(swiss.is_swiss(each.iban) and not swiss.swiss_address(each, each) for each in in_francs):
         warnings.append(
-            "invoices have no QR-bill; end `address` under `utility` in customers.yaml with postcode and town"
+            Message(
+                "invoices have no QR-bill, because your address lacks postcode and town",
+                remedy=_enter("address"),
+            )
         )
     return list(filter(None, (*warnings, missing_fonts(invoices))))
+
+
+def _enter(field: str) -> Remedy:
+    place = f"`{field}` under `utility` in customers.yaml"
+    return Remedy("complete your details", place=place, page="office.community.show")
 
 
 def text_of(issued: IssuedInvoice) -> str:

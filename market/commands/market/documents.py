@@ -155,7 +155,7 @@ def _show(desk: "DocumentService", new: Sequence["IssuedInvoice"], *, write: boo
 
     listed = list(map(listed_of, new))
     for warning in (*missing_particulars(new[-1:]), *logo_warnings(new[-1].utility, desk.town.path)):
-        warn(warning)
+        warn(str(warning))
     if as_json:
         show_json(listed)
         return

@@ -253,6 +253,8 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
         typer.echo(f"{history}; those of the last eight weeks serve forecasts", err=True)
     for sentence in (*taken.left_out, *taken.warnings):
         warn(_with_next_step(sentence))
+    if taken.late_days:
+        warn(f"see `wattloom market late-corrections {town.path}`")
     if taken.held:
         warn(str(held_warning(town, taken.held)))
     if layout is not None and taken.layout != next(described_in([layout]))[1]["name"]:

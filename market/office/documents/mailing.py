@@ -32,6 +32,7 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeSubject
 from market.town.settings import MailSettings
 from wattloom import DAY_S
+from wattloom.messages import Message, Remedy
 from wattloom.processes import check_stop
 
 RETRY_AFTER_S: Final = 1_800
@@ -103,7 +104,8 @@ class PostRoom:
         NoMailServer : the rest stays as it was
         """
         if (settings := self.town.mail) is None:
-            raise BillingError("there is no mail server; name one under [mail] in market.toml")
+            remedy = Remedy("set up e-mail", place="[mail] in market.toml", page="office.mail_settings.show")
+            raise BillingError(Message("there is no mail server", remedy=remedy))
         require_resumed(self.town.invoices)
         if documents:
             self.records.require_writable()

@@ -564,9 +564,7 @@ class _ImportPlan:
                 "resident_since says since when the customer has lived there"
             )
         if self._added and self.customers and not (town.path / CUSTOMERS).is_file():
-            yield CellProblem(
-                "invoices need the utility's name, address and IBAN in customers.yaml", remedy="community"
-            )
+            yield CellProblem("invoices need the utility's name, address and IBAN", remedy="community")
         written = customers_in_file(town)
         has_mandates = self._currency != FRANCS and any(each.mandate for each in self.customers.values())
         if has_mandates and written and not written.utility.creditor_id:

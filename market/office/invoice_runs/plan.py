@@ -394,7 +394,8 @@ class _Planner:
             run.warnings.extend(
                 await asyncio.to_thread(logo_warnings, self._customers.utility, office.town.path)
             )
-        run.warnings.extend(await asyncio.to_thread(missing_particulars, [each.issued for each in plan.new]))
+        for missing in await asyncio.to_thread(missing_particulars, [each.issued for each in plan.new]):
+            run.add_warning(missing)
 
 
 async def _split_month(

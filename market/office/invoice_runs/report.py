@@ -19,6 +19,7 @@ from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, NoteKind
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.size_cache import SizeCache
+from wattloom.messages import Message, Text
 
 LAST_RUN: Final = "last-run.json"
 
@@ -135,6 +136,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     refunds : the credit of customers who have left, which no bank file pays out unless a clerk refunds it
     notes : days that are not invoiced, and sums that do not balance
     warnings : details that invoices lack, and days whose bills are about to change
+    messages : by their text, those of the `warnings` that pages can translate and link
     uneven_accounts : homes whose account a clerk must even out; `warnings` say how
     payments_waiting : why payments are in no bank file
     payments_ready : of a preview, the numbers of the documents whose payments a run would put into bank files
@@ -157,6 +159,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     refunds: list[ProposedRefund] = []
     notes: list[str] = []
     warnings: list[str] = []
+    messages: dict[str, Message] = {}
     uneven_accounts: list[str] = []
     payments_waiting: list[str] = []
     payments_ready: list[int] = []
@@ -165,6 +168,12 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     by_hand: list[date] = []
     invoiced_later: int = 0
     bank_numbers: list[int] | msgspec.UnsetType = msgspec.UNSET
+
+    def add_warning(self, warning: Text) -> None:
+        """Add a warning as text, and keep its message for pages."""
+        self.warnings.append(str(warning))
+        if isinstance(warning, Message):
+            self.messages[str(warning)] = warning
 
     @property
     def to_collect_cents(self) -> int:

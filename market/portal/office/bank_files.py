@@ -154,7 +154,7 @@ def _remedies() -> dict[str, str]:
         "approval": gettext("Two people must approve this payout."),
         "iban.new": gettext("The IBAN is new. A second person must approve it."),
         "mandate.returned": gettext("An earlier debit came back because of the mandate. Enter a new one."),
-        "utility": gettext("Correct the utility's details in customers.yaml."),
+        "utility": gettext("Correct your own details on the page Community."),
         "amount": gettext("Settle this amount by hand."),
         "customer": gettext("Enter the home's customer again, so that a second person can approve the IBAN."),
         "erased": gettext("Settle this amount by hand."),

@@ -6,12 +6,13 @@ from typing import Final
 import msgspec
 from flask import Blueprint, Response, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
+from markupsafe import Markup
 
 from market.data.reader_process import ReaderAway
 from market.data.tables.table import DataError
 from market.office.cells import CellProblem
 from market.office.customers.home_table import HEADINGS, MAX_ROWS, HomeTable, read_home_table
-from market.office.homes.importing import ImportResult, export_homes, import_homes, template
+from market.office.homes.importing import ImportResult, Remark, export_homes, import_homes, template
 from market.office.homes.roster import METERS
 from market.office.today import market_now_s
 from market.portal.answers import PageResponse, download, show
@@ -21,7 +22,9 @@ from market.portal.language import gettext, language
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.permissions import PRICES
 from market.portal.refusals import translated
+from market.portal.remedy_links import link_to
 from market.town.readings.inbox import take_again
+from wattloom.messages import Remedy
 
 bp = Blueprint("importing", __name__)
 
@@ -264,3 +267,20 @@ def _unreadable(fault: DataError) -> str:
     return gettext(
         "cannot be read (%(reason)s); save it again as CSV or xlsx", reason=translated(fault.problem)
     )
+
+
+@bp.app_template_global()
+def remedy_link(remark: Remark) -> Markup:
+    """Return a link to the form that solves a problem of an import; empty if there is none."""
+    home = {"name": remark.home}
+    remedies = {"community": Remedy("Community", page="office.community.show")}
+    # The home may be a new one from another row of the same file.
+    if remark.home and the_portal().records.household(remark.home) is not None:
+        remedies |= {
+            "move": Remedy("Enter a move", page="office.moves.move", arguments=home),
+            "change-meter": Remedy("Change a meter", page="office.moves.meter", arguments=home),
+            "points": Remedy("Change metering points", page="office.members.points", arguments=home),
+            "customer": Remedy("Change the customer", page="office.customer.show", arguments=home),
+        }
+    link = link_to(remedies.get(remark.remedy))
+    return Markup("· {}").format(link) if link else link

@@ -4,7 +4,7 @@ import hashlib
 from datetime import date
 
 import msgspec
-from flask import Blueprint, redirect, render_template, request, url_for
+from flask import Blueprint, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.letters.outbox import MailState, printed_documents, read_mailings
@@ -24,9 +24,10 @@ from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
-from market.portal.office.remedies import MAIL_SECTION
-from market.portal.refusals import translated
+from market.portal.people.access import may_open
+from market.portal.refusals import without_remedies
 from market.town.mail import MailError, ascii_address, connected, send
+from wattloom.messages import message_of
 
 bp = Blueprint("mail_settings", __name__)
 
@@ -112,7 +113,7 @@ def send_test() -> ResponseReturnValue:
             with connected(mail, town.path, is_awaited=True) as server:
                 send(server, sender=mail.sender, to=to, subject=subject, text=text)
         except MailError as error:
-            problem = translated(MAIL_SECTION.sub("", str(error)))
+            problem = without_remedies(message_of(error))
     page = render_template("mail_settings.html", figures=figures, cells=_cells(), to=to, problem=problem)
     return page, 422 if problem else 200
 
@@ -141,3 +142,10 @@ def _figures() -> MailSettingsPage:
     return MailSettingsPage(
         **fields, has_password=has_password(town, mail), can_change=not is_set_up_closed(town)
     )
+
+
+@bp.app_template_global()
+def can_set_up_mail() -> bool:
+    """Tell whether the user may change the mail server, with which one could intercept invoices and links."""
+    is_allowed = g.get("account") is not None and may_open("office.mail_settings.show")
+    return is_allowed and not is_set_up_closed(the_portal().town)

@@ -39,7 +39,6 @@ from market.portal.office import (
     price_correction,
     prices,
     readings,
-    remedies,
     split,
     tariff,
     tokens,
@@ -48,6 +47,7 @@ from market.portal.office import (
 from market.portal.office.uploads import is_upload, limit_request, too_large
 from market.portal.people.access import require_office
 from market.portal.people.permissions import CUSTOMER_DATA
+from market.portal.remedy_links import link_to, with_remedy
 from market.town.records.points import MeteringPoint
 from network.client import ClientError
 from wattloom.errors import WattloomError
@@ -58,7 +58,6 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     customer.bp,
     members.bp,
     moves.bp,
-    remedies.bp,
     readings.bp,
     split.bp,
     certified_meters.bp,
@@ -89,6 +88,8 @@ bp = Blueprint("office", __name__, template_folder="templates")
 bp.before_request(require_office)
 bp.before_request(limit_request)
 bp.register_error_handler(ApprovalNeeded, approvals.show_request)
+bp.add_app_template_filter(with_remedy)
+bp.add_app_template_global(link_to)
 for page in PAGES:
     bp.register_blueprint(page)
 

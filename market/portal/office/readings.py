@@ -1,5 +1,6 @@
 """Readings: staff hand in a meter file, and see which meters are silent and which files were left out."""
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
@@ -19,11 +20,13 @@ from market.town.readings.inbox import (
     dismiss_note,
     file_notes,
     hand_in,
+    note_messages,
     waits_for_change,
 )
 from market.town.readings.provisional import ProvisionalDays, provisional_days
 from market.town.readings.silent_meters import SilentMeter, silent_meters
 from market.town.records.change_log import ChangeSubject
+from wattloom.messages import Text
 
 bp = Blueprint("readings", __name__)
 
@@ -94,6 +97,12 @@ def dismiss() -> ResponseReturnValue:
         # The entry is never erased, so it leaves out the file's name, which may be a meter's ID.
         log_action(portal.records, the_author(), ChangeSubject.READINGS, "", {}, {"action": "dismissed"})
     return redirect(url_for(".show"), 303)
+
+
+@bp.app_template_global()
+def file_messages(sentences: Sequence[str]) -> list[Text]:
+    """Return what the page says about a meter file."""
+    return note_messages(the_portal().town, sentences)[:SHOWN_NOTES]
 
 
 def _figures() -> ReadingsPage:

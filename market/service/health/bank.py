@@ -13,12 +13,14 @@ from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK, ISSUED
 from market.service.health.moment import CheckMoment, some_of
 from wattloom.health import Check, CheckDefinition, Part
+from wattloom.messages import Remedy
 
 STATEMENTS: Final = CheckDefinition(
     Part.MARKET,
     "bank_statements",
     "The homes concerned: their debt on the ledger grows until they reach the credit limit.",
     "Hand in the bank's statements on the page Bank, or with `wattloom market statement`.",
+    task=Remedy("hand in the bank's statements", page="office.bank.show"),
 )
 
 

@@ -41,7 +41,7 @@ from wattloom.health import (
     state_by_days_left,
 )
 from wattloom.loaded_certificates import expiry_of
-from wattloom.messages import message_of
+from wattloom.messages import Remedy, message_of
 
 REFUSED_FILES: Final = 20
 
@@ -111,6 +111,7 @@ TARIFF: Final = CheckDefinition(
     "tariff",
     "All homes: the market is closed on days without prices, and their invoices wait.",
     "Put a tariff with the coming prices in place; try it first with `wattloom tariff check --town`.",
+    task=Remedy("enter the coming prices", page="office.prices.show"),
 )
 SPOT: Final = CheckDefinition(
     Part.MARKET,

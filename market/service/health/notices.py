@@ -11,6 +11,7 @@ from market.town.records import Records
 from market.town.records.change_log import NoticeState
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
+from wattloom.messages import Remedy
 
 LATE_DAYS: Final = 7
 
@@ -19,6 +20,7 @@ NOTICES: Final = CheckDefinition(
     "notices",
     "The homes named: their customers do not know of a new IBAN, a first sign-in or an erasure.",
     "Post the letters that wait on the page Changes, and tick them off; or see `wattloom market changes`.",
+    task=Remedy("post the waiting letters, and tick them off", page="office.changes.show"),
 )
 
 

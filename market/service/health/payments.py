@@ -21,12 +21,14 @@ from market.service.health.moment import NAMED, CheckMoment, some_of
 from market.town.folder import Town
 from market.town.records import Records
 from wattloom.health import Check, CheckDefinition, Part
+from wattloom.messages import Remedy
 
 PAYMENTS: Final = CheckDefinition(
     Part.MARKET,
     "bank_files",
     "The homes concerned: their invoices are neither collected nor paid out.",
     "Mend what is named, then write the files on the page Bank files, or with `wattloom market bank-files`.",
+    task=Remedy("mend what is named, and write the bank files", page="office.bank_files.show"),
 )
 OLD_RECORDS: Final = CheckDefinition(
     Part.MARKET,
@@ -39,6 +41,7 @@ APPROVERS: Final = CheckDefinition(
     "approvers",
     "The homes concerned: payouts above the limit cannot be approved.",
     "Give a second person the permission `payments`, or invite one with `wattloom market invite`.",
+    task=Remedy("give a second, confirmed colleague the permission Payments", page="office.users.show"),
 )
 
 

@@ -26,7 +26,7 @@ from market.town.records import Records
 from market.town.records.journal import Entry
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part, State
-from wattloom.messages import Message
+from wattloom.messages import Message, Remedy
 
 BILLING_S: Final = 3_600
 """Delay after which bills count as overdue even if the journal has no entry for their duty, s."""
@@ -58,6 +58,7 @@ READINGS: Final = CheckDefinition(
     "readings",
     "The homes without readings: their bills wait some days, and then rest on estimates.",
     "Put the missing meter files into readings/. `wattloom market readings` lists the meters.",
+    task=Remedy("import the missing meter files", page="office.readings.show"),
 )
 BILLS: Final = CheckDefinition(
     Part.MARKET,
@@ -77,18 +78,21 @@ INVOICE_RUN: Final = CheckDefinition(
     "invoice_run",
     "The homes concerned: they lack an invoice, or its bank file.",
     "Unless it still writes, finish it on the page Invoices, or with `wattloom market invoices --write`.",
+    task=Remedy("finish the run, unless it is still writing", page="office.invoices.show"),
 )
 HELD_READINGS: Final = CheckDefinition(
     Part.MARKET,
     "held_readings",
     "The homes named: their bills and invoices wait.",
     "Decide on the page Held readings, or with `wattloom market held-readings`.",
+    task=Remedy("accept or refuse them", page="office.held_readings.show"),
 )
 LATE_CORRECTIONS: Final = CheckDefinition(
     Part.MARKET,
     "late_corrections",
     "The homes named: their invoices lack a change that came after the ledger's deadline.",
     "Confirm or settle each amount on the page Late corrections, or with `wattloom market late-corrections`.",
+    task=Remedy("confirm or settle each amount", page="office.late_corrections.show"),
 )
 SESSION: Final = CheckDefinition(
     Part.MARKET,

@@ -467,7 +467,7 @@ def _report_not_stored(town: Town, file: Path, halves: Collection[str], imported
         problem = f"has one direction of {_named(sorted(halves))}, and would erase the other on some days"
         imported.left_out.append(f"{file}: {problem}; hand in the files of both directions in one zip file")
     if not imported.homes and not imported.left_out:
-        remedy = f"see their first and last days: wattloom market homes {town.path}"
+        remedy = "check their first and last days"
         if town.mode.has_agents:
             remedy += (
                 "; to use earlier readings for forecasts, state since when the customers have lived there, "
@@ -480,7 +480,7 @@ def _report_late_days(file: Path, imported: ImportedFile) -> None:
     """Name the homes and days whose new readings the ledger can no longer bill."""
     late = sorted(imported.late_days.items())
     if named := _named([f"{home} ({_named(name_days(sorted(days)))})" for home, days in late]):
-        remedy = "a clerk must confirm the amounts; see `wattloom market late-corrections`"
+        remedy = "a clerk must confirm the amounts"
         imported.warnings.append(f"{file}: changes days that the ledger has closed, of {named}; {remedy}")
 
 

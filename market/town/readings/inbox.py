@@ -34,7 +34,7 @@ from market.town.records import Records
 from market.town.records.certified_meters import FindingKind
 from wattloom.atomic_files import replacing
 from wattloom.logs import log
-from wattloom.messages import raised_message
+from wattloom.messages import Message, Remedy, Text, raised_message
 from wattloom.processes import check_stop
 
 DONE: Final = "done"
@@ -270,6 +270,31 @@ def waits_for_change(sentence: str) -> bool:
     return UNKNOWN in sentence
 
 
+def unknown_meters(sentence: str) -> list[str]:
+    """Return the meters that a sentence of a stored note reports as unknown."""
+    found = re.search(f"{UNKNOWN} (.*?); ", sentence)
+    return found[1].split(", ") if found else []
+
+
+def note_messages(town: Town, sentences: Sequence[str]) -> list[Text]:
+    """Return a stored note for somebody who uploads files, and so needs neither folders nor commands.
+
+    Notes are text files for operators, also those of earlier releases.
+    """
+    found = list[Text]()
+    for sentence in sentences:
+        if meters := unknown_meters(sentence):
+            add = Remedy("Add a home", page="office.members.new", arguments={"meter": meters[0]})
+            unknown = Message("no home has the meter %(meters)s", meters=", ".join(meters), remedy=add)
+            change = Remedy("Choose the home whose meter was changed", page="homes.show")
+            found.append(Message("%(problem)s", problem=unknown, remedy=change))
+        elif not asks_operator_for_file(town, sentence):
+            found.append(re.sub(rf"{re.escape(str(town.inbox))}/({REFUSED}|{DONE})/", "", sentence))
+        elif not all(map(waits_for_change, sentences[:-1])):  # else the market imports it again by itself
+            found.append(Message("When this is mended, import the file again."))
+    return found
+
+
 def asks_operator_for_file(town: Town, sentence: str) -> bool:
     """Tell whether a note's sentence asks for a file again, which no home has uploaded."""
     came_from = _AGAIN.fullmatch(sentence)
@@ -300,8 +325,7 @@ def _has_other_fault(note: FileNote) -> bool:
 
 def _has_known_meter(note: FileNote, known: Collection[str], has_new_meters: bool) -> bool:
     """Tell whether a note lists an unknown meter that is known by now."""
-    found = (re.search(f"{UNKNOWN} (.*?); ", each) for each in note.sentences)
-    named = {meter for each in found if each for meter in each[1].split(", ")}
+    named = {meter for sentence in note.sentences for meter in unknown_meters(sentence)}
     return any(meter in known for meter in named) or (has_new_meters and "..." in named)
 
 

@@ -185,7 +185,7 @@ def test_a_german_clerk_is_refused_in_german_and_what_she_typed_stays_text(offic
             "&lt;b&gt;x&#39; hat keinen Kunden; siehe `wattloom market homes`",
         ),
         ("accounts/ann", {"other": "bob"}, "Bestätigen Sie, dass es derselbe Kunde ist</p>"),
-        ("mail", {}, "es gibt keinen Mailserver; nennen Sie einen unter [mail] in market.toml"),
+        ("mail", {}, "es gibt keinen Mailserver"),
     ):
         page = staff.post(f"/office/{path}", data=form, headers={"Accept-Language": "de"})
         assert page.status_code == 422

@@ -121,7 +121,7 @@ def test_a_credit_has_no_qr_bill_and_a_utility_without_a_town_is_warned(sample):
     assert "Zahlteil" not in read_pdf(draw_invoice(in_francs(sample, -500), "ann-17.csv"))
     issued = in_francs(sample, utility=replace(VZEV, address=("Seestrasse 12a",)))
     assert "invoice-17" in read_pdf(draw_invoice(issued, "ann-17.csv"))
-    assert any("have no QR-bill" in each for each in missing_particulars([issued]))
+    assert any("have no QR-bill" in str(each) for each in missing_particulars([issued]))
 
 
 def test_the_swiss_settings_are_checked_and_stored_only_where_they_are_given(tmp_path):

@@ -34,7 +34,8 @@ async def test_a_producer_with_a_new_meter_and_a_silent_neighbour_get_complete_i
             await morning_after(market, day)
         await morning_after(market, date(2024, 6, 8))
         await invoices_of(market, date(2024, 7, 5))
-    assert "add `vat_id` under `utility`" in last_run(town).warnings[0]
+    assert "`vat_id` under `utility`" in last_run(town).warnings[0]
+    assert next(iter(last_run(town).messages.values())).remedy.page == "office.community.show"
     ann, bob = (read_pdf(file.read_bytes()) for file in sorted(town.path.glob("invoices/2024-06/*.pdf")))
     assert f"Estimated, because readings are missing: {DAYS[-1].day} June 2024" in ann
     assert "Mandate reference: M-1" in ann
