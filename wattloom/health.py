@@ -3,7 +3,7 @@
 import shutil
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
 from pathlib import Path
@@ -92,7 +92,7 @@ class CheckDefinition:
     name: str
     affects: str
     remedy: str
-    task: Remedy | None = None
+    task: Remedy | None = field(default=None, kw_only=True)
 
     def ok(self, sentence: Text) -> Check:
         """Return the check when all is well."""

@@ -21,6 +21,7 @@ from market.office.customers.lookup import customers_of
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from wattloom.messages import Message, Remedy
 
 LONGEST_NOTE: Final = 140
 
@@ -88,7 +89,12 @@ def join(
         require_resumed(folder)
         books = open_books(folder)
         if unknown := [each for each in homes if each not in customers and each not in books.tenancies]:
-            raise BillingError(f"{unknown[0][:80]!r} has no customer; see `wattloom market homes`")
+            remedy = Remedy(
+                "look at the list of homes",
+                command=["wattloom", "market", "homes", town.path],
+                page="homes.show",
+            )
+        raise BillingError(Message("%(home)s has no customer", home=repr(unknown[0][:80]), remedy=remedy))
         names = sorted({customers[each].name for each in homes if each in customers})
         if len(names) > 1 and not (separate or anyway):
             raise BillingError(

@@ -25,6 +25,7 @@ from market.town.records import Records
 from market.town.records.points import MeteringPoint
 
 METERS: Final = ("meter", "feed_in_meter")
+FAR_AHEAD: Final = timedelta(days=366)
 LOOK_ALIKES: Final = str.maketrans("OIL", "011")
 TOTAL: Final = re.compile(r"(grand |sub|gesamt|zwischen)?(total|sum|summe|ergebnis)\W*|(ins)?gesamt\W*", re.I)
 
@@ -107,6 +108,7 @@ class ImportRoster:
             )
         first, last = (read_day(cells.get(column, ""), column) for column in ("since", "until"))
         found = [self.homes[name] for name in sorted(self._by_meter.get(meter, ()))]
+        far_ahead = [each for each in found if (each.since or date.min) > self._today + FAR_AHEAD]
         found = [
             each
             for each in found
@@ -123,6 +125,8 @@ class ImportRoster:
             )
         if found:
             return found[0].home
+        if far_ahead and (name := self._home_of_customer(cells)) == far_ahead[0].home:
+            return name  # the row corrects the year of its first day
         return "" if meter in self._stored else self._mistyped_home(meter, cells)
 
     def _mistyped_home(self, meter: str, cells: Cells) -> str:
@@ -130,11 +134,8 @@ class ImportRoster:
 
         A row on its own may add a customer's second meter, so it must differ only in look-alike characters.
         """
-        try:
-            name = self.namesake(customer_from(cells))
-        except BadCells:
-            return ""
-        if name is None or not meter or name in self._read or name in self._named:
+        name = self._home_of_customer(cells)
+        if not (name and meter) or name in self._read or name in self._named:
             return ""
         home = self.homes[name]
         if home.meter not in self._stored or home.meter in self._listed or self._has_bills(home):
@@ -142,6 +143,12 @@ class ImportRoster:
         is_known_list = any(each in self._stored for each in self._listed)
         is_alike = home.meter.upper().translate(LOOK_ALIKES) == meter.upper().translate(LOOK_ALIKES)
         return name if is_known_list or is_alike else ""
+
+    def _home_of_customer(self, cells: Cells) -> str:
+        try:
+            return self.namesake(customer_from(cells)) or ""
+        except BadCells:  # the row's own check reports them
+            return ""
 
     def doubts_of_home(self, home: Household, before: Household | None) -> Iterator[CellProblem]:
         """Yield warnings about a corrected meter ID, and about a first day that is far ahead."""
@@ -155,7 +162,7 @@ class ImportRoster:
                     remedy="change-meter",
                 )
         is_new_day = before is None or before.since != home.since
-        if is_new_day and home.since and home.since > self._today + timedelta(days=366):
+        if is_new_day and home.since and home.since > self._today + FAR_AHEAD:
             yield CellProblem("%(day)s is more than a year ahead; check the year", "since", day=home.since)
 
     def new_name(self) -> str:

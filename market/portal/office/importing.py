@@ -259,6 +259,22 @@ def column_name(column: str) -> str:
         "import_kw": gettext("Import limit, kW"),
         "export_kw": gettext("Export limit, kW"),
         "test": gettext("Test"),
+        "meter_fees": gettext("Fee per metering point and month"),
+        "joining_fees": gettext("Joining fee"),
+        "shared_fees": gettext("Monthly fee that all members share"),
+        "discounts": gettext("Discount on received energy"),
+        "grid_prices": gettext("Grid operator's price"),
+        "tariffs": gettext("Further tariffs"),
+        "vat_percent": gettext("VAT in percent"),
+        "earlier_vat": gettext("VAT before that"),
+        "includes_suppliers_vat": gettext("Prices include the supplier's VAT"),
+        "confirmed_cents": gettext("Confirmed prices"),
+        "bill_both_registers": gettext("Import and export are billed separately"),
+        "valid_from": gettext("First day"),
+        "valid_until": gettext("Last day"),
+        "source": gettext("Source"),
+        "currency": gettext("Currency"),
+        "time_zone": gettext("Time zone"),
     }
     return names.get(column, column)
 

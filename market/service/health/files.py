@@ -111,7 +111,7 @@ TARIFF: Final = CheckDefinition(
     "tariff",
     "All homes: the market is closed on days without prices, and their invoices wait.",
     "Put a tariff with the coming prices in place; try it first with `wattloom tariff check --town`.",
-    task=Remedy("enter the coming prices", page="office.prices.show"),
+    task=Remedy("enter the coming prices", page="office.tariff.show"),
 )
 SPOT: Final = CheckDefinition(
     Part.MARKET,

@@ -182,7 +182,7 @@ def test_a_german_clerk_is_refused_in_german_and_what_she_typed_stays_text(offic
         (
             "accounts/ann",
             {"other": "<b>x"},
-            "&lt;b&gt;x&#39; hat keinen Kunden; siehe `wattloom market homes`",
+            '&lt;b&gt;x&#39; hat keinen Kunden · <a href="/homes">',
         ),
         ("accounts/ann", {"other": "bob"}, "Bestätigen Sie, dass es derselbe Kunde ist</p>"),
         ("mail", {}, "es gibt keinen Mailserver"),

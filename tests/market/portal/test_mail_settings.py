@@ -117,7 +117,8 @@ def test_the_form_closes_together_with_that_of_the_bank_account(portal, staff, m
     assert [confirm(staff, preview).status_code, staff.post("/office/mail/test").status_code] == [409, 409]
     assert "mail_host" not in staff.get(PAGE).text
     assert portal.town.mail is None
-    assert "market.toml" in staff.post("/office/mail").text
+    assert f'<a href="{PAGE}">Set up e-mail</a>' in staff.post("/office/mail").text
+    assert "Only the operator can change the mail server" in staff.get(PAGE).text
 
 
 async def test_a_service_that_began_without_mail_starts_to_send(portal, staff, monkeypatch):

@@ -175,13 +175,13 @@ def test_missing_details_are_named_once_with_their_remedy_and_the_invoice_is_dra
         customer=replace(ANN, address=()),
     )
     warnings = missing_particulars([replace(bare, party_id=f"town.h{number}") for number in range(200)])
-    assert [re.search("`(.+?)`", each)[1] for each in warnings] == [
-        "vat_id",
-        "address",
-        "address",
-        "complaints",
+    assert [re.findall("`(.+?)`", str(each))[:1] for each in warnings] == [
+        ["vat_id"],
+        ["address"],
+        [],
+        ["complaints"],
     ]
-    assert "h0, h1, h2, h3, h4 and 195 more" in warnings[2]
+    assert "the address of h0, h1, h2, h3, h4 and 195 more" in str(warnings[2])
     assert draw_invoice(bare, "ann-17.csv").startswith(b"%PDF")
     assert missing_particulars([sample(tmp_path, utility=UTILITY)]) == []
 

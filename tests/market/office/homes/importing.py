@@ -10,7 +10,7 @@ from market.town.agenda import events_of
 from tests.market.service.town import OPENS, make_town, start_s
 
 IBAN, OTHER_IBAN = "AT611904300234573201", "DE89370400440532013000"
-UTILITY = f"utility: {{name: Grid, address: [], iban: {IBAN}}}\n"
+UTILITY = f"utility: {{name: Grid, address: [], iban: {IBAN}, creditor_id: AT61ZZZ01234567890}}\n"
 
 
 @pytest.fixture

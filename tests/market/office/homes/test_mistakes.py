@@ -59,6 +59,8 @@ def test_a_mistake_in_any_column_is_corrected_by_importing_the_corrected_list(re
         own = {"meter": f"AT00{number}0031", "feed_in_meter": f"F{number}", "mandate_reference": f"M{number}"}
         right = RIGHT | own | {"address": f"Weg {number}, 4020 Linz"}
         wrong = right | {column: right["meter"].replace("0", "O") if column == "meter" else mistake}
+        if column == "since":
+            wrong["until"] = ""
         [new] = take(table(wrong), apply=True, today=FIRST).new
         corrected = take(table(right), apply=True, today=LATER)
         assert (said(corrected.faults), corrected.new) == ([], []), column
@@ -112,7 +114,7 @@ def test_mandates_without_a_creditor_id_get_a_warning(town, take):
     def warnings():
         return [each.remedy for each in take(table(RIGHT)).warnings if "creditor ID" in each.sentence]
 
-    assert warnings() == ["community"]
-    file = town.path / "customers.yaml"
-    file.write_text(file.read_text().replace("}", ", creditor_id: AT61ZZZ01234567890}"))
     assert warnings() == []
+    file = town.path / "customers.yaml"
+    file.write_text(file.read_text().replace(", creditor_id: AT61ZZZ01234567890", ""))
+    assert warnings() == ["community"]
