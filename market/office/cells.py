@@ -51,13 +51,14 @@ class CellProblem(WattloomError):
         self.sentence = sentence
         self.column = column
         self.values = {name: _short(str(value)) for name, value in values.items()}
+        self._days = {name: value for name, value in values.items() if isinstance(value, date)}
         message = Message(sentence)
         message.values = self.values  # one of them may have the name `remedy`
         super().__init__(prefixed(column, message) if column else message)
 
     def said(self, say: Say) -> str:
         """Return the sentence, translated by `say`."""
-        return say(self.sentence, **self.values)
+        return say(self.sentence, **self.values | self._days)
 
 
 class BadCells(WattloomError):

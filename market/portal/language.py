@@ -12,6 +12,9 @@ from market.translation import read_catalogue, translate
 
 PORTAL: Final = Path(__file__).parent
 
+CONSOLE: Final = frozenset({"console", "homes", "office"})
+"""The blueprints of the pages for staff."""
+
 REWORDED: Final = "REWORDED"
 """The Flask config key of the mapping from English sentences to their replacements."""
 
@@ -36,7 +39,18 @@ def locale() -> str:
 
 def gettext(sentence: str, **values: object) -> str:
     """Return a sentence in the language of the request, with values such as %(name)s filled in."""
-    return translate(PORTAL, language(), reworded(sentence), **values)
+    shown = {name: with_local_day(value) for name, value in values.items()}
+    return translate(PORTAL, language(), reworded(sentence), **shown)
+
+
+def with_local_day(value: object) -> object:
+    """Return a day as the German console writes it, such as 04.05.2026, and any other value unchanged.
+
+    Templates apply this to all that they print, so a form's field must get its day as text.
+    """
+    if type(value) is date and language() == "de" and CONSOLE.intersection(request.blueprints):
+        return f"{value:%d.%m.%Y}"
+    return value
 
 
 def reworded(sentence: str) -> str:

@@ -26,8 +26,8 @@ from market.portal.console.ledger import unanswered
 from market.portal.console.navigation import console_navigation
 from market.portal.console.words import ConsoleError
 from market.portal.form_results import refuse_in_form
-from market.portal.office.remedies import with_remedy
 from market.portal.people.access import require_office
+from market.portal.remedy_links import with_remedy
 from network.client import ClientError
 from wattloom.messages import Text
 

@@ -15,7 +15,7 @@ from flask import g
 from chaincode.api import Int64Array
 from market.portal.context import the_portal
 from market.portal.formats import as_cents, cent_sign
-from market.portal.language import gettext, locale
+from market.portal.language import gettext, locale, with_local_day
 from market.read_model.indexer import PARTY, batched_orders
 from market.read_model.search import IndexEntry
 from market.tariffs.tariff import TariffError
@@ -174,7 +174,8 @@ def size(in_bytes: int) -> str:
 
 def moment(at_s: int) -> str:
     """Format Unix seconds as date and time in the community's time zone."""
-    return f"{the_portal().local(at_s):%Y-%m-%d %H:%M:%S}"
+    at = the_portal().local(at_s)
+    return f"{with_local_day(at.date())} {at:%H:%M:%S}"
 
 
 def since(machine_s: int) -> str:

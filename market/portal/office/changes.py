@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from datetime import date
 from typing import Final
 
 from flask import Blueprint, Response, redirect, request, url_for
@@ -15,7 +16,7 @@ from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
-from market.portal.language import gettext
+from market.portal.language import gettext, with_local_day
 from market.portal.office.approvals import request_kinds, require_confirmed
 from market.portal.office.customer import vat_treatments
 from market.portal.office.documents import document_kind
@@ -142,18 +143,25 @@ def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table wit
             text = re.sub(r"([0-9-]{10})\.\.([0-9-]{10})?", _days_in_words, text)
             words = {"consumption": gettext("Consumption"), "generation": gettext("Generation")}
         case _:
-            return text
+            return _as_day(text) if re.fullmatch(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", text) else text
     return re.sub(r"[^\s,]+", lambda word: words.get(word[0], word[0]), text)
+
+
+def _as_day(text: str) -> str:
+    try:
+        return str(with_local_day(date.fromisoformat(text)))
+    except ValueError:
+        return text
 
 
 def _days_in_words(days: re.Match[str]) -> str:
     if days[2]:
-        return gettext("%(first)s to %(last)s", first=days[1], last=days[2])
-    return gettext("from %(day)s", day=days[1])
+        return gettext("%(first)s to %(last)s", first=_as_day(days[1]), last=_as_day(days[2]))
+    return gettext("from %(day)s", day=_as_day(days[1]))
 
 
 def _choice_in_words(choice: re.Match[str]) -> str:
-    return f"{choice[1]} {gettext('from %(day)s', day=choice[2])}" if choice[2] else choice[1]
+    return f"{choice[1]} {gettext('from %(day)s', day=_as_day(choice[2]))}" if choice[2] else choice[1]
 
 
 def _own(unapproved: Sequence[LoggedChange]) -> set[int]:

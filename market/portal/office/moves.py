@@ -42,7 +42,7 @@ def move_form(name: str) -> PageResponse[PeriodsPage]:
         "next_home": after and after.home,
         "next_first_day": after.since if after and has_gap else None,
     }
-    return show("move.html", figures, typed={field: value or "" for field, value in typed.items()})
+    return show("move.html", figures, typed={field: str(value or "") for field, value in typed.items()})
 
 
 @bp.post("/office/homes/<name>/move")

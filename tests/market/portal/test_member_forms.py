@@ -1,17 +1,20 @@
 """The forms that add members, and change their metering points and connections."""
 
 # ruff: noqa: F811 - fixtures are imported
+import io
 import re
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
 import pytest
+from flask import render_template_string
 from msgspec.structs import replace
 
 from market.households.household import Household
 from market.office.invoice_runs.progress import Job, save_job
 from market.office.invoice_runs.report import Held, RunReport, keep_run
 from market.portal.people.accounts import Role
+from market.service.health import work
 from tests.market.data.splits.samples import metering_data, point_id, sdat
 from tests.market.office.official import UTILITY
 from tests.market.portal.conftest import with_ledger
@@ -86,7 +89,7 @@ def test_a_member_joins_gets_a_second_point_and_leaves(portal, staff):
     changes = staff.get("/office/changes.json").json["changes"]
     assert [each["by"]["way"] for each in changes if each["subject"] == "points"] == ["portal"] * 6
     log = staff.get("/office/changes", headers=GERMAN).text
-    assert "Verbrauch ab 2025-01-01" in log
+    assert "Verbrauch ab 01.01.2025" in log
     assert "2025-01-01.." not in log
 
 
@@ -316,3 +319,34 @@ def test_half_a_day_is_not_counted_as_a_day_with_new_readings(portal, staff):
     page = upload(staff, "/office/readings", "CH1.xml", text).text
     assert "Days with new readings: 1." in page
     assert "covers only in part: 1." in page
+
+
+def test_the_german_console_writes_days_in_one_format_and_its_fields_keep_theirs(portal, staff):
+    first = first_month(portal)
+    save(staff, NEW, ANNA | {"meter": "CH1", "since": str(first)})
+    for path in ("/homes", "/office/homes/home0001/move", "/office/changes", "/office/prices"):
+        page = staff.get(path, headers=GERMAN).text
+        shown = re.sub(r"(?s)<textarea.*?</textarea>|<[^>]+>", " ", page)
+        assert re.findall(r".{,30}\d{4}-\d\d-\d\d", shown) == [], path
+        assert not re.search(r'value="\d\d\.\d\d\.', page)
+    assert f'value="{first}"' in staff.get("/office/homes/home0001/move", headers=GERMAN).text
+    refused = staff.post(
+        NEW, data=BERND | {"meter": "CH2", "since": str(first), "until": "2020-05-04"}, headers=GERMAN
+    )
+    assert "04.05.2020" in refused.text
+
+
+def test_a_check_links_to_the_page_that_mends_it_instead_of_naming_a_command(app, staff):
+    check = work.READINGS.warning("no readings")
+    page = '{% from "checks.html" import alert with context %}{{ alert(check) }}'
+    with staff:
+        staff.get("/office/readings")
+        shown = render_template_string(page, check=check)
+    assert '<a href="/office/readings">Import the missing meter files</a>' in shown
+    assert "wattloom market" not in shown
+
+
+def test_a_damaged_workbook_is_named_in_german(staff):
+    file = io.BytesIO(b"PK\x03\x04" + bytes(100)), "kunden.xlsx"
+    page = staff.post("/office/import", data={"file": file}, headers=GERMAN).text
+    assert "ist ein beschädigtes ZIP-Archiv" in page
