@@ -82,9 +82,6 @@ SENTENCES: Final = {
     "The statements of %(account)s are left out: it is not the utility's account.": (
         "The statements of %(account)s are left out: it is not the community's account."
     ),
-    "Correct the utility's details in customers.yaml.": (
-        "Correct the community's details in customers.yaml."
-    ),
     "The utility's details": "The community's details",
 }
 """By the usual sentence; the catalogues translate both."""

@@ -52,6 +52,7 @@ NOT_COVERED = {
     "ChangeRefused",
     "ApprovalRefused",
     "LogTampered",
+    "Remedy",
     "AssertionError",
     "TypeError",
     "RuntimeError",
