@@ -64,6 +64,10 @@ def test_a_mistake_in_any_column_is_corrected_by_importing_the_corrected_list(re
         [new] = take(table(wrong), apply=True, today=FIRST).new
         corrected = take(table(right), apply=True, today=LATER)
         assert (said(corrected.faults), corrected.new) == ([], []), column
+        if (
+            column == "mandate_reference"
+        ):  # another mandate does not inherit the last debit, so state it again
+            take(table(right), apply=True, today=LATER)
         assert stored(records, new.home) == right
 
 
