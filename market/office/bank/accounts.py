@@ -94,7 +94,7 @@ def join(
                 command=["wattloom", "market", "homes", town.path],
                 page="homes.show",
             )
-        raise BillingError(Message("%(home)s has no customer", home=repr(unknown[0][:80]), remedy=remedy))
+            raise BillingError(Message("%(home)s has no customer", home=repr(unknown[0][:80]), remedy=remedy))
         names = sorted({customers[each].name for each in homes if each in customers})
         if len(names) > 1 and not (separate or anyway):
             raise BillingError(

@@ -13,7 +13,7 @@ from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
 from market.billing.invoicing.ranges import printed_in, read_printed
-from market.office.homes.search import matching_homes
+from market.office.customers.search import matching_homes
 from market.office.invoice_runs.report import Document
 from market.town.folder import Town
 from market.town.records import Records

@@ -1,15 +1,12 @@
 """The table of homes that staff search: customers, meters, state, last reading and open amount."""
 
 import os
-from collections.abc import Iterator, Mapping
 from datetime import date
 from enum import StrEnum
 from functools import lru_cache
 from pathlib import Path
-from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
 from market.billing.bank.open_books import open_cents
 from market.billing.bills.key import BillingError
@@ -18,11 +15,9 @@ from market.billing.invoicing.numbering import BANK, ISSUED
 from market.households.household import Household
 from market.local_time import local_time
 from market.office.customers.lookup import homes_customers
-from market.office.search import Searchable, searchable_customer, select
+from market.office.customers.search import NOBODY, homes_with_points, searchable_home, select
 from market.town.folder import Town
 from market.town.records import Records
-
-NOBODY: Final = Customer(name="")
 
 
 class HomeState(StrEnum):
@@ -88,9 +83,9 @@ def find_homes(
         owed = None
     read_s = records.last_read_days()
     ended_s = records.last_read_days(before_s=town.settings.slots_of(today).start)
-    homes = [each for each in _with_points(records) if state in (None, state_of(each, today))]
+    homes = [each for each in homes_with_points(records) if state in (None, state_of(each, today))]
     found = []
-    for each in select(search, homes, lambda home: _searchable(home, customers)):
+    for each in select(search, homes, lambda home: searchable_home(home, customers)):
         customer = customers.get(each.home, NOBODY)
         day_s = read_s.get(each.home)
         until_s = ended_s.get(each.home)
@@ -106,16 +101,6 @@ def find_homes(
             )
         )
     return FoundHomes(found, problems)
-
-
-def matching_homes(town: Town, records: Records, search: str) -> set[str]:
-    """Return the homes that `find_homes` finds, so that other lists can be searched in the same way."""
-    try:
-        customers = homes_customers(town, records)
-    except BillingError:  # the list of homes names the mistake
-        customers = records.customers()
-    found = select(search, _with_points(records), lambda home: _searchable(home, customers))
-    return {each.home for each in found}
 
 
 def state_of(home: Household, today: date) -> HomeState:
@@ -137,16 +122,3 @@ def _open_cents(folder: Path) -> dict[str, int]:
 @lru_cache(maxsize=1)
 def _read_open_cents(folder: Path, *_versions: tuple[int, int]) -> dict[str, int]:
     return open_cents(folder)
-
-
-def _with_points(records: Records) -> Iterator[Household]:
-    """Yield all homes; a member has its metering points in place of a meter."""
-    points = records.points()
-    for home in records.households():
-        named = ", ".join(dict.fromkeys(point.point for point in points.get(home.home, ())))
-        yield replace(home, meter=named) if named else home
-
-
-def _searchable(home: Household, customers: Mapping[str, Customer]) -> Searchable:
-    former = (each.meter for each in home.former_meters)
-    return searchable_customer(customers.get(home.home, NOBODY), home.home, *home.meters, *former)

@@ -11,8 +11,7 @@ from market.office.approvals.service import hold_join
 from market.office.bank.accounts import join
 from market.office.bank.deposits import home_statement
 from market.office.customers.lookup import customer_of
-from market.office.homes.search import matching_homes
-from market.office.search import Searchable, select
+from market.office.customers.search import Searchable, matching_homes, select
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits

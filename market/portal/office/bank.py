@@ -23,7 +23,7 @@ from market.office.approval_requests.store import awaiting_approval
 from market.office.approvals.service import GuardedBankDesk
 from market.office.bank.bank_files import as_bank
 from market.office.bank.service import BankService, BookingResult
-from market.office.search import Searchable, select
+from market.office.customers.search import Searchable, select
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.formats import money

@@ -7,8 +7,8 @@ import msgspec
 
 from market.office.cells import spelled_out
 from market.office.changes.change_log import log_action
+from market.office.customers.search import Searchable, select
 from market.office.customers.second_person import staff_label
-from market.office.search import Searchable, select
 from market.portal.people.accounts import Account, AccountError, Accounts, OpenLink, Removal, Role
 from market.portal.people.permissions import Permission
 from market.town.folder import Town

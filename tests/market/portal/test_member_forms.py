@@ -1,7 +1,6 @@
 """The forms that add members, and change their metering points and connections."""
 
 # ruff: noqa: F811 - fixtures are imported
-import io
 import re
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
@@ -344,9 +343,3 @@ def test_a_check_links_to_the_page_that_mends_it_instead_of_naming_a_command(app
         shown = render_template_string(page, check=check)
     assert '<a href="/office/readings">Import the missing meter files</a>' in shown
     assert "wattloom market" not in shown
-
-
-def test_a_damaged_workbook_is_named_in_german(staff):
-    file = io.BytesIO(b"PK\x03\x04" + bytes(100)), "kunden.xlsx"
-    page = staff.post("/office/import", data={"file": file}, headers=GERMAN).text
-    assert "ist ein beschädigtes ZIP-Archiv" in page

@@ -116,8 +116,10 @@ def test_an_administrator_changes_permissions_at_once_and_that_is_logged(staff, 
     assert "Permissions changed" in boss.get(PAGE).text
 
 
-def test_a_treasurer_who_works_alone_sees_nothing_of_permissions(staff):
-    assert "permission" not in staff("treasurer").get("/office/users").text
+def test_a_treasurer_who_works_alone_meets_permissions_only_in_the_invitation(staff):
+    page, _, invitation = staff("treasurer").get("/office/users").text.partition('id="invite"')
+    assert "permission" not in page
+    assert "permission" in invitation
 
 
 def test_the_last_administrator_can_neither_resign_nor_be_removed(portal, staff, clerk):

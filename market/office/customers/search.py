@@ -1,14 +1,22 @@
 """The search of the office's lists. It takes what a clerk copies from a bank statement or an e-mail."""
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, TypeVar
 
+from msgspec.structs import replace
 from text_unidecode import unidecode
 
+from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
+from market.households.household import Household
+from market.office.customers.lookup import homes_customers
+from market.town.folder import Town
+from market.town.records import Records
 
 Row = TypeVar("Row")
+
+NOBODY: Final = Customer(name="")
 
 LONGEST_SEARCH: Final = 200
 
@@ -49,6 +57,30 @@ def select(search: str, rows: Iterable[Row], read: Callable[[Row], Searchable]) 
     ranked = [(query.rank(read(row)), row) for row in rows]
     best = max((rank for rank, _ in ranked), default=0)
     return [row for rank, row in ranked if best and rank == best]
+
+
+def matching_homes(town: Town, records: Records, search: str) -> set[str]:
+    """Return the homes that a search finds, so that all lists about homes are searched in the same way."""
+    try:
+        customers = homes_customers(town, records)
+    except BillingError:  # the list of homes names the mistake
+        customers = records.customers()
+    found = select(search, homes_with_points(records), lambda home: searchable_home(home, customers))
+    return {each.home for each in found}
+
+
+def homes_with_points(records: Records) -> Iterator[Household]:
+    """Yield all homes; a member has its metering points in place of a meter."""
+    points = records.points()
+    for home in records.households():
+        named = ", ".join(dict.fromkeys(point.point for point in points.get(home.home, ())))
+        yield replace(home, meter=named) if named else home
+
+
+def searchable_home(home: Household, customers: Mapping[str, Customer]) -> Searchable:
+    """Return what a search reads of a home and its customer."""
+    former = (each.meter for each in home.former_meters)
+    return searchable_customer(customers.get(home.home, NOBODY), home.home, *home.meters, *former)
 
 
 class _Query:

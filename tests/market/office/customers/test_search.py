@@ -6,7 +6,7 @@ import pytest
 
 from market.billing.bank.rules import sepa_text
 from market.billing.customers import Customer, Mandate
-from market.office.search import searchable_customer, select
+from market.office.customers.search import searchable_customer, select
 
 IBAN = "AT48 3200 0000 1234 5864"
 CUSTOMERS = {
