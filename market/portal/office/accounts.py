@@ -15,6 +15,7 @@ from market.office.customers.search import Searchable, matching_homes, select
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
+from wattloom.messages import raised_message
 
 bp = Blueprint("accounts", __name__)
 
@@ -65,7 +66,7 @@ def regroup(name: str) -> ResponseReturnValue:
             by=the_author(),
         )
     except BillingError as error:
-        refusal = str(error).replace(" (--anyway)", "")
+        refusal = raised_message(error) or str(error).replace(" (--anyway)", "")
         return show("office_account.html", _statement(name), home=name, refusal=refusal), 422
     return redirect(url_for(".statement", name=name), 303)
 
