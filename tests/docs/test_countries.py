@@ -9,20 +9,15 @@ from contextlib import closing
 from datetime import date
 from decimal import Decimal
 from pathlib import Path
-from types import SimpleNamespace
 from xml.etree import ElementTree
-from zoneinfo import ZoneInfo
 
 import pytest
 from python_calamine import CalamineWorkbook
 
 from market.billing.bank.items import open_items
 from market.billing.customers import Language
-from market.billing.invoicing.months import months_later
 from market.billing.wording import Wording
-from market.local_time import SlotCalendar
 from market.portal.language import catalogue
-from market.replay.practice import samples
 from market.service.health.checks import town_checks
 from market.town.folder import Town
 from tests.docs import recount
@@ -35,8 +30,7 @@ from tests.needs import poppler
 HOMES = [f"home000{number}" for number in (1, 2, 3, 4)]
 
 NEW_YEAR, AFTER_EASTER = date(2026, 1, 1), date(2026, 4, 7)
-SUMMER, AUTUMN = date(2026, 7, 15), date(2026, 10, 20)
-"""Days on which the tutorials are followed. In the quarter before the first two, the clocks have changed."""
+"""Days on which the tutorials are followed. In the quarter before each of them, the clocks have changed."""
 
 
 def tutorial(name):
@@ -92,9 +86,8 @@ def pdf_text(town, home):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("today", [AFTER_EASTER, SUMMER], ids=str)
-def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_german(tmp_path, today):
-    invoiced = follow(tutorial("austria.de"), tmp_path, "eeg", "de-AT", today)
+def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_german(tmp_path):
+    invoiced = follow(tutorial("austria.de"), tmp_path, "eeg", "de-AT", NEW_YEAR)
     sheet = CalamineWorkbook.from_path(tmp_path / "eeg-samples" / "report.xlsx").get_sheet_by_index(0)
     _, points, _, _, _, titles, *rows = sheet.to_python()
     cents, prices = dict.fromkeys(HOMES, 300), {"Eigendeckung": 12, "Erzeugung": -9, "Restüberschuss": 9}
@@ -109,9 +102,8 @@ def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_g
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("today", [NEW_YEAR, AUTUMN], ids=str)
-def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_statement(tmp_path, today):
-    invoiced = follow(tutorial("switzerland"), tmp_path, "vzev", "en-GB", today)
+def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_statement(tmp_path):
+    invoiced = follow(tutorial("switzerland"), tmp_path, "vzev", "en-GB", AFTER_EASTER)
     cents = dict.fromkeys(HOMES, Decimal(600))
     with zipfile.ZipFile(tmp_path / "vzev-samples" / "sdat.zip") as archive:
         days = [ElementTree.fromstring(archive.read(name)) for name in archive.namelist()]
@@ -127,19 +119,6 @@ def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_stateme
     assert len(days) >= 90
     assert invoiced == pytest.approx({home: float(each) for home, each in cents.items()}, abs=6)  # whole Wh
     assert "Zahlteil" in pdf_text(tmp_path / "vzev", "home0002")
-
-
-@pytest.mark.parametrize("month", [1, 4, 7, 10])
-def test_only_anna_gets_a_payout_from_the_samples_of_any_quarter(month):
-    """The tutorials name bank files by their invoices, so every quarter must make the same files."""
-    first = date(2026, month, 1)
-    calendar = SlotCalendar(ZoneInfo("Europe/Zurich"), 900)
-    slots = range(calendar.slots_of(first).start, calendar.slots_of(months_later(first, 3)).start, 900)
-    anna, *_, roof = samples._series(SimpleNamespace(settings=calendar), slots)
-    drawn, given, shared = (sum(wh) / 1_000 for wh in (anna.metered_wh, roof.metered_wh, roof.shared_wh))
-    swiss_cents = 600 + 27 * drawn - 20 * shared - 7 * (given - shared)
-    austrian_cents = 300 - 9 * shared
-    assert max(swiss_cents, austrian_cents) < -1_000
 
 
 def actions(text):

@@ -181,7 +181,6 @@ def marked(page):
     return re.findall(r'id="of-(\w+)"[^>]*aria-invalid', page.text)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("kind", MISTAKES)
 def test_a_mistake_in_any_field_is_marked_there_and_makes_no_market(set_up, folder, kind):
     assert {*MISTAKES["at"], *MISTAKES["vzev"]} == {*DETAILS, *PRICES, "account", "password"}
