@@ -82,3 +82,13 @@ def test_no_epoch_is_early_once_a_tree_has_been_published():
     refused(world, DESK, "open_early_epoch", None, InvalidArgument)
     begin(world, world.open())
     refused(world, DESK, "open_early_epoch", None, InvalidArgument)
+
+
+def test_an_epoch_that_is_over_does_not_run_again():
+    world = World(rules=USUAL)
+    first = open_early(world)
+    begin(world, first)
+    world.advance_to(first.ends_at_s + 1)
+    world.refill()
+    open_early(world)
+    assert world.epoch(1).ends_at_s == first.ends_at_s
