@@ -19,6 +19,7 @@ from market.at_home.page.status import AgentStatus, PageBackend
 from market.households.consent import Purpose
 from market.households.household import Household
 from market.households.kinds import NAMES, loads_w
+from market.households.readings import Source
 from market.portal.gain import Gain
 from market.portal.home.house_card import HouseCard, house_card
 from market.portal.today.ahead import Ahead, prices_ahead, with_sales, with_sharing
@@ -239,7 +240,7 @@ def _cost(source: PageBackend, household: Household, bill: SettledDay) -> Billed
         billed_gain_nano = bill.on_invoice.rebate_nano - bill.services_nano
     devices_nano = saved_nano = None
     devices_gross_nano = vat_nano = 0
-    if bill.start_s > source.handed_over_s:
+    if bill.start_s > source.handed_over_s and not _has_gaps(source, household, bill):
         with suppress(NoPrice):
             slots = source.calendar.slots_of(bill.day)
             tariff = source.tariff()
@@ -275,6 +276,12 @@ def _cost(source: PageBackend, household: Household, bill: SettledDay) -> Billed
         trading_gain_nano=bill.trading_gain_nano,
         gain=gain,
     )
+
+
+def _has_gaps(source: PageBackend, household: Household, bill: SettledDay) -> bool:
+    """Tell whether a gap hides what steering has cost, so that only the gain against the tariff is known."""
+    days = source.store.readings(bill.start_s, bill.start_s + 1, source=Source.LIVE, home=household.home)
+    return household.is_flexible and any(day[household.home].missing for day in days.values())
 
 
 def _rebates(bills: Sequence[SettledDay]) -> Rebates | None:

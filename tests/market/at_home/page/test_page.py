@@ -89,7 +89,7 @@ def test_a_fault_is_shown_as_text(family, browser):
     family.report(telemetry=None, set_points=None, faults=["sensor.<b>grid</b> does not exist"])
     page = browser.get("/today").text
     assert "sensor.&lt;b&gt;grid&lt;/b&gt; does not exist" in page
-    assert "Your devices do not answer now" in page
+    assert "Your agent has no reading of your devices now" in page
     assert "cannot reach the charger" in page
 
 

@@ -9,9 +9,10 @@ from msgspec.structs import replace
 from market.agents.plan.reasons import Action, ActionReason
 from market.agents.ports import SetPoints
 from market.agents.store import MemoryStore
+from market.households.readings import Source
 from market.tariffs.tariff import NoPrice
 from market.transactive.participant import Standing
-from tests.market.at_home.page.family import Family, at
+from tests.market.at_home.page.family import Family, at, reading
 
 CLAIMS = {
     "level": "<b>55%</b>",
@@ -133,3 +134,14 @@ def test_an_unknown_level_is_named_and_is_null_for_programs(family):
     figures = browser.get("/today.json").json
     assert figures["now"]["stored_wh"] is None
     assert figures["battery"] == {"does": "unknown", "stored_wh": None, "capacity_wh": 10_000}
+
+
+def test_the_cost_of_steering_is_unknown_on_a_day_with_a_gap(family):
+    browser = family.browser()
+    assert browser.get("/today.json").json["bill"]["saved_nano"] == 250_000_000
+    gappy = replace(reading(24), quality=[0] + [1] * 23)
+    family.store.put_readings(at(0) - 86_400, {"ours": gappy}, source=Source.LIVE)
+    bill = browser.get("/today.json").json["bill"]
+    assert bill["devices_nano"] is None
+    assert bill["saved_nano"] is None
+    assert "€2.40" in browser.get("/today").text
