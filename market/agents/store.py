@@ -63,6 +63,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     pledges : its promises for the grid operator's events that are not over
     basis : what it assumes; None: it is not kept beyond its first slot
     house : what the agent has learned of the house; None unless the family has turned that on
+    is_car_away : set if the charger has reported that no car is plugged in
     """
 
     from_s: int
@@ -80,6 +81,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     basis: PlanBasis | None = None
     house: HouseFit | None = None
     is_cooling: bool = False
+    is_car_away: bool | msgspec.UnsetType = msgspec.UNSET
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:
         """Return the devices' planned state at the end of a slot, `at_s`; defaults outside the plan."""

@@ -6,11 +6,12 @@ from collections.abc import Mapping
 from datetime import time
 from typing import Final
 
-from babel.numbers import get_currency_symbol
+from babel.numbers import get_currency_symbol, get_decimal_symbol
 from flask import request
 
 from market.portal.formats import the_place
 from market.portal.language import gettext, locale
+from wattloom.errors import WattloomError
 
 Units = Mapping[str, int]
 """The units that a field accepts, in lower case, and how many of each equal the field's own unit."""
@@ -26,15 +27,22 @@ CENTS: Final[Units] = {
 }
 
 NUMBER: Final = re.compile(r"(?P<sign>[-+]?)(?P<before>[^\d.]*)(?P<digits>[\d.]+)(?P<after>\D*)")
+THOUSANDS: Final = re.compile(r"\D*(?P<before>[1-9]\d{0,2})(?P<mark>[.,])(?P<after>\d{3})\D*")
 
 
-class FormError(Exception):
-    """A form field is invalid; the message is meant for the user."""
+class FormError(WattloomError):
+    """A form cannot be used; the sentence is for the person, in their language."""
 
 
 def read_number(name: str, units: Units, fields: Mapping[str, str] | None = None) -> float | None:
-    """Read a number from the form or from `fields`, in the field's unit; None if it is invalid."""
+    """Read a number from the form or from `fields`, in the field's unit; None if it is invalid.
+
+    Raises
+    ------
+    FormError : it has two meanings in the user's language, such as 1,000 in English and 1.000 in German
+    """
     typed = (request.form if fields is None else fields).get(name, "")
+    _require_one_meaning(typed)
     text = typed.strip().casefold().replace(",", ".").replace("\N{MINUS SIGN}", "-")
     found = NUMBER.fullmatch(text)
     if found is None:
@@ -72,3 +80,19 @@ def read_price(name: str) -> float | None:
     names |= dict.fromkeys(("p",) if currency == "GBP" else ("c", "ct", "cent", "cents", "¢"), 100)
     units = {each.casefold() + per: parts for each, parts in names.items() for per in ("", "/kwh")}
     return read_number(name, units)
+
+
+def _require_one_meaning(typed: str) -> None:
+    decimal_mark = get_decimal_symbol(locale())
+    found = THOUSANDS.fullmatch(typed)
+    if found is None or found["mark"] == decimal_mark:
+        return
+    before, after = found["before"], found["after"]
+    small = f"{before}{decimal_mark}{after}".rstrip("0").rstrip(decimal_mark)
+    question = gettext(
+        "%(typed)s can be read in two ways. Do you mean %(large)s or %(small)s? Type it like that.",
+        typed=before + found["mark"] + after,
+        large=before + after,
+        small=small,
+    )
+    raise FormError(question)

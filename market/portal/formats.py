@@ -78,6 +78,11 @@ def adding_up(parts_nano: Sequence[int], total_nano: int) -> list[int]:
     return [cents * NANO_PER_CENT for cents in cents_adding_up(parts_nano, _cents(total_nano))]
 
 
+def adding_up_beside(alone_nano: int, parts_nano: Sequence[int], total_nano: int) -> list[int]:
+    """Round a total's other parts, beside one that keeps its own rounding because pages show it alone."""
+    return adding_up(parts_nano, as_shown(total_nano) - as_shown(alone_nano))
+
+
 def rounded_parts(share: InvoiceShare | None, net_nano: int, services_nano: int) -> list[int]:
     """Round energy, services, fixed charges and VAT so that they add up to the displayed total.
 

@@ -4,10 +4,12 @@ from collections.abc import Sequence
 
 from flask import Flask
 
+from identity.errors import IdentityError
 from market.agents.forecast.meter_only import FEWEST_SCENARIOS
 from market.households.household import Household
 from market.office.homes.order_status import OrderStatus, order_statuses
 from market.portal.context import own_household, the_portal
+from market.portal.home.custody import has_mandate
 from market.portal.language import gettext
 from market.portal.market_kind import asks_for_orders
 
@@ -15,6 +17,7 @@ from market.portal.market_kind import asks_for_orders
 def explain_orders(app: Flask) -> None:
     """Let the templates show an agent's status."""
     app.jinja_env.globals.update(own_order_status=own_order_status, order_words=order_words)
+    app.add_template_global(agent_has_key)
 
 
 def statuses_of(homes: Sequence[Household], *, for_staff: bool = True) -> dict[str, OrderStatus]:
@@ -35,7 +38,18 @@ def statuses_of(homes: Sequence[Household], *, for_staff: bool = True) -> dict[s
 def own_order_status() -> OrderStatus | None:
     """Return the status of the home whose pages are shown."""
     home = own_household()
-    return statuses_of([home], for_staff=False).get(home.home)
+    status = statuses_of([home], for_staff=False).get(home.home)
+    if status in (OrderStatus.READY, OrderStatus.AT_HOME, OrderStatus.NO_PLAN) and not agent_has_key():
+        return OrderStatus.NO_KEY
+    return status
+
+
+def agent_has_key() -> bool:
+    """Tell whether the ledger takes the key of the shown home's agent, which it needs for any trade."""
+    try:
+        return has_mandate(the_portal(), own_household())
+    except IdentityError:  # the key's file is missing or damaged
+        return False
 
 
 def order_words(status: OrderStatus) -> tuple[str, str]:

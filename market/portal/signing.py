@@ -20,11 +20,11 @@ from identity import digests
 from identity.errors import IdentityRejected
 from identity.signatures import SIGNATURE_BYTES, VerifyingKey, to_wire
 from market.portal.context import the_portal
+from market.portal.form_fields import FormError
 from market.portal.language import gettext
 from market.portal.ledger_refusals import refusal_in_words
 from network.client import Client, ClientError, CommitUnknown, Refused
 from network.transactions import MAX_VALIDITY_S, NONCE_BYTES, SignedTransaction, Signer, sign
-from wattloom.errors import WattloomError
 
 TIMEOUT_S: Final = 5.0
 CONFIRM_WITHIN_S: Final = 540
@@ -32,10 +32,6 @@ CONFIRM_WITHIN_S: Final = 540
 
 RENEWS_FORMS: Final = "RENEWS_FORMS"
 """Config key by which the demo, whose clock runs fast, renews an expired form once."""
-
-
-class FormRefused(WattloomError):
-    """A form cannot be used; the sentence is for the person, in their language."""
 
 
 class ContractCall(NamedTuple):
@@ -149,19 +145,19 @@ def ask_to_confirm(
 
 
 def signed_by_portal(call: ContractCall, signer: Signer) -> SignedTransaction:
-    """Sign a call with the form's nonce and expiry; raise `FormRefused` if they are invalid or too old."""
+    """Sign a call with the form's nonce and expiry; raise `FormError` if they are invalid or too old."""
     nonce = request.form.get("nonce", b"", type=bytes.fromhex)
     until_s = request.form.get("valid_until_s", 0, type=int)
     now_s = the_portal().ledger().clock()
     if current_app.config.get(RENEWS_FORMS):
         until_s = _renewed_expiry_s(nonce, until_s, now_s)
     if len(nonce) != NONCE_BYTES or not now_s + TIMEOUT_S < until_s <= now_s + MAX_VALIDITY_S:
-        raise FormRefused(gettext("This form is too old. Check below what was done, then start again."))
+        raise FormError(gettext("This form is too old. Check below what was done, then start again."))
     return _transaction(call, signer, nonce, until_s)
 
 
 def signed_by_browser(call: ContractCall, key: BrowserKey) -> SignedTransaction:
-    """Return the transaction with the form's signature; raise `FormRefused` unless the key has signed it."""
+    """Return the transaction with the form's signature; raise `FormError` unless the key has signed it."""
     made = request.form.get("signature", b"", type=bytes.fromhex)
     try:
         # WebCrypto returns either s, and the ledger takes the low one.
@@ -169,13 +165,13 @@ def signed_by_browser(call: ContractCall, key: BrowserKey) -> SignedTransaction:
         transaction = signed_by_portal(call, BrowserKey(key.chain, signature))
         key.public_key.verify(signature, transaction.body)
     except (IdentityRejected, OverflowError):
-        raise FormRefused(gettext("Your home's key has not signed this. Nothing has changed.")) from None
+        raise FormError(gettext("Your home's key has not signed this. Nothing has changed.")) from None
     return transaction
 
 
-def problem_of(error: ClientError | FormRefused) -> str:
+def problem_of(error: ClientError | FormError) -> str:
     """Return the user's message for a form that failed."""
-    if isinstance(error, FormRefused):
+    if isinstance(error, FormError):
         return str(error)
     if isinstance(error, CommitUnknown):
         return gettext("It is not known yet whether this was done. Look again in a minute.")

@@ -4,6 +4,7 @@ import dataclasses
 from collections.abc import Sequence
 from typing import Any, Final
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from market.agents.control.alone_battery import Follower
@@ -201,6 +202,7 @@ def _plan_of(
         net_wh=net_wh,
         **_device_rows(planned),
         is_cooling=planned.start.is_cooling,
+        is_car_away=planned.start.car_is_plugged_in is False or UNSET,
         actions=planned.actions,
         order_wh=round(home.boldness.share * net_wh[1]) if _orders_by_plan(task, row) else 0,
         basis=None if planned.failure else basis,

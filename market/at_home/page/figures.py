@@ -26,6 +26,7 @@ from market.portal.today.ahead import Ahead, prices_ahead, with_sales, with_shar
 from market.portal.today.expected_prices import with_expected_prices
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import home_day, live_days
+from market.portal.today.void_plans import without_plans
 from market.portal.today.why import LATE_SLOTS
 from market.tariffs.invoice_share import InvoiceShare, VatRates
 from market.tariffs.tariff import NoPrice
@@ -158,21 +159,11 @@ def _ahead(source: PageBackend, at_s: int) -> Ahead:
 
 def _without_void_plans(figures: TodayPage, status: AgentStatus) -> TodayPage:
     """Leave out the plan of each device that the agent cannot steer now."""
-    why, curve, ahead = figures.why, figures.curve, figures.ahead
-    is_void = status.telemetry is None or why.offline_since_s is not None
-    void = set(NAMES) if is_void else {*why.unplanned, *status.unsteered}
-    if "battery" in void or status.is_learning:
-        curve = replace(curve, planned_wh=[])
-        ahead = replace(ahead, stored_wh=[], battery_from_grid_w=[])
-    if "car" in void:
-        ahead = replace(ahead, car_from_grid_w=[])
-    done = len(curve.use_w)
-    for kind, powers_w in curve.by_load.items():
-        if kind.name in void:
-            measured_w = [watts if place < done else 0 for place, watts in enumerate(powers_w)]
-            curve = replace(curve, **{kind.power_field: measured_w})
-    actions = [each for each in why.actions if each.device not in void]
-    return replace(figures, why=replace(why, actions=actions), curve=curve, ahead=ahead)
+    is_void = status.telemetry is None or figures.why.offline_since_s is not None
+    void = set(NAMES) if is_void else {*figures.why.unplanned, *status.unsteered}
+    if status.is_learning:  # the plan has no battery yet
+        void.add("battery")
+    return without_plans(figures, void)
 
 
 def _overruled(figures: TodayPage, override: Override) -> TodayPage:

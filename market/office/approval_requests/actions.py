@@ -96,7 +96,7 @@ class ChangedWeights(_Action, frozen=True, kw_only=True, tag="meter-weights"):
 
 
 class NewBankAccount(_Action, frozen=True, kw_only=True, tag="bank-account"):
-    """The bank account that a family has entered itself; `cells` are the changed ones of its customer."""
+    """The bank account that a family has entered itself; `cells` are those of its customer."""
 
     home: str
     cells: dict[str, str]

@@ -43,11 +43,12 @@ def bank_cells(iban: str, holder: str, bic: str, *, mandate_on: date | None) -> 
     }
 
 
-def request_bank_account(records: Records, home: str, preview: ImportResult) -> None:
+def request_bank_account(records: Records, home: str, cells: Cells, preview: ImportResult) -> None:
     """Ask staff to approve the previewed bank account, in place of any that the home has asked for before."""
     withdraw_bank_account(records, home)
     [change] = preview.changed
-    action = NewBankAccount(home=home, cells={each.column: each.after for each in change.fields})
+    cleaned = {each.column: each.after for each in change.fields}
+    action = NewBankAccount(home=home, cells={**cells, **cleaned})
     store_request(records, RESIDENT, action, import_preview(preview))
 
 

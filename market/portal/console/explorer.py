@@ -34,7 +34,8 @@ MAX_EXPORTED: Final = 100_000
 BEHIND_S: Final = 300
 """The index counts as behind if its last block is older than this, s."""
 
-HEIGHT: Final = re.compile(r"[0-9]{1,10}")
+HEIGHT: Final = re.compile(r"(?:block)?[\s:#]*([0-9]{1,10}|[0-9]{1,3}(?:[,.][0-9]{3}){1,2})")
+"""A block's height as pages print it, such as 840, #840 or Block 1,840."""
 ID: Final = re.compile(rf"[0-9a-f]{{{2 * HEAD_BYTES},64}}")
 DAY: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 RECORD: Final = re.compile(r"\s*\w+:\S+/")
@@ -163,7 +164,8 @@ def _understood(typed: Query) -> Query:
     if DAY.fullmatch(text):
         return replace(query, day=day_of_text(text))
     tx_id = text if ID.fullmatch(text) else ""
-    height = int(text) if HEIGHT.fullmatch(text) else 0
+    printed = HEIGHT.fullmatch(text)
+    height = int(re.sub("[,.]", "", printed[1])) if printed else 0
     if tx_id and not portal.views.search.by_id(tx_id) and (found := _block_with_hash(tx_id)):
         return replace(query, height=found)
     if tx_id or height:  # eight digits may be either

@@ -11,10 +11,11 @@ from market.households.household import Household
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_account, the_portal
+from market.portal.form_fields import FormError
 from market.portal.home import custody, moving
 from market.portal.language import gettext
 from market.portal.people.passwords import require_password
-from market.portal.signing import ContractCall, FormRefused
+from market.portal.signing import ContractCall
 from network.client import ClientError
 
 bp = Blueprint("agent_place", __name__)
@@ -47,7 +48,7 @@ def new_code() -> ResponseReturnValue:
     household = own_household()
     require_password()
     if moving.has_left(the_portal(), household):
-        raise FormRefused(gettext("Your home has left the market, so no agent can run for it."))
+        raise FormError(gettext("Your home has left the market, so no agent can run for it."))
     code = moving.begin(the_portal(), household.home, the_account())
     return render_template("agent.html", figures=_place(), code=code, url=request.url_root.rstrip("/"))
 
@@ -60,7 +61,7 @@ def admit() -> ResponseReturnValue:
     if "key" in request.form:
         return _end_old_key(found)
     if found.browser is None or not (waiting := _waiting_key(household)):
-        raise FormRefused(gettext("No computer waits. Get a new pairing code, and start again."))
+        raise FormError(gettext("No computer waits. Get a new pairing code, and start again."))
     sentence = gettext(
         "Go on only if your computer shows the key %(id)s.", id=_client_id(household, waiting)[:8]
     )
@@ -86,8 +87,8 @@ def move_back() -> ResponseReturnValue:
 
 
 @bp.errorhandler(ClientError)
-@bp.errorhandler(FormRefused)
-def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
+@bp.errorhandler(FormError)
+def refuse(error: ClientError | FormError) -> ResponseReturnValue:
     """Show the agent's page with the reason why its form or the ledger call failed."""
     return render_template("agent.html", figures=_place(), problem=signing.problem_of(error)), 422
 

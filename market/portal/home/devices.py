@@ -124,7 +124,7 @@ def _battery(household: Household) -> HomeBattery:
     return replace(
         steerable(alone)[0].battery or USUAL_BATTERY,  # the form cannot mend a number that it does not show
         capacity_kwh=_number(
-            "capacity_kwh", KWH, 0.1, 1_000, gettext("Give the capacity in kWh, from 0.1 to 1,000.")
+            "capacity_kwh", KWH, 0.1, 1_000, gettext("Give the capacity in kWh, from 0.1 to 1000.")
         ),
         power_kw=_power_kw(),
         reserve_share=_number(

@@ -16,13 +16,13 @@ from identity.signatures import VerifyingKey
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
-from market.portal.form_fields import KWH, read_number, read_price
+from market.portal.form_fields import KWH, FormError, read_number, read_price
 from market.portal.formats import cent_name, cent_price
 from market.portal.home import custody
 from market.portal.language import gettext
 from market.portal.money.page import exact_energy
 from market.portal.people.passwords import require_password
-from market.portal.signing import ContractCall, FormRefused
+from market.portal.signing import ContractCall
 from market.service.duties.registration import usual_mandate
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
@@ -157,8 +157,8 @@ def hand_back() -> ResponseReturnValue:
 
 
 @bp.errorhandler(ClientError)
-@bp.errorhandler(FormRefused)
-def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
+@bp.errorhandler(FormError)
+def refuse(error: ClientError | FormError) -> ResponseReturnValue:
     """Show the error above the current keys."""
     return render_template("keys.html", figures=_home_keys(), problem=signing.problem_of(error)), 422
 
@@ -206,9 +206,9 @@ def _read_mandate() -> Mandate:
     highest = read_price("highest")
     lowest = read_price("lowest")
     if energy is None or not 0.001 <= energy <= 1_000:
-        raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
+        raise FormError(gettext("Give the energy in kWh, such as 0.5."))
     if highest is None or lowest is None or not (0 <= highest <= 10_000 and abs(lowest) <= 10_000):
-        raise FormRefused(gettext("Give the price of a kWh in %(cents)s, such as 20.", cents=cent_name()))
+        raise FormError(gettext("Give the price of a kWh in %(cents)s, such as 20.", cents=cent_name()))
     return Mandate(
         limit_wh=round(energy * WH_PER_KWH),
         highest_nano_per_wh=round(highest * NANO / WH_PER_KWH),
@@ -221,7 +221,7 @@ def _read_public_key() -> VerifyingKey:
         return VerifyingKey(request.form.get("public_key", b"", type=bytes.fromhex))
     except IdentityRejected:
         problem = gettext("This browser cannot keep a key. Allow scripts and site data, and use https.")
-        raise FormRefused(problem) from None
+        raise FormError(problem) from None
 
 
 def _home_keys() -> HomeKeys:

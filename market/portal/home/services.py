@@ -26,11 +26,11 @@ from market.households.household import Household
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.form_fields import KW, read_number
+from market.portal.form_fields import KW, FormError, read_number
 from market.portal.formats import energy, money, power
 from market.portal.home.custody import custody_of
 from market.portal.language import gettext
-from market.portal.signing import ContractCall, FormRefused
+from market.portal.signing import ContractCall
 from market.portal.today.pledges import event_time, named_pledge
 from network.client import Client, ClientError, Refused, list_all
 from wattloom import DAY_S
@@ -93,7 +93,7 @@ def choose() -> ResponseReturnValue:
     choice = request.form.get("choice")
     offer = next((each for each in _known().offers if each.programme_id == named), None)
     if offer is None:
-        raise FormRefused(gettext("This programme is not open any more."))
+        raise FormError(gettext("This programme is not open any more."))
     if choice == "leave":
         call = ContractCall("services:opt_out", ProgrammeId(programme_id=offer.programme_id))
         return _send(call, gettext("Leave this programme")) or _done("left")
@@ -103,7 +103,7 @@ def choose() -> ResponseReturnValue:
     most_w = round(1_000 * own_household().connection_kw)
     if power_kw is None or not offer.terms.least_w <= 1_000 * power_kw <= most_w:
         bounds = {"least": power(offer.terms.least_w), "most": power(most_w)}
-        raise FormRefused(gettext("Give a power between %(least)s and %(most)s.") % bounds)
+        raise FormError(gettext("Give a power between %(least)s and %(most)s.") % bounds)
     opt_in = OptIn(programme_id=offer.programme_id, power_w=round(1_000 * power_kw))
     title = gettext("Take part with up to %(power)s", power=power(opt_in.power_w))
     return _send(ContractCall("services:opt_in", opt_in), title) or _done("joined")
@@ -140,8 +140,8 @@ def outcome_sentence(outcome: EventResult) -> str:
 
 
 @bp.errorhandler(ClientError)
-@bp.errorhandler(FormRefused)
-def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
+@bp.errorhandler(FormError)
+def explain(error: ClientError | FormError) -> ResponseReturnValue:
     """Show why the change was refused."""
     reasons = {
         EventTooLate.code: gettext("It is too late to skip this event: promises are firm."),
@@ -177,7 +177,7 @@ def _done(what: str) -> ResponseReturnValue:
 def _known() -> GridServices:
     figures = _figures(the_portal(), own_household())
     if figures.problem:
-        raise FormRefused(figures.problem)
+        raise FormError(figures.problem)
     return figures
 
 

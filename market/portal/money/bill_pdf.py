@@ -8,7 +8,7 @@ from flask import Blueprint, Response, abort
 
 from market.portal.answers import download
 from market.portal.context import own_household, the_portal
-from market.portal.formats import amount, clock, money
+from market.portal.formats import adding_up_beside, amount, clock, money
 from market.portal.language import gettext, language, locale
 from market.portal.money.bill_rows import listed_lines
 from market.portal.money.home_bills import BillLine, TradeKind, day_bill
@@ -34,7 +34,7 @@ def day_as_pdf(day: str) -> Response:
     title = f"{household.home}, {day}: {amount(bill.total_nano)}"
     notes = [
         gettext("Without VAT and fixed charges, which the invoice adds."),
-        gettext("Each line is rounded, so their sum may differ by a cent or two."),
+        gettext("The lines of single times are rounded, so their sum may differ by a few cents."),
         gettext(
             "A line's price is its amount divided by its rounded energy, so it can differ slightly from"
             " your tariff."
@@ -45,13 +45,17 @@ def day_as_pdf(day: str) -> Response:
     notes += two_way_notes(bill)
     notes += private_notes(bill.private, bill.unused, bill.undelivered) if bill.private else []
     heads = ("", gettext("Energy"), gettext("per kWh"), gettext("Amount"))
-    lines = [("", *heads), *(_row("", line) for line in listed_lines(bill))]
-    if (adjustment := bill_adjustment(bill)) and adjustment.parts:
+    adjustment = bill_adjustment(bill)
+    listed = listed_lines(bill)
+    adjustment_nano = adjustment.amount_nano if adjustment else 0
+    shown = adding_up_beside(adjustment_nano, [line.amount_nano for line in listed], bill.total_nano)
+    lines = [("", *heads), *(_row("", line, nano) for line, nano in zip(listed, shown, strict=True))]
+    if adjustment and adjustment.parts:
         lines.append(("", adjustment.name, "", "", amount(adjustment.amount_nano)))
         notes.append(adjustment.note)
     slots = [
         (gettext("Time"), *heads),
-        *(_row(clock(s.start_s), line) for s in bill.slots for line in s.lines),
+        *(_row(clock(s.start_s), line, line.amount_nano) for s in bill.slots for line in s.lines),
     ]
     ledger = f" ({gettext('earlier ledger')})" if bill.billed.is_before_move else ""
     proof = f"{gettext('Block')} {bill.billed.height}{ledger}, {gettext('Transaction')} {bill.billed.tx_id}"
@@ -70,13 +74,13 @@ def day_as_pdf(day: str) -> Response:
         return download(bytes(paper.output()), f"bill-{day}.pdf", "application/pdf")
 
 
-def _row(time: str, line: BillLine) -> tuple[str, ...]:
+def _row(time: str, line: BillLine, shown_nano: int) -> tuple[str, ...]:
     if line.way is TradeKind.PRIVATE and line.energy_wh:
         name = f"{line_name(line)} {line_price(line, _exact_price)}"
-        return time, name, exact_energy(line.energy_wh), "", amount(line.amount_nano)
+        return time, name, exact_energy(line.energy_wh), "", amount(shown_nano)
     price = _exact_price(round(line.nano_per_wh, -2))  # whole cents would not multiply to the amount
     energy = (exact_energy(line.energy_wh), price) if line.energy_wh else ("", "")
-    return time, line_name(line), *energy, amount(line.amount_nano)
+    return time, line_name(line), *energy, amount(shown_nano)
 
 
 def _exact_price(nano_per_wh: int) -> str:

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from market.portal.formats import adding_up, short_price
+from market.portal.formats import adding_up_beside, as_shown, short_price
 from market.portal.language import gettext
 from market.portal.money.home_bills import ADJUSTING, BillLine, DayBill, TradeKind
 from market.tariffs.invoice_lines import NANO_PER_CENT
@@ -44,7 +44,9 @@ def bill_rows(bill: DayBill, rates: VatRates) -> list[BillRow]:
             title = gettext("Drawn and fed in") if bill.two_way_wh else gettext("Other charges")
             rows.append(BillRow("receipt", title, rest_nano))
         total_nano = share.total_nano
-    shown = adding_up([row.amount_nano for row in rows], total_nano)
+    others = [row.amount_nano for row in rows if not row.is_adjustment]
+    rounded = iter(adding_up_beside(adjustment_nano, others, total_nano))
+    shown = [as_shown(adjustment_nano) if row.is_adjustment else next(rounded) for row in rows]
     return [
         row._replace(amount_nano=nano)
         for row, nano in zip(rows, shown, strict=True)

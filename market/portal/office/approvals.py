@@ -20,6 +20,9 @@ from market.office.approval_requests.actions import (
 from market.office.approval_requests.previews import Preview
 from market.office.approval_requests.store import ApprovalNeeded, ApprovalRequest, waiting_requests
 from market.office.approvals.service import ApprovalService, is_own, needs_two_more
+from market.office.changes.change_log import differences
+from market.office.customers.customer_cells import cells_of
+from market.office.customers.lookup import customer_of
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
@@ -30,6 +33,7 @@ from market.portal.people.access import PermissionMissing
 from market.portal.people.accounts import Account, Role
 from market.portal.people.passwords import require_password
 from market.portal.people.users import PortalUser, confirm_colleague, may_confirm, portal_user
+from market.town.records.change_log import FieldChange
 
 bp = Blueprint("approvals", __name__)
 bp.add_app_template_global(has_amount)
@@ -114,6 +118,7 @@ def review(number: int) -> PageResponse[ApprovalPage]:
         figures,
         shown=SHOWN,
         kind=kind_of(waiting.action),
+        bank_fields=_bank_fields(waiting.action) if isinstance(waiting.action, NewBankAccount) else (),
         is_own=is_own(the_portal().records, the_author(), waiting),
         needs_two=needs_two_more(the_portal().town, waiting),
         last={line.home: line for line in (preview and preview.last) or ()},
@@ -172,6 +177,13 @@ def request_kinds() -> dict[str, str]:
         "bank-account": gettext("New bank account"),
         "meter-weights": gettext("Weights of invoiced months"),
     }
+
+
+def _bank_fields(action: NewBankAccount) -> tuple[FieldChange, ...]:
+    """Return what a family's request would change; the family sees this as a visit."""
+    note_visits([action.home], CUSTOMER)
+    before = cells_of(customer_of(the_portal().town, the_portal().records, action.home))
+    return differences(before, before | action.cells)
 
 
 def _waiting(number: int) -> ApprovalRequest:

@@ -16,6 +16,7 @@ from market.office.customers.lookup import customer_of, customers_in_file
 from market.office.homes.importing import ImportResult
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_account, the_portal
+from market.portal.form_fields import FormError
 from market.portal.form_results import refuse_in_form
 from market.portal.language import gettext
 from market.portal.notices.page import send_link
@@ -23,7 +24,6 @@ from market.portal.notices.subscriptions import CONFIRM_WITHIN_S
 from market.portal.office.importing import column_name
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import require_password
-from market.portal.signing import FormRefused
 from market.town.mail import MailError
 from wattloom.logs import log
 
@@ -74,7 +74,7 @@ def change_address() -> ResponseReturnValue:
     require_password()
     address = request.form.get("address", "").replace("\r\n", "\n").strip()
     if not address:
-        raise FormRefused(gettext("Give the street in one line, and the postcode and town in the next."))
+        raise FormError(gettext("Give the street in one line, and the postcode and town in the next."))
     # The line break keeps a line with a comma whole. Banks then take the town from the new last line.
     _change({"address": f"{address}\n", "town_for_bank": ""})
     return _done("address")
@@ -88,7 +88,7 @@ def ask_for_email() -> ResponseReturnValue:
     preview = _change({"email": request.form.get("email", "")}, apply=False)
     address = next((field.after for home in preview.changed for field in home.fields), "")
     if not address:
-        raise FormRefused(gettext("Give a new e-mail address, such as name@example.org."))
+        raise FormError(gettext("Give a new e-mail address, such as name@example.org."))
     link = url_for(".show", code=_email_codes().dumps(address), _external=True)
     text = gettext("Open this link within a day to get your invoices here. If you did not ask, do nothing.")
     try:
@@ -96,7 +96,7 @@ def ask_for_email() -> ResponseReturnValue:
     except MailError as error:
         log.warning("a link is not sent", reason=str(error))
         problem = gettext("The e-mail could not be sent. Check the address, or try again later.")
-        raise FormRefused(problem) from error
+        raise FormError(problem) from error
     return _done("link")
 
 
@@ -104,7 +104,7 @@ def ask_for_email() -> ResponseReturnValue:
 def confirm_email() -> ResponseReturnValue:
     """Change the e-mail address to the one that the link's `code` was sent to."""
     if not (address := _email_of(request.form.get("code", ""))):
-        raise FormRefused(gettext("This link is used, too old, or of another account. Ask for a new one."))
+        raise FormError(gettext("This link is used, too old, or of another account. Ask for a new one."))
     _change({"email": address})
     return _done("email")
 
@@ -118,14 +118,14 @@ def ask_for_bank_account() -> ResponseReturnValue:
     known = _details()
     gives_mandate = "mandate" in form and bool(known.creditor_id)
     if known.mandate and known.creditor_id and not gives_mandate:
-        raise FormRefused(gettext("Tick the new mandate, because your present one names the old account."))
+        raise FormError(gettext("Tick the new mandate, because your present one names the old account."))
     iban, holder, bic = (form.get(name, "") for name in ("iban", "account_holder", "bic"))
     cells = own_details.bank_cells(iban, holder, bic, mandate_on=portal.today() if gives_mandate else None)
     preview = _change(cells, apply=False)
     changed = {field.column: field.after for home in preview.changed for field in home.fields}
     if not changed.get("iban"):
-        raise FormRefused(gettext("Give the IBAN of your new account."))
-    own_details.request_bank_account(portal.records, the_account().home, preview)
+        raise FormError(gettext("Give the IBAN of your new account."))
+    own_details.request_bank_account(portal.records, the_account().home, cells, preview)
     return _done("bank")
 
 
@@ -136,8 +136,8 @@ def withdraw_bank_account() -> ResponseReturnValue:
     return _done("withdrawn")
 
 
-@bp.errorhandler(FormRefused)
-def _refuse(error: FormRefused) -> ResponseReturnValue:
+@bp.errorhandler(FormError)
+def _refuse(error: FormError) -> ResponseReturnValue:
     refuse_in_form(str(error))
     return _page(problem=str(error)), 422
 
@@ -150,20 +150,20 @@ def _file_damaged(error: BillingError) -> ResponseReturnValue:
 
 
 def _change(cells: dict[str, str], *, apply: bool = True) -> ImportResult:
-    """Change or preview the customer's cells; raise `FormRefused` if they cannot be used."""
+    """Change or preview the customer's cells; raise `FormError` if they cannot be used."""
     portal = the_portal()
     home = own_household().home
     if _customer() is None:
         abort(404)
     if not portal.detail_changes.allows(home):
-        raise FormRefused(gettext("You have asked for many changes. Try again in an hour."))
+        raise FormError(gettext("You have asked for many changes. Try again in an hour."))
     portal.records.require_writable()
     result = own_details.change_details(
         portal.town, portal.records, home, cells, today=portal.today(), say=gettext, apply=apply
     )
     if result.faults:
         fault = result.faults[0]
-        raise FormRefused(f"{column_name(fault.column)}: {fault.sentence}")
+        raise FormError(f"{column_name(fault.column)}: {fault.sentence}")
     return result
 
 

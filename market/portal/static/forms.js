@@ -36,6 +36,7 @@ if (refusal?.dataset.typed) {
     for (const fold of document.querySelectorAll("details")) fold.open ||= fold.contains(form);
     refusal.classList.toggle("card", !form.parentElement.closest(".card"));
     form.before(refusal);
-    refusal.scrollIntoView({ block: "center" });
+    history.scrollRestoration = "manual"; // the page has the address of the one before, but its form has moved
+    addEventListener("pageshow", () => refusal.scrollIntoView({ block: "center" }));
   }
 }

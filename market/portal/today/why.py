@@ -30,6 +30,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     unplanned : devices that it leaves out, because they are new or cannot be steered now
     at_once_until_s : until when the car charges at any price, because its people wish it
     faults : sentences that say why it is only a safe plan
+    is_car_away : whether the charger has reported that no car is plugged in
     pledges : the home's parts in the grid operator's events that are not over
     """
 
@@ -42,6 +43,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     faults: list[str]
     pledges: list[AgentPromise] = []
     preferred_c: float | None = None
+    is_car_away: bool = False
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
@@ -58,14 +60,17 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
             replace(each, leaves_s=wish.until_s) if each.leaves_s and each.from_s < wish.until_s else each
             for each in actions
         ]
+    is_offline = at_s - plan.from_s >= LATE_SLOTS * slot_s
+    is_car_away = bool(plan.is_car_away) and is_heard and not is_offline
     return Why(
         actions=actions,
         has_devices=household.is_flexible,
-        offline_since_s=plan.from_s if at_s - plan.from_s >= LATE_SLOTS * slot_s else None,
+        offline_since_s=plan.from_s if is_offline else None,
         low_c=household.heat_pump.low_c if household.heat_pump else None,
         preferred_c=household.heat_pump.kept_c if household.heat_pump else None,
         unplanned=unplanned,
-        at_once_until_s=wish.until_s if wish and wish.at_once else None,
+        at_once_until_s=wish.until_s if wish and wish.at_once and not is_car_away else None,
+        is_car_away=is_car_away,
         faults=[each.sentence for each in plan.faults],
         pledges=[each for each in plan.pledges if each.event.end_s > at_s],
     )

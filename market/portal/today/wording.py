@@ -21,10 +21,10 @@ from market.portal.today.day_table import day_table, shown_loads, use_layers
 from market.portal.today.device_words import WORDS_OF, battery_level, device_name
 from market.portal.today.energy import sum_of_days
 from market.portal.today.figures import PowerNow, TodayPage
-from market.portal.today.why import action_because, next_action
+from market.portal.today.why import LATE_SLOTS, action_because, next_action
 
 SILENT_S: Final = 2 * 3600
-"""Time without readings after which the page shows a warning, s."""
+"""Time without readings after which a hosted home's last figures are no longer shown, s."""
 
 
 def speak(app: Flask) -> None:
@@ -55,9 +55,12 @@ def speak(app: Flask) -> None:
 
 
 def silence(figures: TodayPage) -> str:
-    """Return a warning if a home has sent no readings for `SILENT_S`; else an empty string."""
-    if figures.heard_s is None or figures.at_s - figures.heard_s < SILENT_S:
+    """Return a warning if a home's readings have stopped or are late; else an empty string."""
+    if figures.heard_s is None:
         return ""
+    if figures.now is not None:
+        is_late = figures.at_s - figures.heard_s >= LATE_SLOTS * figures.curve.slot_s
+        return gettext("These figures are from %(time)s.", time=clock(figures.heard_s)) if is_late else ""
     return gettext(
         "Nothing has come from your home since %(day)s, %(time)s. Check its internet connection.",
         day=weekday(date_of(figures.heard_s)),

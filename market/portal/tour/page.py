@@ -25,6 +25,7 @@ from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, the_portal
+from market.portal.form_results import is_navigation
 from market.portal.people.access import current_account, public, start_session
 from market.portal.people.accounts import Account, Role
 from market.portal.people.sign_in import wanted_page
@@ -171,6 +172,7 @@ class Demo:
             self.state.portals.append(the_portal())
         app.jinja_env.globals["demo_state"] = self.state
         app.before_request_funcs[None].insert(0, _lead_to_tour)  # before the redirect to the sign-in form
+        app.before_request_funcs[None].insert(0, _offer_other_account)
         app.before_request_funcs[None].insert(0, _note_changes)
         app.before_request(_wait_until_ready)
         app.before_request(_slow_clock_for_visitor)
@@ -300,11 +302,16 @@ def banner() -> str:
 @bp.post("/demo/open")
 @public
 def open_stop() -> ResponseReturnValue:
-    """Open the tour's page `path`; on the demo's own machine, first sign in with the account for it."""
+    """Open the tour's page `path`; on the demo's own machine, first sign in with the account for it.
+
+    With `next`, that page is opened in its place.
+    """
     demo = _the_demo()
     stop = _stops().get(request.args.get("path", "")) or abort(404)
     if not _can_open(stop) and not (_is_local(demo.address) and _sign_in_for(stop)):
         return redirect(url_for("tour.show", _anchor="sign-ins"), code=303)
+    if wanted := wanted_page():
+        return redirect(wanted, code=303)
     session["tour"] = stop.path
     return redirect(stop.path, code=303)
 
@@ -420,6 +427,22 @@ def _lead_to_tour() -> ResponseReturnValue | None:
     if request.endpoint == "today.start" and current_account() is None:
         return redirect(url_for("tour.show"), code=303)
     return None
+
+
+def _offer_other_account() -> ResponseReturnValue | None:
+    """Offer to change the account for a page of the other role, to which Back leads after a stop."""
+    account = current_account() if request.method == "GET" and is_navigation() else None
+    if account is None or account.role not in (Role.HOME, Role.STAFF):
+        return None
+    g.account = account
+    if account.role is Role.HOME and not {"console", "office"}.isdisjoint(request.blueprints):
+        stops = [stop for stop in _stops().values() if stop.role is Role.STAFF]
+    elif account.role is Role.STAFF and not account.home:
+        families = (stop for stop in _stops().values() if stop.role is Role.HOME)
+        stops = [stop for stop in families if urlsplit(stop.path).path == request.path]
+    else:
+        return None
+    return render_template("demo_other_account.html", stop=stops[0]) if stops else None
 
 
 def _note_changes() -> None:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from market.households.readings import Reading, Source
 from market.portal.console.block_list import BlockRow, block_rows
@@ -16,9 +17,11 @@ from market.portal.context import Portal
 from market.portal.market_kind import is_peer_to_peer_on
 from market.portal.tour.result import StreetResult, street_result
 from market.portal.trading.depth import cleared_books
+from market.tariffs.invoice_lines import NANO_PER_CENT, cents_adding_up
 from network.client import ClientError
 from wattloom import DAY_S
 
+TENTH_W: Final = 100
 SHOWN_BLOCKS: Final = 4
 READ_BLOCKS: Final = 12
 """Many blocks are empty, so the picture prefers those with transactions among this many."""
@@ -60,6 +63,17 @@ class Neighbourhood(msgspec.Struct, frozen=True, kw_only=True):
     traded_w: int | None = None
     result: StreetResult | None = None
 
+    def rounded(self) -> "Neighbourhood":
+        """Return the powers in tenths of a kW, rounded so that the picture's figures add up."""
+        drawn_w = _in_tenths([max(home.net_w, 0) for home in self.homes])
+        fed_in_w = _in_tenths([max(-home.net_w, 0) for home in self.homes])
+        homes = [
+            replace(home, net_w=drawn - fed_in)
+            for home, drawn, fed_in in zip(self.homes, drawn_w, fed_in_w, strict=True)
+        ]
+        shared_w = min(sum(drawn_w), sum(fed_in_w))
+        return replace(self, homes=homes, shared_w=shared_w, grid_w=sum(drawn_w) - sum(fed_in_w))
+
 
 class NewestBlocks(msgspec.Struct, frozen=True, kw_only=True):
     """The ledger's newest blocks in ascending order, and whether each validator (if any) signs."""
@@ -97,6 +111,12 @@ def newest_blocks(*, among: int = READ_BLOCKS) -> NewestBlocks | None:
     blocks = [block for block in blocks if block in preferred]
     validators = node.validators if node else ()
     return NewestBlocks(validators={each.node: each.signs for each in validators}, blocks=blocks)
+
+
+def _in_tenths(powers_w: Sequence[int]) -> list[int]:
+    """Round powers to whole tenths of a kW, in W, as a bill's lines are rounded to cents."""
+    scaled = [watts * NANO_PER_CENT // TENTH_W for watts in powers_w]
+    return [tenths * TENTH_W for tenths in cents_adding_up(scaled, round(sum(powers_w) / TENTH_W))]
 
 
 def _traded_w(portal: Portal, at_s: int) -> int | None:

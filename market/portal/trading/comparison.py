@@ -10,8 +10,8 @@ from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.surplus import expected_net_wh
 from market.households.household import Household
 from market.portal.context import Portal
-from market.portal.form_fields import CENTS, read_number
-from market.portal.signing import FormRefused, reader_of
+from market.portal.form_fields import CENTS, FormError, read_number
+from market.portal.signing import reader_of
 from market.portal.trading import order_forms, ways
 from market.portal.trading.books import SuggestedPrice, ledger_now_s, lively_slots, order_slots, suggest
 from market.portal.trading.coming import with_exposures
@@ -122,7 +122,7 @@ def _compare(portal: Portal, household: Household, board: RequestBoard) -> WayCo
     )
     try:
         wish = _read_wish(portal, household, start_s, outlook)
-    except FormRefused as error:
+    except FormError as error:
         return msgspec.structs.replace(found, problem=str(error))
     listed = []
     if start_s in order_starts:
@@ -168,7 +168,7 @@ def _asked_outlook(site: DeskSite, start_s: int) -> SlotOutlook:
 
 
 def _read_wish(portal: Portal, household: Household, start_s: int, outlook: SlotOutlook) -> Wish:
-    """Read the energy and the optional price; raise `FormRefused` if no trade could have them."""
+    """Read the energy and the optional price; raise `FormError` if no trade could have them."""
     share = SURE_SHARE if outlook.is_peer_to_peer else 1
     energy_wh = round(share * (outlook.own_wh or 0)) or USUAL_WH
     if request.values.get("energy_kwh", "").strip():

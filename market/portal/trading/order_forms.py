@@ -6,6 +6,7 @@ from decimal import Decimal
 from typing import Final, TypeVar
 
 import msgspec
+from babel.numbers import get_decimal_symbol
 from flask import render_template, request
 
 from chaincode.api import Record
@@ -14,13 +15,12 @@ from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal import signing
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.form_fields import KWH, read_number
+from market.portal.form_fields import KWH, FormError, read_number
 from market.portal.formats import cent_name, cent_price
 from market.portal.home.custody import custody_of
-from market.portal.language import gettext
+from market.portal.language import gettext, locale
 from market.portal.ledger_refusals import refusal_in_words
 from market.portal.real_prices import with_vat
-from market.portal.signing import FormRefused
 from market.portal.trading.coming import with_exposures
 from market.portal.trading.desk_figures import the_site
 from market.portal.trading.gains import slot_outlook
@@ -59,21 +59,21 @@ def takes_suggestion() -> bool:
 
 
 def read_energy_wh(portal: Portal, household: Household, fields: Mapping[str, str]) -> int:
-    """Read the energy of a trade in one slot; raise `FormRefused` if it is wrong."""
+    """Read the energy of a trade in one slot; raise `FormError` if it is wrong."""
     energy = read_number("energy_kwh", KWH, fields)
     if energy is None or not 1 / WH_PER_KWH <= energy <= MAX_KWH:
-        raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
+        raise FormError(gettext("Give the energy in kWh, such as 0.5."))
     if energy > household.connection_kw * portal.town.settings.slot_s / 3600:
-        raise FormRefused(reason("BEYOND_CAPACITY"))
+        raise FormError(reason("BEYOND_CAPACITY"))
     return round(energy * WH_PER_KWH)
 
 
 def checked_price(portal: Portal, start_s: int, price: float | None) -> int:
-    """Return the price of a kWh in nano per Wh; raise `FormRefused` unless the slot's book would take it."""
+    """Return the price of a kWh in nano per Wh; raise `FormError` unless the slot's book would take it."""
     if price is None or abs(price) > MAX_PRICE:
-        raise FormRefused(gettext("Give the price of a kWh in %(cents)s, such as 20.", cents=cent_name()))
+        raise FormError(gettext("Give the price of a kWh in %(cents)s, such as 20.", cents=cent_name()))
     if portal.local(start_s).date() in portal.town.spot_prices.waiting_days():
-        raise FormRefused(
+        raise FormError(
             gettext("This day's prices are not known yet. They come at about 13:00 the day before.")
         )
     nano_per_wh = round(price * NANO / WH_PER_KWH)
@@ -83,9 +83,9 @@ def checked_price(portal: Portal, start_s: int, price: float | None) -> int:
 
 
 def read_draft(portal: Portal, household: Household, start_s: int, side: Side, price: float | None) -> Draft:
-    """Read the form's energy, and check it with a price per kWh; raise `FormRefused` if either is wrong."""
+    """Read the form's energy, and check it with a price per kWh; raise `FormError` if either is wrong."""
     if portal.own_prices(household.home).stays_outside(portal.local(start_s).date()):
-        raise FormRefused(gettext("With your tariff, your home neither shares nor trades energy."))
+        raise FormError(gettext("With your tariff, your home neither shares nor trades energy."))
     wh = read_energy_wh(portal, household, request.form)
     nano_per_wh = checked_price(portal, start_s, price)
     prices = portal.book_prices(start_s)
@@ -112,7 +112,9 @@ def read_draft(portal: Portal, household: Household, start_s: int, side: Side, p
 def ask_to_confirm(template: str, call: signing.ContractCall, draft: Draft, **values: object) -> str:
     """Render the page that confirms a draft. It fixes the price, because a suggestion may move meanwhile."""
     ticket = signing.ticket_for(call, custody_of(the_portal(), own_household().home).browser)
-    price = f"{Decimal(draft.price_nano_per_wh * WH_PER_KWH) / NANO:f}"
+    price = f"{Decimal(draft.price_nano_per_wh * WH_PER_KWH) / NANO:f}".replace(
+        ".", get_decimal_symbol(locale())
+    )
     buys = draft.side is Side.BUY
     site = the_site()
     # Sending the trade reports what is wrong with the ledger.
@@ -177,7 +179,7 @@ def reason(code: str) -> str:
 
 def _check_price(nano_per_wh: int, lowest: int, highest: int) -> None:
     if lowest > highest:
-        raise FormRefused(gettext("At this time your utility pays more than it asks, so no order can gain."))
+        raise FormError(gettext("At this time your utility pays more than it asks, so no order can gain."))
     if lowest <= nano_per_wh <= highest:
         return
     problem = gettext(
@@ -188,4 +190,4 @@ def _check_price(nano_per_wh: int, lowest: int, highest: int) -> None:
     in_other_unit = nano_per_wh * 100 if "price_ct" in request.values else nano_per_wh // 100
     if lowest <= in_other_unit <= highest:
         problem += " " + gettext("Did you mean %(price)s?", price=cent_price(in_other_unit))
-    raise FormRefused(problem)
+    raise FormError(problem)

@@ -10,16 +10,16 @@ from market.households.household import Household
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.form_fields import read_price
+from market.portal.form_fields import FormError, read_price
 from market.portal.formats import clock, kwh_price
 from market.portal.language import gettext
 from market.portal.money.page import exact_energy
 from market.portal.real_prices import with_vat
-from market.portal.signing import FormRefused
 from market.portal.trading import order_forms
 from market.portal.trading.books import (
     SHOWN_S,
     OpenBooks,
+    OrderStatus,
     SuggestedPrice,
     Untraded,
     UntradedReason,
@@ -82,10 +82,14 @@ def withdraw() -> ResponseReturnValue:
     if abs(order.slot_start_s - portal.now_s()) > SHOWN_S:  # the time may lie beyond any calendar
         abort(404)
     title = gettext("Withdraw the order for %(time)s", time=clock(order.slot_start_s))
-    if question := order_forms.withdraw(
-        signing.ContractCall("auction:cancel_order", order), title, ("slot", "order")
-    ):
-        return question
+    call = signing.ContractCall("auction:cancel_order", order)
+    try:
+        if question := order_forms.withdraw(call, title, ("slot", "order")):
+            return question
+    except Refused as refusal:
+        if refusal.code not in ("BOOK_CLOSED", "NOT_FOUND"):
+            raise
+        _require_withdrawn(portal, household, order.order_id, refusal.code)
     portal.accounts.orders.mark_withdrawn(household.home, order.order_id)
     return redirect(url_for("trades.show", done="withdrawn"), code=303)
 
@@ -132,16 +136,31 @@ def untraded_sentence(side: Side, untraded: Untraded) -> str:
 
 
 @bp.errorhandler(ClientError)
-@bp.errorhandler(FormRefused)
-def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
+@bp.errorhandler(FormError)
+def explain(error: ClientError | FormError) -> ResponseReturnValue:
     """Say why an order was not placed or withdrawn."""
     problem = order_forms.reason(error.code) if isinstance(error, Refused) else signing.problem_of(error)
     render = render_trades if request.endpoint == "orders.withdraw" else render_market
     return render(problem), 422
 
 
+def _require_withdrawn(portal: Portal, household: Household, order_id: str, code: str) -> None:
+    """Raise `FormError` with the reason why an order cannot be withdrawn, unless that is done already."""
+    outcomes = {each.placed.order_id: each.outcome for each in open_books(portal, household).orders}
+    outcome = outcomes.get(order_id)
+    if outcome is OrderStatus.WITHDRAWN:
+        return
+    if outcome is OrderStatus.TRADED:
+        raise FormError(gettext("This order has traded, and is binding."))
+    if outcome is OrderStatus.UNMATCHED:
+        raise FormError(gettext("This order has ended without a trade, so there is nothing to withdraw."))
+    if code == "BOOK_CLOSED":
+        raise FormError(gettext("It is too late to withdraw this order. Whatever it trades is binding."))
+    raise FormError(order_forms.reason(code))
+
+
 def _read_draft(portal: Portal, household: Household) -> Draft:
-    """Parse and validate the form's order; raise `FormRefused` if the ledger would refuse it."""
+    """Parse and validate the form's order; raise `FormError` if the ledger would refuse it."""
     slot = request.form.get("slot", "")
     side = request.form.get("side", "")
     settings = portal.town.settings
@@ -149,9 +168,9 @@ def _read_draft(portal: Portal, household: Household) -> Draft:
     with signing.client_of(portal.town.member("auditor")) as client:
         starts = order_slots(portal, household, ledger_now_s(portal, client))
         if side not in list(Side) or slot not in map(str, starts):
-            raise FormRefused(order_forms.reason("BOOK_CLOSED"))
+            raise FormError(order_forms.reason("BOOK_CLOSED"))
         if find_misfit(client, settings, int(slot)):
-            raise FormRefused(order_forms.reason("NO_TARIFF"))
+            raise FormError(order_forms.reason("NO_TARIFF"))
         if order_forms.takes_suggestion():
             sharing = order_forms.sharing_in(portal, int(slot))
             price = _suggested_price(suggest(portal, client, int(slot), sharing), Side(side))
@@ -161,5 +180,5 @@ def _read_draft(portal: Portal, household: Household) -> Draft:
 def _suggested_price(found: SuggestedPrice | None, side: Side) -> float:
     """Return the price of a kWh as a person would type it."""
     if found is None:
-        raise FormRefused(gettext("There is no suggested price for this time. Give your own."))
+        raise FormError(gettext("There is no suggested price for this time. Give your own."))
     return (found.buy_nano_per_wh if side is Side.BUY else found.sell_nano_per_wh) * WH_PER_KWH / NANO

@@ -9,11 +9,12 @@ from chaincode.escrow.statements import purpose_of
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
+from market.portal.form_fields import FormError
 from market.portal.formats import money
 from market.portal.home import custody
 from market.portal.language import gettext
 from market.portal.people.passwords import require_password
-from market.portal.signing import ContractCall, FormRefused
+from market.portal.signing import ContractCall
 from market.portal.trading.desk_figures import SITE, the_site
 from market.portal.trading.private_trades import PrivateTrades, asked_order, portal_site, private_figures
 from market.portal.trading.trades_page import render_trades
@@ -39,7 +40,7 @@ def confirm_purse() -> ResponseReturnValue:
     home = household.home
     asked = asked_order(portal, household)
     if asked is None or request.form.get("order", order_id := purpose_of(asked.order)) != order_id:
-        raise FormRefused(gettext("Your agent does not need this purse any more."))
+        raise FormError(gettext("Your agent does not need this purse any more."))
     call = ContractCall("escrow:order_purses", asked.order)
     browser = custody.custody_of(portal, home).browser
     if "confirmed" not in request.form:
@@ -62,8 +63,8 @@ def confirm_purse() -> ResponseReturnValue:
 
 
 @bp.errorhandler(ClientError)
-@bp.errorhandler(FormRefused)
-def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
+@bp.errorhandler(FormError)
+def refuse(error: ClientError | FormError) -> ResponseReturnValue:
     """Say why a purse was not paid for."""
     return render_trades(signing.problem_of(error)), 422
 

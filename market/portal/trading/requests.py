@@ -13,10 +13,9 @@ from chaincode.auction.records import Offer, Request, RequestStatus, Side
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
-from market.portal.form_fields import read_price
+from market.portal.form_fields import FormError, read_price
 from market.portal.formats import cent_price
 from market.portal.language import gettext
-from market.portal.signing import FormRefused
 from market.portal.trading import order_forms
 from market.portal.trading.books import ledger_now_s, open_slots
 from market.portal.trading.desk_wording import decimals
@@ -49,9 +48,9 @@ def publish() -> ResponseReturnValue:
     start_s = request.form.get("slot", 0, type=int)
     with signing.client_of(portal.town.member("auditor")) as client:
         if start_s not in open_slots(portal, household, ledger_now_s(portal, client) + offers_s(portal)):
-            raise FormRefused(_reason("TOO_LATE_TO_BID"))
+            raise FormError(_reason("TOO_LATE_TO_BID"))
         if find_misfit(client, settings, start_s):
-            raise FormRefused(_reason("NO_TARIFF"))
+            raise FormError(_reason("NO_TARIFF"))
     sharing = order_forms.sharing_in(portal, start_s)
     price = read_price("price")
     if order_forms.takes_suggestion() and sharing is not None:
@@ -59,7 +58,7 @@ def publish() -> ResponseReturnValue:
     draft = order_forms.read_draft(portal, household, start_s, Side.BUY, price)
     prices = portal.book_prices(start_s)
     if draft.price_nano_per_wh < (lowest := int(prices.feed_in[0] + prices.neighbours[0])):
-        raise FormRefused(
+        raise FormError(
             gettext(
                 "No neighbour may answer at this price. With the grid fee, the lowest is %(price)s.",
                 price=cent_price(lowest),
@@ -99,17 +98,17 @@ def offer() -> ResponseReturnValue:
         asked = client.evaluate("auction:read_request", ref, Request)
         now_s = ledger_now_s(portal, client)
     if asked.party_id == portal.town.party(household.home):
-        raise FormRefused(_reason("OWN_REQUEST"))
+        raise FormError(_reason("OWN_REQUEST"))
     if asked.status is not RequestStatus.BIDDING or asked.until_s < now_s:
-        raise FormRefused(_reason("BIDDING_CLOSED"))
+        raise FormError(_reason("BIDDING_CLOSED"))
     if not household.takes_part(settings.calendar.day(asked.start_s)):
-        raise FormRefused(gettext("Your home does not take part on that day."))
+        raise FormError(gettext("Your home does not take part on that day."))
     draft = order_forms.read_draft(portal, household, asked.slot_start_s, Side.SELL, read_price("price"))
     if draft.price_nano_per_wh > (highest := asked.max_price_nano_per_wh - asked.fee_nano_per_wh):
-        raise FormRefused(gettext("Your neighbour pays at most %(price)s.", price=cent_price(highest)))
+        raise FormError(gettext("Your neighbour pays at most %(price)s.", price=cent_price(highest)))
     if draft.energy_wh > asked.need_wh:
         need = f"{decimals(asked.need_wh / WH_PER_KWH)} kWh"  # a rounded figure may be above the limit
-        raise FormRefused(gettext("Your neighbour needs only %(energy)s.", energy=need))
+        raise FormError(gettext("Your neighbour needs only %(energy)s.", energy=need))
     terms = PlaceOffer(
         **msgspec.structs.asdict(ref), energy_wh=draft.energy_wh, price_nano_per_wh=draft.price_nano_per_wh
     )
@@ -148,8 +147,8 @@ def has_traded_by_request(day: date) -> bool:
 
 
 @bp.errorhandler(ClientError)
-@bp.errorhandler(FormRefused)
-def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
+@bp.errorhandler(FormError)
+def explain(error: ClientError | FormError) -> ResponseReturnValue:
     """Say why a request or an offer was not made."""
     problem = _reason(error.code) if isinstance(error, Refused) else signing.problem_of(error)
     render = render_trades if request.endpoint == "requests.withdraw" else render_market
@@ -159,6 +158,8 @@ def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
 def _reason(code: str) -> str:
     """Say in words why the ledger refuses a request or an offer."""
     closed = gettext("This request takes no more answers.")
+    if request.endpoint == "requests.withdraw":
+        closed = gettext("It is too late to withdraw this answer. If it is taken, it is binding.")
     reasons = {
         "TOO_LATE_TO_BID": gettext("This time is too near for neighbours to answer. Choose a later one."),
         "OWN_REQUEST": gettext("This is your own request."),

@@ -75,6 +75,16 @@ class TradeLine(NamedTuple):
         return self.outcome is not None and round(self.outcome.delivered_wh) != self.energy_wh
 
     @property
+    def stood_in(self) -> tuple[int, int] | None:
+        """The energy and price of what the home took or supplied beyond one trade, in others' place."""
+        if self.outcome is None or self.agreed_nano is None or self.kind == "automatic":
+            return None
+        more_wh = round(self.outcome.delivered_wh) - self.energy_wh
+        if more_wh * self.energy_wh <= 0:
+            return None
+        return more_wh, round((self.outcome.energy_nano - self.agreed_nano) / more_wh)
+
+    @property
     def is_negligible(self) -> bool:
         """Whether it is billed, and both its agreed and its billed energy are too small to speak of."""
         if self.outcome is None:

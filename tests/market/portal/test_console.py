@@ -191,7 +191,9 @@ def test_a_bills_block_number_leads_staff_to_a_checked_block_and_no_home(console
     events = console.auditor.get(f"{found}.json").json["events"]
     billed = {each["payload"]["party_id"]: each["payload"]["amount_nano"] for each in events}
     assert billed["town.home0001"] == console.bill.amount_nano
-    assert console.auditor.get(f"/console/explorer?q={block['height']}").location == link
+    for before in ("", "#", "Block ", "block #"):  # as other pages print it
+        typed = {"q": f"{before}{block['height']}"}
+        assert console.auditor.get("/console/explorer", query_string=typed).location == link
 
 
 def test_a_block_with_other_transactions_or_signatures_does_not_verify(console):

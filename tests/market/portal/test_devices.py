@@ -5,6 +5,7 @@ from market.agents.store import Plan
 from market.households.cooling import Cooling
 from market.households.devices import HeatPump
 from market.households.household import HomeBattery, Household
+from market.households.readings import Reading, Source
 from tests.market.portal.support import FORMS
 
 BARE = Household(home="bare", meter="bare")
@@ -86,6 +87,9 @@ def test_the_day_of_a_cooled_home_speaks_of_cooling(browser, portal):
     action = Action(device="heat_pump", reason="sun", energy_wh=900, nano_per_wh=1, is_cooling=True, **times)
     plan = Plan(from_s=now_s, net_wh=[0], stored_wh=[0], indoor_c=[23], actions=[action], is_cooling=True)
     portal.records.put_plans({"bare": plan})
+    midnight_s = portal.slots_of(portal.today()).start
+    told = Reading(net_wh=[0] * ((now_s - midnight_s) // 3_600))
+    portal.records.put_readings(midnight_s, {"bare": told}, source=Source.LIVE)
     page = browser.get("/today").text
     assert "Cools ahead with sun" in page
     assert "Heating" not in page

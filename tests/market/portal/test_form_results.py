@@ -125,7 +125,7 @@ def test_waiting_pages_are_limited_in_size_and_age(monkeypatch):
 @pytest.mark.long
 def test_a_browser_sends_a_form_once_and_keeps_what_was_typed_in_a_refused_one(portal, clerk):
     with running_portal(portal, lambda: 0) as address, running_chromium() as chromium:
-        page = chromium.new_context(**PHONE).new_page()
+        page = chromium.new_context(**PHONE | {"viewport": {"width": 390, "height": 400}}).new_page()
         page.request.post(f"{address}/sign-in", form={"name": "staff", "password": PASSWORD})
         posts = []
         page.on("request", lambda request: request.method == "POST" and posts.append(request.url))
@@ -136,6 +136,7 @@ def test_a_browser_sends_a_form_once_and_keeps_what_was_typed_in_a_refused_one(p
         with page.expect_navigation():
             page.press("[name=password]", "Enter")
         assert "The password is wrong" in page.inner_text("#refusal:has(+ form)")
+        assert 100 < page.locator("#refusal").bounding_box()["y"] < 250, "in the middle of the screen"
         assert page.input_value("[name=label]") == "billing"
         assert page.is_checked("[name=permission][value=billing]")
         page.fill("[name=password]", PASSWORD)

@@ -31,6 +31,7 @@ def test_an_order_is_placed_once_its_worst_case_is_confirmed_and_can_be_withdraw
     assert (
         "is withdrawn" in browser.post("/market/orders/withdraw", data=withdrawn, follow_redirects=True).text
     )
+    assert browser.post("/market/orders/withdraw", data=withdrawn).status_code == 303, "as by a second click"
     assert [each["outcome"] for each in browser.get("/market/orders.json").json["orders"]] == ["withdrawn"]
     assert own(browser) == []
 

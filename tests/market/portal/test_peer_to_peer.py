@@ -18,6 +18,7 @@ from market.replay.run import replay
 from market.replay.town import open_town
 from market.service.private_trading import desk_of
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, copy_of
+from tests.market.portal.key_forms import revoke
 from tests.market.portal.order_forms import portal  # noqa: F401 - a fixture
 from tests.market.portal.support import signed_in
 from tests.market.portal.walks import mentions_of_sharing, text_of, walk
@@ -136,6 +137,16 @@ def test_the_family_and_staff_see_why_an_agent_places_no_orders(app, portal, sig
     assert "has not agreed" in text_of(staff.get("/office/homes/home0003"))
     exported = staff.get("/office/homes.csv").text.splitlines()
     assert [row.rpartition(",")[2] for row in exported] == ["agent_orders", "yes", "yes", "no"]
+
+
+def test_market_and_home_say_at_once_that_an_agent_with_a_revoked_key_places_no_orders(sign_in):
+    family = sign_in("home0002")
+    assert "Your agent trades for you" in text_of(family.get("/market"))
+    assert revoke(family, password=PASSWORD).status_code == 303
+    for path in ("/market", "/market/trades", "/home"):
+        page = text_of(family.get(path))
+        assert "Your agent places no orders, because it has no valid key" in page, path
+        assert "trades for you" not in page, path
 
 
 def plan_surplus_at_noon(market):

@@ -90,15 +90,18 @@ def test_a_session_that_only_plans_is_shown_as_no_trade(sign_in, portal, app):
     assert "A plan binds nobody" in page
 
 
-def test_what_flows_into_the_home_also_flows_out(sign_in):
-    now = sign_in("home0001").get("/today.json").json["now"]
+def test_what_flows_into_the_home_also_flows_out(sign_in, portal, app):
+    browser = sign_in("home0001")
+    heard_s = browser.get("/today.json").json["heard_s"]
+    replace(portal, now_s=lambda: heard_s).attach(app)
+    now = browser.get("/today.json").json["now"]
     assert now["sun_w"] + now["neighbours_w"] + now["grid_w"] == now["use_w"] + now["charge_w"]
 
 
 def test_the_grid_is_spoken_of_only_while_energy_flows_there(sign_in, portal, app, tmp_path):
     with closing(copy_of(portal.town, tmp_path).records()) as records:
-        replace(portal, records=records).attach(app)
         browser, midnight = sign_in("home0002"), portal.slots_of(portal.local(portal.now_s()).date()).start
+        replace(portal, records=records, now_s=lambda: midnight + 3_600).attach(app)
         for net_wh, is_told in ((-400, True), (0, False)):
             told = Reading(net_wh=[net_wh], load_wh=[500 + net_wh], sun_wh=[500], quality=[Quality.MEASURED])
             records.put_readings(midnight, {"home0002": told}, source=Source.LIVE)
@@ -119,10 +122,11 @@ def test_the_flow_estimates_the_neighbours_part_from_the_same_hour_of_the_last_b
     assert f">≈ {now['expected_shared_w'] / 1_000:.1f} kW<" in browser.get("/today").text
 
 
-def test_a_home_without_bills_has_no_estimate_and_no_neighbours_in_its_flow(sign_in, own_portal):
+def test_a_home_without_bills_has_no_estimate_and_no_neighbours_in_its_flow(sign_in, own_portal, app):
     own_portal.records.put_households([Household(home="new", meter="new")])
     told, midnight = Reading(net_wh=[400], load_wh=[400]), own_portal.slots_of(own_portal.today()).start
     own_portal.records.put_readings(midnight, {"new": told}, source=Source.LIVE)
+    replace(own_portal, now_s=lambda: midnight + 3_600).attach(app)
     page = sign_in("new").get("/today").text
     assert ">Grid<" in page
     assert ">Neighbours<" not in page
@@ -214,7 +218,9 @@ def test_a_home_has_its_car_charge_now_and_a_guest_cannot(sign_in, portal):
     assert guest.post("/today/car", data=form).status_code == 403
     assert "from 0.1 to 200" in browser.post("/today/car", data=form | {"energy_kwh": "12000"}).text
     assert portal.records.household("driver").car_wish is None
-    assert "Still to charge: 12 kWh" in browser.post("/today/car", data=form, follow_redirects=True).text
+    page = browser.post("/today/car", data=form, follow_redirects=True).text
+    assert "You have asked for 12 kWh more" in page
+    assert "cannot steer the car now" in page, "its charger has never answered"
     wish = portal.records.household("driver").car_wish
     assert (wish.need_wh, wish.at_once) == (12_000, True)
 
@@ -261,7 +267,9 @@ def test_today_and_a_week_add_up_the_readings_and_prefer_the_meter(sign_in, own_
 
 
 @pytest.mark.parametrize(("is_cooling", "kind", "verb"), [(False, "heat", "Heats"), (True, "cool", "Cools")])
-def test_a_heat_pump_shows_the_room_temperature_and_its_next_run(sign_in, own_portal, is_cooling, kind, verb):
+def test_a_heat_pump_shows_the_room_temperature_and_its_next_run(
+    sign_in, own_portal, app, is_cooling, kind, verb
+):
     records = own_portal.records
     slots = own_portal.slots_of(own_portal.today())
     records.change_household("home0001", heat_pump=HeatPump(cooling=Cooling()))
@@ -277,6 +285,8 @@ def test_a_heat_pump_shows_the_room_temperature_and_its_next_run(sign_in, own_po
         is_cooling=is_cooling,
     )
     plan = structs.replace(records.plans()["home0001"], actions=[run], is_cooling=is_cooling)
+    plan = structs.replace(plan, from_s=slots[2], indoor_c=[23.0] * len(plan.net_wh))
+    replace(own_portal, now_s=lambda: slots[2]).attach(app)
     records.put_plans({"home0001": plan})
     page = sign_in("home0001").get("/today").text
     tile = re.search(f'<li class="{kind}">(.*?)</li>', page, re.DOTALL)[1]

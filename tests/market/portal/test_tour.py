@@ -47,6 +47,29 @@ def test_a_visitor_starts_at_the_tour_until_signed_in(app, browser, sign_in):
     assert sign_in("home0001").get("/").location == "/today"
 
 
+def test_going_back_to_a_page_of_the_other_account_offers_to_change_the_account(app, sign_in):
+    accounts = {Role.HOME: "home0001", Role.STAFF: ""}
+    known = [
+        DemoSignIn(role=role, name=f"{role}@{home}", password=PASSWORD) for role, home in accounts.items()
+    ]
+    Demo(DemoState(speed=60, past_days=7, phase=Phase.RUNNING), "127.0.0.1:8470", known).attach(app)
+    browser, _ = (sign_in(home, role) for role, home in accounts.items())
+    browser.environ_base["HTTP_ACCEPT"] = "text/html"
+    for path, role in (("/console/proposals?page=1", "staff"), ("/today", "home")):
+        page = browser.get(path, **DIRECT)
+        assert "Change the account, and open this page" in page.text
+        action = unescape(re.search('class="card narrow stack" method="post" action="(.*?)"', page.text)[1])
+        assert browser.post(action, **DIRECT).location == path
+        assert browser.get("/account.json").json["account"]["role"] == role
+
+
+def test_a_bills_block_is_a_link_for_a_visitor_of_the_demo(app, sign_in):
+    as_demo(app).phase = Phase.RUNNING
+    assert re.search(
+        r'<a href="/console/blocks/(\d+)">\1</a>', sign_in("home0001").get("/money/day/2024-06-09").text
+    )
+
+
 @pytest.mark.parametrize(
     ("address", "host"),
     [("127.0.0.1:8470", "localhost"), ("localhost:8470", "127.0.0.1"), ("[::1]:8470", "[::1]")],

@@ -66,6 +66,14 @@ def test_a_private_trade_bears_only_its_share_of_the_cost_of_missed_trades(bille
     assert bob.get(f"{path}.json").json["shortfall"]["loss_nano"] == 2 * 7 * CENT_NANO
 
 
+def test_an_order_that_has_traded_cannot_be_withdrawn_and_the_refusal_says_why(billed):
+    ann = billed[0].browser("ann")
+    [own] = ann.get("/market/orders.json").json["orders"]
+    answer = ann.post("/market/orders/withdraw", data={"slot": NOON_S, "order": own["placed"]["order_id"]})
+    assert answer.status_code == 422
+    assert "This order has traded, and is binding." in answer.text
+
+
 def test_the_row_of_automatic_trades_has_the_energy_that_the_bill_counts(billed):
     street, _ = billed
     # An order that the portal does not know as a person's counts as the agent's.
@@ -146,6 +154,7 @@ def test_a_seller_sees_what_it_has_supplied_in_place_of_a_neighbour(tmp_path, mo
         street.bill(DAY, ann=3, bob=-4, cid=0, dan=-1)
         listed = text_of(street.browser("bob"), "/market/trades")
         assert "2.00 kWh to neighbours" in listed
+        assert "You also supplied 1.00 kWh that other sellers had promised and did not deliver" in listed
         assert "plus: supplied in place of other sellers 1.000 kWh" in listed
         assert "in place of other sellers" not in text_of(street.browser("cid"), "/market/trades")
 

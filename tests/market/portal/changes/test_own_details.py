@@ -114,6 +114,9 @@ def test_a_new_iban_counts_after_approval_with_a_new_mandate_and_is_told_to_the_
         assert "AT61 1904 3002 3457 3201 counts once Town Power has approved it" in ann.get(PAGE).text
         assert "/office/approvals" in bea.get("/office/changes").text
         assert "A resident" in bea.get("/office/approvals").text
+        [request] = bea.get("/office/approvals.json").json["requests"]
+        review = bea.get(f"/office/approvals/{request['number']}").text
+        assert f"<del>{OLD}</del> → <ins>{NEW}</ins>" in review
         assert decide(bea, "approved").status_code == 303
         send_notices(portal.town, portal.records, now_s=0)
     customer = stored(portal)

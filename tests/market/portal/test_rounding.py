@@ -1,0 +1,59 @@
+"""An amount has one value on every page, and rounded figures add up to their total."""
+
+from types import SimpleNamespace
+
+import pytest
+from flask import render_template_string
+
+from market.portal.gain import Gain
+from market.portal.money.bill_rows import bill_rows
+from market.portal.money.home_bills import BillLine, TradeKind
+from market.portal.tour.picture import Neighbourhood, SimulatedHome
+from market.portal.trading.trade_lines import Outcome, TradeLine
+from tests.market.portal.walks import text_of
+
+CENT_NANO = 10**7
+
+
+@pytest.mark.parametrize(
+    ("tenths", "cents"), [((103, 203, 14), [11, 20, 1]), ((107, 208, 16), [10, 21, 2])], ids=["down", "up"]
+)
+def test_the_trade_adjustment_keeps_its_own_rounding_and_the_other_lines_make_up_the_total(
+    app, tenths, cents
+):
+    ways = ((TradeKind.AGREED, 1_000), (TradeKind.UTILITY, 1_000), (TradeKind.CHARGED, 0))
+    lines = [
+        BillLine(way=way, energy_wh=energy_wh, amount_nano=amount * CENT_NANO // 10)
+        for (way, energy_wh), amount in zip(ways, tenths, strict=True)
+    ]
+    bill = SimpleNamespace(lines=lines, services_nano=0, on_invoice=None)
+    with app.test_request_context():
+        rows = bill_rows(bill, SimpleNamespace(bought=0, supplied=0))
+    assert [row.amount_nano for row in rows] == [each * CENT_NANO for each in cents]
+
+
+def test_the_gain_by_everything_else_is_explained_in_full(app):
+    cents = {"total_nano": 100, "trading_nano": 54, "devices_nano": 28, "earned_nano": 12}
+    gain = Gain(**{name: each * CENT_NANO for name, each in cents.items()})
+    template = '{% from "amounts.html" import other_gains %}{{ other_gains(gain, none) }}'
+    with app.test_request_context():
+        text = " ".join(text_of(SimpleNamespace(text=render_template_string(template, gain=gain))).split())
+    assert text == (
+        "By everything else: €0.46 better off Your devices, before VAT €0.28 better off "
+        "Services to the grid, before VAT €0.12 better off Sharing with neighbours, and VAT €0.06 better off"
+    )
+
+
+def test_the_homes_of_the_demos_picture_add_up_to_the_shared_power_and_the_grids():
+    fields = {"utility": "town", "home": "a", "account": "", "has_panels": False, "battery_percent": None}
+    homes = [SimulatedHome(net_w=net_w, **fields) for net_w in (1_760, 1_760, 1_760, 1_760, 1_760, -430)]
+    shown = Neighbourhood(homes=homes, shared_w=430, grid_w=8_370).rounded()
+    assert [home.net_w for home in shown.homes] == [1_800, 1_800, 1_800, 1_700, 1_700, -400]
+    assert (shown.shared_w, shown.grid_w) == (400, 8_400)
+
+
+def test_a_request_that_is_billed_with_more_energy_names_that_energy_and_its_price():
+    line = TradeLine(0, "request", (), energy_wh=880, agreed_nano=880 * 225_000)
+    # 0.88 kWh at 22.5 ct and 0.22 kWh at 15 ct are 1.10 kWh at 21 ct.
+    assert line._replace(outcome=Outcome(1_100, 1_100 * 210_000, 0)).stood_in == (220, 150_000)
+    assert line._replace(outcome=Outcome(440, 440 * 225_000, 0)).stood_in is None
