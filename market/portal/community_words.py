@@ -7,6 +7,9 @@ from typing import Final
 from market.service.health import bank, checks, files, ledger, servers
 
 SENTENCES: Final = {
+    "Manage users and their permissions, the utility's details and e-mail.": (
+        "Manage users and their permissions, the community's details and e-mail."
+    ),
     "My utility's people may open my pages": "My community's people may open my pages",
     "Visits by your utility": "Visits by your community",
     "Nobody of your utility has opened your pages.": "Nobody of your community has opened your pages.",

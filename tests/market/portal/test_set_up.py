@@ -4,6 +4,7 @@ import re
 import socket
 from contextlib import closing
 from decimal import Decimal
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -16,7 +17,8 @@ from market.office.administration.community import save_community
 from market.office.cells import BadCells, CellProblem
 from market.office.changes.change_log import command_user
 from market.office.customers.lookup import customers_in_file
-from market.office.prices.editing import price_rows, save_prices
+from market.office.prices.editing import plan_prices, price_rows, save_prices, treasurers_form
+from market.office.prices.price_corrections import billed_prices
 from market.portal.people.accounts import Accounts, Role
 from market.portal.set_up.app import SetUp
 from market.portal.set_up.community import DETAILS, PRICES
@@ -231,3 +233,19 @@ def test_every_field_of_the_set_up_can_be_corrected_before_the_first_bill(set_up
         ("Seestrasse 12a", "8002 Zürich"),
         right["iban"].replace(" ", ""),
     )
+
+
+@pytest.mark.parametrize("kind", ["at", "vzev"])
+def test_each_price_of_the_form_refuses_nonsense_and_is_offered_for_correction(set_up, folder, kind):
+    send(set_up, kind, fee="0")
+    town = Town(folder)
+    with closing(town.records()) as records:
+        fields = treasurers_form(town, records).fields()
+        cells = FORMS[kind] | {"vat_percent": "0"} | {each.cell: str(each.price) for each in fields}
+        for field, nonsense in product(fields, ("-1", "1000000", "free")):
+            with pytest.raises(BadCells) as refusal:
+                plan_prices(town, records, cells | {field.cell: nonsense})
+            assert [each.column for each in refusal.value.problems] == [field.cell]
+        offered = {each.key for each in billed_prices(town, records)}
+    # Without a grid price, no other price can follow it, so no bill rests on it.
+    assert [each.cell for each in fields if each.key not in offered] == ["grid_cents"] * (kind == "at")
