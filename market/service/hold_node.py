@@ -81,6 +81,15 @@ class _HoldNodeKeeper:
             nodes = some_of([f"{node.organisation} ({node.address})" for node in silent])
             remedy = Remedy("start each of them, or ask its organisation to")
             raise NotReady(Message("these hold nodes do not answer: %(nodes)s", nodes=nodes, remedy=remedy))
+        if registered is not None and len(registered.nodes) <= 2 * len(registered.missing):
+            raise NotReady(
+                Message(
+                    "no term can follow after %(day)s, because these members have no hold node: %(members)s",
+                    day=market.day(term.ends_at_s),
+                    members=some_of(registered.missing),
+                    remedy=Remedy("ask them to run one"),
+                )
+            )
 
     async def _register(self) -> RegisteredNodes:
         """Register the service's node, unless the administrator has chosen another; return all nodes."""
@@ -129,7 +138,10 @@ class _HoldNodeKeeper:
         town = self._market.town
         folder = town.path / (town.settings.trading.hold_node or HOLD_NODE)
         command = ["wattloom", "hold", "open-term", folder, "--as", town.keys / "bank"]
-        remedy = Remedy("open a term once more than two thirds of the members have a node", command=command)
+        remedy = Remedy(
+            "wait until all have started their markets, or open a term once more than two thirds have a node",
+            command=command,
+        )
         if registered is None or not registered.missing:
             return Message("no term is open", remedy=remedy)
         return Message(

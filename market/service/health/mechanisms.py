@@ -162,7 +162,9 @@ def _is_unplanned(town: Town, records: Records, planning: Sequence[Household], n
 
 def _too_few(town: Town, homes: Sequence[Household], willing: Sequence[Household]) -> Message:
     if len(homes) < 2:
-        remedy = Remedy("add homes", command=["wattloom", "market", "import-homes", town.path, "FILE"])
+        remedy = Remedy(
+            "add homes", command=["wattloom", "market", "import-homes", town.path, "FILE"], page="homes.show"
+        )
         return Message("fewer than two homes take part tomorrow", remedy=remedy)
     return Message(
         "only %(willing)s of %(all)s families have agreed that their agent orders",
@@ -171,6 +173,7 @@ def _too_few(town: Town, homes: Sequence[Household], willing: Sequence[Household
         remedy=Remedy(
             "invite them to the portal, which asks them",
             command=["wattloom", "market", "invite-homes", town.path],
+            page="homes.show",
         ),
     )
 
@@ -180,7 +183,7 @@ def _off(name: Name, line: str) -> Mechanism:
     return Mechanism(name=name, state="off", sentence=str(message), message=message)
 
 
-def _judged(name: Name, lacks: Sequence[Text], runs: Message) -> Mechanism:
+def _judged(name: Name, lacks: Sequence[Text], runs: Text) -> Mechanism:
     message = message_of(join_messages(lacks) or runs)
     return Mechanism(
         name=name, state="not ready" if lacks else "ready", sentence=str(message), message=message

@@ -7,17 +7,25 @@ import sys
 import time
 from contextlib import closing, contextmanager
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 from typer.testing import CliRunner
 
 from chaincode.escrow.records import Term, TermRef
 from market.holds.folder import HoldFolder
+from market.households.household import Household
 from market.meter.reports import Readiness, ReceiptState
+from market.service.backbone import BACKBONE
+from market.service.duties.masked_session import prepares_plans
+from market.service.health.mechanisms import mechanisms
+from market.service.health.receipt_checks import RECEIPTS
+from market.service.hold_node import HOLD_NODES
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
 from market.town.own_servers import HOLD_NODE, offers_private_trades, runs_backbone, runs_hold_node
 from market.town.records.certified_meters import CertifiedMeter
+from market.town.settings import MOST_ADMM_HOMES
 from wattloom.cli import app
 from wattloom.ports import free_ports
 
@@ -188,3 +196,33 @@ def test_one_process_plans_on_its_first_afternoon_and_keeps_its_node_through_a_k
         found = status_once(folder, {"market.hold_nodes": "warning", "market.backbone": "warning"})
     assert "hold nodes do not answer: town" in found["private_trades"]["sentence"]
     assert "backbone servers do not answer: town" in found["private_trades"]["sentence"]
+
+
+def test_private_trades_are_ready_once_the_servers_answer_and_a_meter_can_sign(folder, monkeypatch):
+    town = Town(folder)
+    monkeypatch.setattr(Town, "is_served", lambda _: True)
+    meter = SimpleNamespace(meter="AT1", revoked_s=None, readiness=Readiness(ReceiptState.AWAITS_KEYS))
+    records = SimpleNamespace(certified_meters=lambda: [meter])
+    servers = [HOLD_NODES.ok("answer"), BACKBONE.ok("answer")]
+
+    def private_trades(checks):
+        return mechanisms(town, records, [Household(home="ann", meter="AT1")], checks, int(time.time()))[2]
+
+    waiting = private_trades([*servers, RECEIPTS.ok("keys are expected from 19:00")])
+    assert (waiting.state, waiting.sentence) == ("not ready", "keys are expected from 19:00")
+    meter.readiness = Readiness(ReceiptState.READY)
+    assert private_trades(servers).state == "ready"
+    assert private_trades([]).state == "not ready"
+    assert private_trades([servers[0], BACKBONE.warning("east is silent")]).sentence == "east is silent"
+
+
+@pytest.mark.parametrize(
+    ("coordination", "with_devices", "is_prepared"),
+    [("auto", MOST_ADMM_HOMES, False), ("auto", MOST_ADMM_HOMES + 1, True), ("admm", 20_000, False)],
+)
+def test_the_market_leaves_admm_only_if_it_may_choose_and_has_too_many_devices(
+    coordination, with_devices, is_prepared
+):
+    trading = SimpleNamespace(coordination=coordination)
+    market = SimpleNamespace(settings=SimpleNamespace(trading=trading), plans_off_ledger=False)
+    assert prepares_plans(market, SimpleNamespace(steered_rows=range(with_devices))) is is_prepared
