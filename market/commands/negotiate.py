@@ -66,7 +66,10 @@ def init(
 def add(
     folder: BackboneFolder,
     others: Annotated[
-        list[Path], typer.Argument(help="Another member's backbone.yaml, with its tls-ca.pem beside it.")
+        list[Path],
+        typer.Argument(
+            help="Another member's list, such as south/backbone.yaml, with its tls-ca.pem beside it."
+        ),
     ],
 ) -> None:
     """Add other members' servers to a backbone. Then restart your server and your market."""

@@ -38,19 +38,17 @@ SECOND_MARKET: Final = (
 
 
 def init(
-    context: typer.Context,
     folder: Annotated[Path, typer.Argument(help="New or empty folder for the market, such as town.")],
     organisation: Annotated[
         str, typer.Option(help="Name of the utility on the ledger, such as north.")
     ] = "town",
     time_zone: Annotated[
-        str,
+        str | None,
         typer.Option(
-            show_default=False,
             help="Time zone of the market, such as Europe/Berlin. Default: that of --country or --tariff, "
             "else Europe/Vienna.",
         ),
-    ] = "Europe/Vienna",
+    ] = None,
     tariff: Annotated[
         str | None,
         typer.Option(
@@ -133,8 +131,8 @@ def init(
 ) -> None:
     """Create a market: its settings, its keys, and its own ledger or a connection to a network."""
     profile = _profile(country)
-    if (source := context.get_parameter_source("time_zone")) and source.name == "DEFAULT":
-        time_zone = _usual_time_zone(profile, tariff) or time_zone
+    if time_zone is None:
+        time_zone = _usual_time_zone(profile, tariff)
     official_split = official_split or (profile is not None and profile.is_official)
     place = None if network is None else membership(network, organisation)
     if gateway:
@@ -213,10 +211,10 @@ def _remote_membership(gateways: list[str], gateway_ca: Path | None, authority: 
         fail(f"--gateway: {error}", exit_code=1)
 
 
-def _usual_time_zone(profile: CountryProfile | None, tariff: str | None) -> str | None:
+def _usual_time_zone(profile: CountryProfile | None, tariff: str | None) -> str:
     if profile is not None:
         return profile.time_zone
-    return None if tariff is None else read_tariff(tariff).time_zone
+    return "Europe/Vienna" if tariff is None else read_tariff(tariff).time_zone
 
 
 def _refuse_trading_options(kind: MarketKind, host: str | None, order_books: str | None) -> None:
