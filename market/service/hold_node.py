@@ -60,7 +60,7 @@ class _HoldNodeKeeper:
     async def step(self) -> None:
         """Do what is missing for private trades to be held, and raise `NotReady` if something still is."""
         market = self._market
-        if runs_hold_node(market.town) and self._own is None:
+        if runs_hold_node(market.town) and self._server is None:
             self._own = prepare_hold_node(market.town).registration()
         registered = None
         try:
