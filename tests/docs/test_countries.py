@@ -9,15 +9,20 @@ from contextlib import closing
 from datetime import date
 from decimal import Decimal
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree import ElementTree
+from zoneinfo import ZoneInfo
 
 import pytest
 from python_calamine import CalamineWorkbook
 
 from market.billing.bank.items import open_items
 from market.billing.customers import Language
+from market.billing.invoicing.months import months_later
 from market.billing.wording import Wording
+from market.local_time import SlotCalendar
 from market.portal.language import catalogue
+from market.replay.practice import samples
 from market.service.health.checks import town_checks
 from market.town.folder import Town
 from tests.docs import recount
@@ -119,6 +124,19 @@ def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_stateme
     assert len(days) >= 90
     assert invoiced == pytest.approx({home: float(each) for home, each in cents.items()}, abs=6)  # whole Wh
     assert "Zahlteil" in pdf_text(tmp_path / "vzev", "home0002")
+
+
+@pytest.mark.parametrize("month", [1, 4, 7, 10])
+def test_anna_gets_a_payout_from_the_samples_of_any_quarter(month):
+    """The tutorials name the bank file with her payout, so every quarter must make it."""
+    first = date(2026, month, 1)
+    calendar = SlotCalendar(ZoneInfo("Europe/Zurich"), 900)
+    slots = range(calendar.slots_of(first).start, calendar.slots_of(months_later(first, 3)).start, 900)
+    anna, *_, roof = samples._series(SimpleNamespace(settings=calendar), slots)
+    drawn, given, shared = (sum(wh) / 1_000 for wh in (anna.metered_wh, roof.metered_wh, roof.shared_wh))
+    swiss_cents = 600 + 27 * drawn - 20 * shared - 7 * (given - shared)
+    austrian_cents = 300 - 9 * shared
+    assert max(swiss_cents, austrian_cents) < -1_000
 
 
 def actions(text):

@@ -34,7 +34,7 @@ class SampleMember(NamedTuple):
 
 
 MEMBERS: Final = (
-    SampleMember("Anna Ahorn", 450, solar_w=9_000),
+    SampleMember("Anna Ahorn", 250, solar_w=12_000),
     SampleMember("Bernd Birke", 350),
     SampleMember("Clara Zeder", 250),
     SampleMember("Deniz Eiche", 600, has_mandate=False),

@@ -33,6 +33,7 @@ def billed(tmp_path_factory):
     async def work():
         async with opened(town) as market:
             for day in (june(2), june(3)):
+                await serve(market, at(day.day, 12))
                 write_readings(town.inbox / f"ann-{day}.csv", day, meters=["AT1"], kwh="1")
                 write_readings(town.inbox / f"bob-{day}.csv", day, meters=["AT2"])
             await serve(market, at(4, 12))
@@ -118,7 +119,7 @@ def test_staff_preview_a_tariff_and_enter_it(staff, town):
     assert page["tariffs"] == [{"name": "20 cents", "first": "2024-06-02"}]
     assert page["waiting"] == {"name": "30 cents", "first": "2024-06-20"}
     german = staff.post("/office/tariff", data={"text": NEW}, headers={"Accept-Language": "de"})
-    assert "30 cents gilt ab 2024-06-20" in german.text
+    assert "30 cents gilt ab 20.06.2024" in german.text
 
 
 def test_the_command_and_the_console_warn_of_a_tariff_that_ends_soon(staff, town):
