@@ -100,3 +100,10 @@ def test_another_member_cannot_replace_the_address_of_a_listed_server(run):
     run("init", "other", "--server", "north=127.0.0.1:7481")
     assert "is at both" in run("add", "own", "other/backbone.yaml", code=2)
     assert Backbone.load(Path("own/backbone.yaml")).addresses == {"north": "127.0.0.1:7480"}
+
+
+def test_a_server_gets_a_systemd_unit(run, tmp_path):
+    run("init", "own", "--server", "north=127.0.0.1:7480")
+    done = CliRunner().invoke(app, ["unit", "--to", str(tmp_path), "negotiate", "serve", "own", "north"])
+    assert done.exit_code == 0, done.output
+    assert f"negotiate serve {tmp_path / 'own'} north" in Path("wattloom-backbone.service").read_text()
