@@ -15,6 +15,7 @@ from unittest.mock import patch
 import msgspec
 import pytest
 from flask import Flask
+from pypdf import PdfWriter
 from typer.testing import CliRunner
 
 from chaincode.registry.records import ClientId, HomeId
@@ -164,6 +165,12 @@ def site(town, tmp_path_factory):
         sample = thread.submit(asyncio.run, sample_invoice(folder)).result()
     with patch.dict(CUSTOMERS, {HOME: CUSTOMER}):
         issue(town.invoices, sample, 1, HOME, 2_600, 0, organisation=town.settings.organisation)
+    [pdf] = town.invoices.glob(
+        f"*/{HOME}-1.pdf"
+    )  # it is blank, and the search for personal data needs a name
+    writer = PdfWriter(clone_from=pdf)
+    writer.add_attachment("customer.txt", CUSTOMER.name.encode())
+    writer.write(pdf)
     with ExitStack() as stack:
         stack.enter_context(patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH))
         stack.enter_context(patch("market.portal.people.accounts._NOBODY", QUICK_HASH("nobody's")))
