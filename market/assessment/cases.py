@@ -5,7 +5,7 @@ their results do not depend on the number of cores.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import count, product
 from pathlib import Path
@@ -16,6 +16,7 @@ from market.assessment.invoices import Outcome, join_outcomes
 from market.assessment.months import StoredMonth
 from market.assessment.simulation import KINDS, Simulation
 from market.assessment.workers import Task, Workers, in_words
+from market.billing.home_tariffs import TariffChoices
 from market.data.large.parsing import Progress
 from market.tariffs.files import read_tariff
 from market.tariffs.tariff import Tariff
@@ -51,6 +52,7 @@ def simulate_cases(
     months: Sequence[StoredMonth],
     tariff: str,
     *,
+    choices: Mapping[str, TariffChoices],
     battery_kwh: float,
     scratch: Path,
     workers: Workers,
@@ -67,7 +69,7 @@ def simulate_cases(
     cpu_ms = []
     for (month, kwh, area, daily_cpu_ms, in_hours), kinds in product(runs, groups):
         folder = scratch / f"simulation-{len(tasks)}"
-        simulation = Simulation(month, tariff, kinds, kwh, folder, area, in_hours)
+        simulation = Simulation(month, tariff, kinds, kwh, folder, area, in_hours, choices)
         tasks.append(partial(_simulate, simulation))
         slot_s = HOUR_S if in_hours else month.calendar.slot_s
         cpu_ms.append(round(daily_cpu_ms * len(month.days) * 900 / slot_s / len(groups)))

@@ -126,7 +126,7 @@ def _unused_column_cautions(customers: CustomerList) -> Iterator[Caution]:
     if prices:
         yield Caution(
             f"columns of the customer list that look like prices, and were not used: {', '.join(prices)}",
-            "if homes have different prices, assess each group with its own list and its own --tariff",
+            "if homes have different prices, give the columns the headings tariff and feed_in_cents_per_kwh",
         )
 
 
@@ -173,3 +173,11 @@ def _divided(warning: str) -> Caution:
     """Divide a warning that ends with a semicolon and its remedy."""
     finding, _, remedy = warning.rpartition("; ")
     return Caution(finding, remedy) if finding else Caution(warning)
+
+
+def lacks_tariffs(names: Sequence[str]) -> Caution:
+    """Return the caution for a customer list that names tariffs, although only one is given."""
+    return Caution(
+        f"the customer list has tariffs such as {names[0]}, but all homes are assessed on one tariff",
+        "add them under tariffs in the file for --tariff",
+    )

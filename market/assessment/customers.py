@@ -2,15 +2,17 @@
 
 import re
 import unicodedata
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Final, NamedTuple
 
 import numpy as np
+from msgspec import structs
 
 from market.assessment.readings import MeterReadings, PairedSlots
+from market.billing.home_tariffs import MAIN_TARIFF, TariffChoices
 from market.data.large.parsing import MAX_HOMES
 from market.data.meter_ids import ungrouped
 from market.data.tables.numbers import GAPS
@@ -18,7 +20,8 @@ from market.data.tables.table import DataError
 from market.office.cells import SCIENTIFIC, CellProblem, read_id, read_text, rounded
 from market.office.customers.home_cells import read_connection_kw
 from market.office.customers.home_table import HomeTable, NoHomeTable, Row, read_home_table
-from market.office.customers.tariff_cells import TARIFF_COLUMNS
+from market.office.customers.tariff_cells import TARIFF_COLUMNS, read_tariff_cells
+from market.tariffs.tariff import Tariff
 
 METER_COLUMNS: Final = ("meter", "feed_in_meter")
 TOTAL_LABELS: Final = ("total", "totals", "sum", "summe", "gesamt", "gesamtergebnis")
@@ -39,6 +42,7 @@ class CustomerList:
     homes : each home's feed-in meter, or an empty string, by its main meter
     meters : the main meter of the home to which each meter belongs
     connections_kw : the connection limits that the list states, by meter
+    choices : the tariffs of the homes that have their own, by main meter
     unread_columns : the headings that mean nothing to an import
     area_column, areas : the heading of the column of areas, and each home's area; empty for one pool
     other_areas_meters, homes_in_other_areas : the meters and the number of homes that were not chosen
@@ -49,6 +53,7 @@ class CustomerList:
     homes: dict[str, str] = field(default_factory=dict)
     meters: dict[str, str] = field(default_factory=dict)
     connections_kw: dict[str, float] = field(default_factory=dict)
+    choices: dict[str, TariffChoices] = field(default_factory=dict)
     area_column: str = ""
     areas: dict[str, str] = field(default_factory=dict)
     other_areas_meters: Collection[str] = ()
@@ -75,6 +80,30 @@ class CustomerList:
             other_areas_meters=self.meters.keys() - meters.keys(),
             homes_in_other_areas=len(self.homes) - len(homes),
         )
+
+    def unknown_tariffs(self, tariff: Tariff) -> list[str]:
+        """Return the names of tariffs that the list has, and the tariff's file lacks."""
+        names = {choice.name for main in self.homes for choice in self.choices.get(main, ())}
+        known = "", tariff.name.casefold()
+        return sorted(name for name in names if name.casefold() not in known and not tariff.find(name))
+
+    def choices_under(self, tariff: Tariff, meters: Iterable[str]) -> dict[str, TariffChoices]:
+        """Return the choices of the homes that have any. A name that is not in `tariffs` means the main one.
+
+        Raises `DataError` if the file has named tariffs, but not all of those in the list.
+        """
+        if tariff.tariffs and (unknown := self.unknown_tariffs(tariff)):
+            remedy = "add it under tariffs in the file for --tariff, or correct the name"
+            raise DataError(file=self.file, problem=f"has the unknown tariff {unknown[0]}", remedy=remedy)
+        found = {}
+        for meter in meters:
+            choices = self.choices.get(ungrouped(meter), ())
+            known = tuple(
+                each if tariff.find(each.name) else structs.replace(each, name="") for each in choices
+            )
+            if any(structs.replace(each, since=None) != MAIN_TARIFF for each in known):
+                found[meter] = known
+        return found
 
     def pairing_remedy(self) -> str:
         """Say how the list should name a home's further meters."""
@@ -104,7 +133,7 @@ class Pairing(NamedTuple):
 
 
 def read_customers(file: Path, area_column: str = "") -> CustomerList:
-    """Read a customer list's meters and connection limits, and any column of areas. May raise `DataError`."""
+    """Read a customer list's meters, limits and tariffs, and any column of areas. May raise `DataError`."""
     try:
         table = _read_table(file, area_column)
     except NoHomeTable as problem:
@@ -117,8 +146,7 @@ def read_customers(file: Path, area_column: str = "") -> CustomerList:
         headings = ", ".join([*table.ignored, *table.headings.values()])
         finding = f"has no column {area_column}, or has several"
         raise DataError(file=file, problem=finding, remedy=f"give --areas one of its headings: {headings}")
-    unused = [*table.ignored, *(table.headings[each] for each in TARIFF_COLUMNS if each in table.headings)]
-    customers = CustomerList(file, [each for each in unused if each != heading], area_column=heading)
+    customers = CustomerList(file, [each for each in table.ignored if each != heading], area_column=heading)
     spellings: dict[str, str] = {}
     for row in table.rows:
         if row.cells.get("meter", "").rstrip(":").casefold() in TOTAL_LABELS:
@@ -142,7 +170,9 @@ def _read_table(file: Path, area_column: str) -> HomeTable:
 
 def _add_row(customers: CustomerList, row: Row) -> str:
     """Add a home, and return its main meter. The rows of successive tenants count as one home."""
-    damage = (problem for problem in row.damage if problem.column in (*METER_COLUMNS, "area"))
+    damage = (
+        problem for problem in row.damage if problem.column in (*METER_COLUMNS, *TARIFF_COLUMNS, "area")
+    )
     if problem := row.problem or next(damage, None):
         raise problem
     main, feed_in = (ungrouped(read_id(row.cells.get(column, ""), column)) for column in METER_COLUMNS)
@@ -162,6 +192,7 @@ def _add_row(customers: CustomerList, row: Row) -> str:
         if meter and connection_kw:
             customers.connections_kw[meter] = connection_kw
     customers.homes[main] = earlier or feed_in
+    customers.choices[main] = read_tariff_cells(row.cells, customers.choices.get(main, ()), None)
     return main
 
 

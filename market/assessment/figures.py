@@ -11,7 +11,7 @@ import msgspec
 import numpy as np
 
 from market.agents.forecast.forecasts import by_clock
-from market.assessment.invoices import Outcome, sum_by_part
+from market.assessment.invoices import Outcome, sum_by_part, sum_by_tariff
 from market.assessment.readings import MeterReadings
 from market.assessment.simulation import TODAY
 from market.local_time import Ints, local_time
@@ -90,6 +90,23 @@ class AreaFigures(msgspec.Struct, frozen=True, kw_only=True):
     cases: dict[str, AreaCase]
 
 
+class TariffCase(msgspec.Struct, frozen=True, kw_only=True):
+    """What the homes of a tariff pay and save in one case, and what the utility loses on their invoices."""
+
+    bill: float
+    saving: float
+    utility_loss: float
+
+
+class TariffFigures(msgspec.Struct, frozen=True, kw_only=True):
+    """A tariff's assessed homes, those of them that stay outside the market, and its result in each case."""
+
+    name: str
+    homes: int
+    homes_outside: int
+    cases: dict[str, TariffCase]
+
+
 def figures_of(
     months: Sequence[Outcome],
     today: Sequence[Outcome],
@@ -157,6 +174,26 @@ def rank_areas(
         solar_homes = sum(home.export_wh > 0 for home in homes)
         areas.append(AreaFigures(name=name, homes=len(homes), solar_homes=solar_homes, cases=cases))
     return sorted(areas, key=lambda area: (-area.cases["sharing"].saving, area.name))
+
+
+def figures_by_tariff(
+    outcomes: Mapping[str, Sequence[Outcome]], homes: Counter[str], homes_outside: Counter[str]
+) -> list[TariffFigures]:
+    """Return the tariffs, beginning with the one that has most `homes`."""
+    paid_nano = {case: sum_by_tariff(months) for case, months in outcomes.items()}
+    tariffs = []
+    for name, count in homes.most_common():
+        cases = {}
+        for case, by_tariff in paid_nano.items():
+            lost_nano = paid_nano[TODAY][name].copy()
+            lost_nano.subtract(by_tariff[name])
+            cases[case] = TariffCase(
+                bill=to_cents(by_tariff[name].total()) / 100,
+                saving=to_cents(lost_nano.total()) / 100,
+                utility_loss=_losses_cents(lost_nano)[0] / 100,
+            )
+        tariffs.append(TariffFigures(name=name, homes=count, homes_outside=homes_outside[name], cases=cases))
+    return tariffs
 
 
 def _area_case(name: str, months: Sequence[Outcome], today: Sequence[Outcome], home_days: int) -> AreaCase:

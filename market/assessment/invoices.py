@@ -11,9 +11,11 @@ from typing import NamedTuple
 import numpy as np
 
 from market.assessment.months import Month
+from market.assessment.tariff_groups import Rows, TariffGroups, tariff_name_of
 from market.assessment.workers import AssessmentFailed
 from market.billing.bills.exact_array import NARROW
 from market.billing.bills.itemised import ItemisedBills
+from market.billing.bills.own_bills import at_own_prices
 from market.billing.invoicing.home_month import neighbours_amounts
 from market.local_time import Ints
 from market.tariffs.charges import ChargePart, EnergyFrom
@@ -44,6 +46,7 @@ class Outcome(NamedTuple):
     Attributes
     ----------
     net_nano, total_cents : (N,), each home's sum of invoice lines before VAT, and its total with VAT
+    tariffs : the nano of each tariff's homes, by the part of the invoice
     flow_wh, local_wh : (T,), all homes' import less export, and the energy that they got from neighbours
     import_wh : (T,), the sum of the homes that import
     shareable_wh : (T,), the smaller of import and export, added up over the areas
@@ -57,6 +60,7 @@ class Outcome(NamedTuple):
     net_nano: Ints
     total_cents: Ints
     areas: dict[str, AreaSums]
+    tariffs: dict[str, Counter[str]]
     flow_wh: Ints
     local_wh: Ints
     import_wh: Ints
@@ -83,6 +87,15 @@ def sum_by_part(areas: Iterable[AreaSums]) -> Counter[str]:
     return amounts_nano
 
 
+def sum_by_tariff(outcomes: Iterable[Outcome]) -> dict[str, Counter[str]]:
+    """Add up each tariff's amounts in some areas or months."""
+    amounts_nano = defaultdict[str, Counter[str]](Counter)
+    for outcome in outcomes:
+        for name, by_part in outcome.tariffs.items():
+            amounts_nano[name].update(by_part)
+    return dict(amounts_nano)
+
+
 def join_outcomes(parts: Sequence[Outcome]) -> Outcome:
     """Join the outcomes of different areas in one month and case. All end on the same day."""
     slots = max((part.slots for part in parts), key=len)
@@ -97,6 +110,7 @@ def join_outcomes(parts: Sequence[Outcome]) -> Outcome:
         net_nano=np.concatenate([part.net_nano for part in parts]),
         total_cents=np.concatenate([part.total_cents for part in parts]),
         areas={name: sums for part in parts for name, sums in part.areas.items()},
+        tariffs=sum_by_tariff(parts),
         flow_wh=added(part.flow_wh for part in parts),
         local_wh=added(part.local_wh for part in parts),
         import_wh=added(part.import_wh for part in parts),
@@ -114,7 +128,7 @@ class _HighestInterval:
         self._slots = slots
         self._divided_wh = defaultdict[int, Ints](lambda: np.zeros(homes, dtype=np.int64))
 
-    def add(self, homes: slice, first: int, energy_wh: Ints) -> None:
+    def add(self, homes: Rows, first: int, energy_wh: Ints) -> None:
         """Add the energy of some homes, (N, T), in the slots from the month's slot `first` on."""
         if self._slots > 1:
             intervals = (first + np.arange(energy_wh.shape[1])) // self._slots
@@ -127,26 +141,38 @@ class _HighestInterval:
         self.energy_wh[homes] = np.maximum(self.energy_wh[homes], energy_wh.max(axis=1))
 
 
+class _Rates:
+    """One tariff's prices in the slots of a month, and the peaks of the homes that it charges for them."""
+
+    def __init__(self, month: Month, tariff: Tariff) -> None:
+        homes, slots = month.net_wh.shape
+        calendar = tariff.calendar(month.slots)
+        self.tariff = tariff
+        self._prices = tariff.prices_at(calendar)
+        # The lines of one part that price the same energy are added up first.
+        self.lines = defaultdict[tuple[str, EnergyFrom | None], Ints](lambda: np.zeros(slots, dtype=np.int64))
+        for line in rated_lines(tariff, calendar):
+            self.lines[line.part, line.energy_from] += line.nano_per_wh(calendar)
+        self.dearest_nano = max(int(np.abs(rates).max()) for rates in [*self.lines.values(), np.ones(1)])
+        slot_s = month.calendar.slot_s
+        due = [peak for peak in tariff.peak if peak.covers(month.days[0].toordinal())]
+        self.peaks = [(peak, _HighestInterval(homes, peak.interval_s(slot_s) // slot_s)) for peak in due]
+
+    def prices(self, places: slice) -> SlotPrices:
+        """Return the prices in some slots of the month."""
+        whole = self._prices
+        return SlotPrices(whole.utility[places], whole.neighbours[places], whole.feed_in[places])
+
+
 class MonthInvoices:
     """The invoices of a month's N homes in one case."""
 
-    def __init__(self, month: Month, tariff: Tariff) -> None:
+    def __init__(self, month: Month, groups: TariffGroups) -> None:
         self._month = month
-        self._tariff = tariff
+        self._groups = groups
         homes, slots = month.net_wh.shape
-        calendar = tariff.calendar(month.slots)
-        self._prices = tariff.prices_at(calendar)
-        # The lines of one part that price the same energy are added up first.
-        self._rates = defaultdict[tuple[str, EnergyFrom | None], Ints](
-            lambda: np.zeros(slots, dtype=np.int64)
-        )
-        for line in rated_lines(tariff, calendar):
-            self._rates[line.part, line.energy_from] += line.nano_per_wh(calendar)
-        self._dearest_nano = max(int(np.abs(rates).max()) for rates in [*self._rates.values(), np.ones(1)])
+        self._rates = [_Rates(month, group.tariff) for group in groups.groups]
         self._by_part = defaultdict[str, Ints](lambda: np.zeros(homes, dtype=np.int64))
-        slot_s = month.calendar.slot_s
-        due = [peak for peak in tariff.peak if peak.covers(month.days[0].toordinal())]
-        self._peaks = [(peak, _HighestInterval(homes, peak.interval_s(slot_s) // slot_s)) for peak in due]
         self._neighbours_nano = {side: np.zeros(homes, dtype=np.int64) for side in (1, -1)}
         self._has_neighbours = {side: np.zeros(homes, dtype=bool) for side in (1, -1)}
         self._flow_wh, self._local_wh, self._import_wh, self._shareable_wh = np.zeros(
@@ -167,17 +193,26 @@ class MonthInvoices:
 
     def add_alone(self, homes: slice, places: slice, metered_wh: Ints) -> None:
         """Add some slots of the month, in which some homes neither trade nor share."""
-        self._add_energy(homes, places, metered_wh, np.zeros_like(metered_wh))
+        for number, in_block, rows in self._groups.within(homes):
+            own_wh = metered_wh[in_block]
+            self._add_energy(self._rates[number], rows, places, own_wh, np.zeros_like(own_wh))
 
-    def add_bills(self, homes: slice, places: slice, bills: ItemisedBills) -> None:
-        """Add some slots of the month, in which some homes are in a market."""
+    def add_bills(self, homes: slice, places: slice, bills: ItemisedBills, metered_wh: Ints) -> None:
+        """Add some slots of the month, in which some homes are in a market.
+
+        `bills` are the ledger's, and lack the `metered_wh` of homes that stay outside.
+        """
+        for number, in_block, rows in self._groups.within(homes):
+            rates = self._rates[number]
+            own = bills
+            if not self._groups.is_uniform:
+                own = at_own_prices(bills.of_homes(in_block), rates.prices(places), metered_wh[in_block])
+            self._add_own_bills(rates, rows, places, own)
+
+    def _add_own_bills(self, rates: _Rates, homes: Rows, places: slice, bills: ItemisedBills) -> None:
         neighbours_wh = bills.neighbours_wh
-        self._add_energy(homes, places, bills.metered_wh, neighbours_wh)
-        prices = SlotPrices(
-            utility=self._prices.utility[places],
-            neighbours=self._prices.neighbours[places],
-            feed_in=self._prices.feed_in[places],
-        )
+        self._add_energy(rates, homes, places, bills.metered_wh, neighbours_wh)
+        prices = rates.prices(places)
         amounts = neighbours_amounts(bills, prices, by_meter=True)
         for side, total_nano in self._neighbours_nano.items():
             has_energy = side * neighbours_wh > 0
@@ -186,21 +221,23 @@ class MonthInvoices:
             total_nano[homes] += paid_nano.sum(axis=1)
         self._by_part[TRADES][homes] += (bills.charge_nano - bills.compensation_nano).sum(axis=1)
 
-    def _add_energy(self, homes: slice, places: slice, metered_wh: Ints, neighbours_wh: Ints) -> None:
+    def _add_energy(
+        self, rates: _Rates, homes: Rows, places: slice, metered_wh: Ints, neighbours_wh: Ints
+    ) -> None:
         month = self._month
         slots = month.slots[places]
         delivered = Delivered(slots.start, slots.step, metered_wh, neighbours_wh, neighbours_wh)
-        if month.two_way_wh is not None and self._tariff.bill_both_registers:
+        if month.two_way_wh is not None and rates.tariff.bill_both_registers:
             delivered = replace(delivered, two_way_wh=month.two_way_wh[homes, places].astype(np.int64))
         energy_wh = delivered.rated_wh()
         largest_wh = max(int(energy_wh[source].max()) for source in (EnergyFrom.ANY, None))
-        if largest_wh * self._dearest_nano * len(self._rates) * len(self._flow_wh) >= NARROW:
+        if largest_wh * rates.dearest_nano * len(rates.lines) * len(self._flow_wh) >= NARROW:
             raise AssessmentFailed(
                 f"{month.days[0]:%Y-%m}: the bills are too large to add up; check the units of the readings"
             )
-        for (part, source), nano_per_wh in self._rates.items():
+        for (part, source), nano_per_wh in rates.lines.items():
             self._by_part[part][homes] += energy_wh[source] @ nano_per_wh[places]
-        for peak, highest in self._peaks:
+        for peak, highest in rates.peaks:
             highest.add(homes, places.start, delivered.peak_wh(peak.energy_from))
         self._local_wh_by_home[homes] += energy_wh[EnergyFrom.NEIGHBOURS].sum(axis=1)
         self._local_wh[places] += energy_wh[EnergyFrom.NEIGHBOURS].sum(axis=0)
@@ -211,15 +248,16 @@ class MonthInvoices:
         lines = [*self._by_part.items(), ("fixed", self._fixed_nano())]
         for part, side in ((ChargePart.ENERGY, 1), (INCOME, -1)):
             lines.append((part, self._neighbours_nano[side] * self._has_neighbours[side]))
-        for peak, highest in self._peaks:
-            _, amount_nano = peak_charge(peak, highest.energy_wh, peak.interval_s(month.calendar.slot_s))
-            lines.append(("peak", amount_nano))
+        for number, rates in enumerate(self._rates):
+            for peak, highest in rates.peaks:
+                _, amount_nano = peak_charge(peak, highest.energy_wh, peak.interval_s(month.calendar.slot_s))
+                lines.append(("peak", amount_nano * (self._groups.of_home == number)))
 
         charges_nano, income_nano = np.zeros((2, len(month.meters)), dtype=np.int64)
         for part, amount_nano in lines:
             total_nano = income_nano if part in (INCOME, TRADES) else charges_nano
             total_nano += amount_nano
-        vat_percent = self._tariff.taxed_as_on(month.days[0]).vat_percent
+        vat_percent = self._groups.market_tariff.taxed_as_on(month.days[0]).vat_percent
         totals = zip(charges_nano.tolist(), income_nano.tolist(), strict=True)
         return Outcome(
             case,
@@ -228,6 +266,7 @@ class MonthInvoices:
             net_nano=charges_nano + income_nano,
             total_cents=np.array([sum(cents_with_vat(*own, vat_percent)) for own in totals]),
             areas=self._area_sums(lines),
+            tariffs=self._tariff_sums(lines),
             flow_wh=self._flow_wh,
             local_wh=self._local_wh,
             import_wh=self._import_wh,
@@ -248,13 +287,26 @@ class MonthInvoices:
             zip(areas.sizes, map(AreaSums, by_part, *(each.tolist() for each in energies_wh)), strict=True)
         )
 
+    def _tariff_sums(self, lines: Sequence[tuple[str, Ints]]) -> dict[str, Counter[str]]:
+        groups = self._groups
+        names = np.array([tariff_name_of(groups.market_tariff, each.choices) for each in groups.groups])
+        sums = {}
+        for name in set(names.tolist()):
+            has_tariff = (names == name)[groups.of_home]
+            sums[name] = Counter[str]()
+            for part, amount_nano in lines:
+                sums[name][part] += sum(amount_nano[has_tariff].tolist())
+        return sums
+
     def _fixed_nano(self) -> Ints:
         """Return each home's fixed charges for its assessed days. Equal days are priced only once."""
         month = self._month
         starts_s = np.array([month.calendar.slots_of(day).start for day in month.days])
-        patterns, pattern_of_home = np.unique(month.is_assessed, axis=0, return_inverse=True)
+        with_groups = np.column_stack([self._groups.of_home, month.is_assessed])
+        patterns, pattern_of_home = np.unique(with_groups, axis=0, return_inverse=True)
         amounts_nano = []
-        for is_assessed in patterns:
-            lines = fixed_lines(self._tariff.fixed, self._tariff.calendar(starts_s[is_assessed]))
+        for pattern in patterns:
+            tariff = self._rates[pattern[0]].tariff
+            lines = fixed_lines(tariff.fixed, tariff.calendar(starts_s[pattern[1:] == 1]))
             amounts_nano.append(sum(line.amount_nano for line in lines))
         return np.array(amounts_nano, dtype=np.int64)[pattern_of_home.ravel()]

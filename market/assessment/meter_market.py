@@ -22,6 +22,7 @@ from market.households.household import Household
 from market.local_time import Ints, day_start_s
 from market.replay.town import START_HOUR, connection_kw_for
 from market.service.duties.registration import usual_mandate
+from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import Tariff
 from market.town.agenda import moment_s
 from market.town.settings import MarketSettings
@@ -44,7 +45,7 @@ class MeterMarket:
         limit_wh = (self._connection_kw * WH_PER_KWH).astype(np.int64)
         self._bidders = Bidders(limit_wh, mandate.highest_nano_per_wh, mandate.lowest_nano_per_wh)
 
-    def plan_nano_per_wh(self, day: date) -> Ints:
+    def plan_nano_per_wh(self, day: date, own_feed_in_nano_per_wh: int | None = None) -> Ints:
         """Return the prices of each area's session, as far as bills and orders use them, (A, T).
 
         Homes without devices cannot answer a price. So it is the highest if they expect to lack energy, and
@@ -53,7 +54,7 @@ class MeterMarket:
         slots = self._month.calendar.slots_of(day)
         week = self._week_before(day - timedelta(days=1))
         load_kwh, sun_kwh = expected_sums_kwh(week, slots, self._month.areas.starts)
-        prices = self._tariff.prices(slots)
+        prices = narrowest_prices(self._tariff, slots, own_feed_in_nano_per_wh)
         return np.where(load_kwh > sun_kwh, prices.utility - prices.neighbours, prices.feed_in)
 
     def trade(self, day: date, period: Period, plan_nano_per_wh: Ints) -> tuple[Ints, Ints]:

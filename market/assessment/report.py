@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from datetime import date, timedelta
 from decimal import Decimal
@@ -18,18 +18,29 @@ from market.assessment.cases import simulate_cases
 from market.assessment.cautions import (
     EXAMPLE_PRICES,
     GRID_GAINS,
+    lacks_tariffs,
     likely_producers,
     price_cautions,
     reading_cautions,
     tariff_cautions,
 )
 from market.assessment.customers import CustomerList
-from market.assessment.figures import AreaFigures, CaseFigures, figures_of, rank_areas
+from market.assessment.figures import (
+    AreaFigures,
+    CaseFigures,
+    TariffFigures,
+    figures_by_tariff,
+    figures_of,
+    rank_areas,
+)
 from market.assessment.files import MeterFiles, Readings, read_months
+from market.assessment.invoices import Outcome
 from market.assessment.prices import MeanPrices, mean_prices
 from market.assessment.readings import MeterReadings
 from market.assessment.simulation import BATTERIES_ALONE, TODAY
+from market.assessment.tariff_groups import tariff_name_of
 from market.assessment.workers import Workers
+from market.billing.home_tariffs import TariffChoices, stays_outside
 from market.data.findings import FileWarning
 from market.data.large.checking import MAX_WARNINGS
 from market.office.customers.home_table import write_table
@@ -37,6 +48,7 @@ from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
 from market.replay.town import replay_settings, replay_tariff
 from market.tariffs.cautions import Caution
 from market.tariffs.files import read_tariff
+from market.tariffs.tariff import Tariff
 from market.tariffs.unit_slips import require_cents
 from market.units import WH_PER_KWH
 
@@ -71,6 +83,7 @@ class Assessment(msgspec.Struct, frozen=True, kw_only=True):
     feed_in_meters : the feed-in meters that the customer list has paired, by their home's main meter
     meters_left_out : those that are not in the customer list, or that the user has said to ignore
     likely_producers : the homes that import almost nothing
+    tariffs : the result of each tariff's homes; empty if all homes have the same prices
     area_column : the customer list's column of areas; None if all homes form one pool
     areas, area_by_home : the assessed areas by their saving with sharing, and each home's area
     areas_not_assessed : the listed areas that lack the readings for a market on all days
@@ -109,6 +122,7 @@ class Assessment(msgspec.Struct, frozen=True, kw_only=True):
     days_by_month: dict[str, int]
     days_by_home: dict[str, int]
     cases: dict[str, CaseFigures]
+    tariffs: list[TariffFigures]
     area_column: str | None
     areas: list[AreaFigures]
     area_by_home: dict[str, str]
@@ -148,9 +162,12 @@ def assess_files(
         settings = replay_settings(calendar, "sharing")
         days = sorted({day for month in months for day in month.days})
         tariff = replay_tariff(source, scratch, days, settings, announce)
+        customers = given.customers or CustomerList(given.source)
+        choices = customers.choices_under(tariff, selection.days_by_home)
         outcomes, has_hours = simulate_cases(
             months,
             str(scratch / settings.tariff),
+            choices=choices,
             battery_kwh=battery_kwh,
             scratch=scratch,
             workers=workers,
@@ -166,6 +183,8 @@ def assess_files(
     if cases["sharing"].grid_loss < 0:
         found.append(GRID_GAINS)
     found += reading_cautions(readings, given.customers)
+    if unknown := customers.unknown_tariffs(tariff):
+        found.append(lacks_tariffs(unknown))
     billed_two_way_wh = selection.two_way_wh if tariff.bill_both_registers else 0
     import_wh = billed_two_way_wh + sum(int(month.import_wh.sum()) for month in outcomes[TODAY])
     export_wh = billed_two_way_wh + sum(int(month.export_wh.sum()) for month in outcomes[TODAY])
@@ -173,7 +192,6 @@ def assess_files(
     homes_by_area = defaultdict[str, list[MeterReadings]](list)
     for home in homes if readings.area_of else ():
         homes_by_area[readings.area_of[home.meter]].append(home)
-    customers = given.customers or CustomerList(given.source)
     names = {file: member.path if member else file.name for file, member in given.files.items()}
     first, *others = names.values()
     file_warnings = _file_warnings(readings, names)
@@ -210,12 +228,30 @@ def assess_files(
         days_by_month=dict(Counter(f"{day:%Y-%m}" for day in selection.days)),
         days_by_home=selection.days_by_home,
         cases=cases,
+        tariffs=_tariffs(tariff, choices, selection.days_by_home, selection.days[-1], outcomes),
         area_column=customers.area_column or None,
         areas=rank_areas(outcomes, homes_by_area, selection.days_by_home),
         area_by_home=dict(readings.area_of),
         areas_not_assessed=sorted(set(customers.areas.values()) - homes_by_area.keys()),
         homes_in_other_areas=customers.homes_in_other_areas,
     )
+
+
+def _tariffs(
+    tariff: Tariff,
+    choices: Mapping[str, TariffChoices],
+    meters: Iterable[str],
+    last_day: date,
+    outcomes: Mapping[str, Sequence[Outcome]],
+) -> list[TariffFigures]:
+    if not choices:
+        return []
+    homes, outside = Counter[str](), Counter[str]()
+    for own, count in Counter(choices.get(meter, ()) for meter in meters).items():
+        name = tariff_name_of(tariff, own)
+        homes[name] += count
+        outside[name] += count * stays_outside(tariff, own, last_day)
+    return figures_by_tariff(outcomes, homes, outside)
 
 
 def _used_percent(readings: Readings) -> float:

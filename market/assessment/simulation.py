@@ -1,7 +1,7 @@
 """Simulate one month of an assessment, and compute the homes' invoices."""
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from operator import itemgetter
 from pathlib import Path
 from typing import Final
@@ -16,9 +16,11 @@ from market.assessment.hours import in_hours, in_slots
 from market.assessment.invoices import MonthInvoices, Outcome
 from market.assessment.meter_market import MeterMarket
 from market.assessment.months import Month, StoredMonth
+from market.assessment.tariff_groups import TariffGroups
 from market.billing.bills.array_bills import PeriodTerms, in_blocks, map_arrays, period_terms, sum_up_arrays
 from market.billing.bills.exact_array import Operand
 from market.billing.bills.itemised import itemise_homes
+from market.billing.home_tariffs import TariffChoices
 from market.local_time import Ints
 from market.replay.periods import planned_period
 from market.replay.town import replay_settings, replay_tariff
@@ -38,7 +40,7 @@ class Simulation:
     """One month in some kinds of market. `folder` is a scratch folder that does not exist yet.
 
     With an `area`, only its homes take part. Batteries are simulated for one area at a time, and with
-    `in_hours` in hours.
+    `in_hours` in hours. `choices` has the tariffs of the homes that have their own, by meter.
     """
 
     month: StoredMonth
@@ -48,6 +50,7 @@ class Simulation:
     folder: Path
     area: str | None = None
     in_hours: bool = False
+    choices: Mapping[str, TariffChoices] = field(default_factory=dict)
 
     def run(self, on_day: Callable[[], None] = lambda: None) -> list[Outcome]:
         """Return the markets' outcomes. With sharing, that of the same homes without a market comes first."""
@@ -65,18 +68,26 @@ class Simulation:
     def _as_they_are(self, month: Month, on_day: Callable[[], None]) -> list[Outcome]:
         settings = {kind: replay_settings(month.calendar, kind) for kind in KINDS}
         tariff = replay_tariff(self.tariff, self.folder, month.days, settings["sharing"])
-        market = MeterMarket(month, tariff, settings["peer-to-peer"])
+        groups = TariffGroups(month, tariff, self.choices)
+        in_market = groups.in_market()
+        market = MeterMarket(in_market, tariff, settings["peer-to-peer"])
         cases = [TODAY, *self.kinds] if "sharing" in self.kinds else self.kinds
-        invoices = {case: MonthInvoices(month, tariff) for case in cases}
+        invoices = {case: MonthInvoices(month, groups) for case in cases}
         for day in month.days:
             places = month.places(day)
-            metered_wh: Operand = month.day(day).net_wh.astype(np.int64)
+            real_wh = month.day(day).net_wh.astype(np.int64)
+            metered_wh: Operand = (
+                real_wh if in_market is month else in_market.day(day).net_wh.astype(np.int64)
+            )
             if TODAY in invoices:
-                _add_without_market(invoices[TODAY], places, metered_wh)
-            plan_nano_per_wh = market.plan_nano_per_wh(day)
+                _add_without_market(invoices[TODAY], places, real_wh)
+            feed_in_nano_per_wh = groups.own_feed_in_nano_per_wh(day)
+            plan_nano_per_wh = market.plan_nano_per_wh(day, feed_in_nano_per_wh)
             for kind in self.kinds:
                 # Each area has its own session prices, so the period has none.
-                period = planned_period(tariff, settings[kind], day, np.zeros(0, dtype=np.int64))
+                period = planned_period(
+                    tariff, settings[kind], day, np.zeros(0, dtype=np.int64), feed_in_nano_per_wh
+                )
                 if kind == "sharing":
                     energy = HomeSlot(metered_wh)
                     terms = sharing_terms(month.areas, period, plan_nano_per_wh, metered_wh)
@@ -85,7 +96,7 @@ class Simulation:
                     paid_nano = traded_wh * month.areas.for_homes(book_nano_per_wh)
                     energy = HomeSlot(metered_wh, Trade(traded_wh, paid_nano))  # type: ignore[arg-type]
                     terms = trading_terms(month.areas, period, book_nano_per_wh, metered_wh, traded_wh)
-                _add_bills(invoices[kind], places, energy, terms.for_block)
+                _add_bills(invoices[kind], places, energy, terms.for_block, real_wh)
                 on_day()
         return [own.outcome(case) for case, own in invoices.items()]
 
@@ -93,20 +104,27 @@ class Simulation:
         # Only batteries need the solver, which takes seconds to import.
         from market.assessment.batteries import BatteryMarket
 
-        simulated = in_hours(month) if self.in_hours else month
-        market = BatteryMarket(simulated, self.tariff, kind, self.battery_kwh, self.folder / kind)
-        days = market.days()
+        settings = replay_settings(month.calendar, kind)
+        tariff = replay_tariff(self.tariff, self.folder, month.days, settings)
+        groups = TariffGroups(month, tariff, self.choices)
+        inside = groups.in_market()
+        simulated = in_hours(inside) if self.in_hours else inside
+        days = BatteryMarket(simulated, self.tariff, kind, self.battery_kwh, self.folder / kind).days()
         if self.in_hours:
-            days = (
-                in_slots(hourly, month, market.tariff, kind, battery_kwh=self.battery_kwh) for hourly in days
-            )
-        alone, in_market = MonthInvoices(month, market.tariff), MonthInvoices(month, market.tariff)
+            days = (in_slots(hourly, inside, tariff, kind, battery_kwh=self.battery_kwh) for hourly in days)
+        alone, in_market = MonthInvoices(month, groups), MonthInvoices(month, groups)
         wear_alone_nano = wear_nano = 0
         for lived in days:
             places = month.places(lived.day)
-            _add_without_market(alone, places, lived.alone_wh)
+            outside_wh = month.day(lived.day).net_wh - inside.day(lived.day).net_wh
+            _add_without_market(alone, places, lived.alone_wh + outside_wh)
+            period = lived.period
+            if (feed_in_nano_per_wh := groups.own_feed_in_nano_per_wh(lived.day)) is not None:
+                plan_nano_per_wh = np.array(period.plan_nano_per_wh or (), dtype=np.int64)
+                period = planned_period(tariff, settings, lived.day, plan_nano_per_wh, feed_in_nano_per_wh)
             energy = HomeSlot(lived.metered_wh, lived.trades)  # type: ignore[arg-type]
-            _add_bills(in_market, places, energy, _terms_by_contract(lived.period, energy))
+            terms = _terms_by_contract(period, energy)
+            _add_bills(in_market, places, energy, terms, lived.metered_wh + outside_wh)
             wear_alone_nano += lived.wear_alone_nano
             wear_nano += lived.wear_nano
             on_day()
@@ -131,11 +149,15 @@ def _add_alone(invoices: MonthInvoices, first: int, metered_wh: Ints) -> None:
         invoices.add_alone(block, slice(first, first + slots), metered_wh[block])
 
 
-def _add_bills(invoices: MonthInvoices, day: slice, energy: HomeSlot, terms: BlockTerms) -> None:
-    """Add a day in a market. Before the first surplus or trade, and after the last, the tariff applies."""
-    metered_wh = np.asarray(energy.metered_wh)
+def _add_bills(
+    invoices: MonthInvoices, day: slice, energy: HomeSlot, terms: BlockTerms, metered_wh: Ints
+) -> None:
+    """Add a day in a market. Before the first surplus or trade, and after the last, the tariff applies.
+
+    Unlike `energy`, `metered_wh` includes the homes that stay outside.
+    """
     invoices.add_flows(day, metered_wh)
-    has_neighbours = (metered_wh < 0) | (energy.firm.energy_wh != 0)
+    has_neighbours = (np.asarray(energy.metered_wh) < 0) | (energy.firm.energy_wh != 0)
     places = np.flatnonzero(has_neighbours.any(axis=0)).tolist()
     start, stop = (places[0], places[-1] + 1) if places else (0, 0)
     _add_alone(invoices, day.start, metered_wh[:, :start])
@@ -148,4 +170,4 @@ def _add_bills(invoices: MonthInvoices, day: slice, energy: HomeSlot, terms: Blo
         block = map_arrays(np.ascontiguousarray, block)
         paid_nano = np.zeros_like(block.metered_wh) + block.firm.paid_nano
         bills = itemise_homes(terms(homes, slots), block, paid_nano)
-        invoices.add_bills(homes, slice(day.start + start, day.start + stop), bills)
+        invoices.add_bills(homes, slice(day.start + start, day.start + stop), bills, metered_wh[homes, slots])

@@ -13,12 +13,26 @@ from market.tariffs.tariff import Tariff
 from market.town.settings import MarketSettings
 
 
-def planned_period(tariff: Tariff, settings: MarketSettings, day: date, plan_nano_per_wh: Ints) -> Period:
+def planned_period(
+    tariff: Tariff,
+    settings: MarketSettings,
+    day: date,
+    plan_nano_per_wh: Ints,
+    own_feed_in_nano_per_wh: int | None = None,
+) -> Period:
     """Return a day's period with its session's prices; they are empty if no plan was found."""
     organisation = settings.organisation
     is_sharing = settings.trading.kind == "sharing"
     key = SharingKey() if is_sharing else NO_SHARING
-    opened = make_period(tariff, key, first=day, days=1, slot_s=settings.slot_s, organisation=organisation)
+    opened = make_period(
+        tariff,
+        key,
+        first=day,
+        days=1,
+        slot_s=settings.slot_s,
+        organisation=organisation,
+        own_feed_in_nano_per_wh=own_feed_in_nano_per_wh,
+    )
     terms = {name: value for name, value in asdict(opened).items() if name != "gain_cap"}
     period = replace(
         Period(organisation=organisation, utility=f"{organisation}.utility", **terms),

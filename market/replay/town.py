@@ -355,8 +355,12 @@ def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
     """Copy a tariff, and make it valid for the time and place of the measurements."""
     tariff = read_tariff(name)
     lines = parse_yaml(normalise_text(as_text(tariff_bytes(name))))
-    for part in LINES.keys() & lines.keys():
-        lines[part] = list(_extended(lines[part] or (), getattr(tariff, part), tariff))
+    for written, read in (
+        (lines, tariff),
+        *zip(lines.get("tariffs") or (), tariff.tariffs or (), strict=True),
+    ):
+        for part in LINES.keys() & written.keys():
+            written[part] = list(_extended(written[part] or (), getattr(read, part) or (), tariff))
     lines["valid_from"] = min(tariff.valid_from, first - timedelta(days=2))
     lines.pop("valid_until", None)
     lines["time_zone"] = time_zone

@@ -124,6 +124,11 @@ class ItemisedBills:
             for at in np.flatnonzero(self.private_agreed_wh | self.purses_nano)
         )
 
+    def of_homes(self, rows: slice | Ints) -> "ItemisedBills":
+        """Return some rows of the bills of many homes."""
+        arrays = (getattr(self, each.name) for each in fields(self))
+        return ItemisedBills(*(np.broadcast_to(each, self.metered_wh.shape)[rows] for each in arrays))
+
     @classmethod
     def joined(cls, periods: "Sequence[ItemisedBills]") -> "ItemisedBills":
         """Concatenate the slots of several periods."""

@@ -143,7 +143,7 @@ def test_one_pool_is_stated_with_the_unused_columns_and_replaces_an_earlier_rank
     assert "All homes join, and all have one tariff" in page
     assert "each area needs a market of its own" in page
     assert "look like areas, and were not used: Trafostation." in page
-    assert "look like prices, and were not used: Tarif." in page
+    assert "has tariffs such as Heat pump, but all homes are assessed on one tariff." in page
     assert not (tmp_path / "report" / "assessment-areas.csv").exists()
 
 
