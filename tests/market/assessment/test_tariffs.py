@@ -38,9 +38,10 @@ DAILY_SAVING_CENTS = {
 
 def assessed(folder, tariff=TARIFFS, customers=CUSTOMERS, **options):
     rows = (
-        f"{meter},{start.isoformat()},{max(kwh, 0) * (start.hour == 12)},{max(-kwh, 0) * (start.hour == 12)}\n"
-        for meter, kwh in NOON_KWH.items()
+        f"{meter},{start.isoformat()},{max(kwh, 0)},{max(-kwh, 0)}\n"
+        for meter, noon_kwh in NOON_KWH.items()
         for start in HOURS
+        for kwh in [noon_kwh if start.hour == 12 else 0]
     )
     (folder / "meters.csv").write_text("meter,start,import_kwh,export_kwh\n" + "".join(rows))
     later = (FIRST_HOUR + timedelta(hours=hour) for hour in range(-3 * 24, 13 * 24))
