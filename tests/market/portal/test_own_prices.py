@@ -13,7 +13,7 @@ from market.portal.people.accounts import Role
 from market.service.duties.registration import gather
 from market.service.views import keeping_views
 from market.units import NANO
-from tests.market.service.test_several_tariffs import NOON_KWH, NOON_S, change, local_cents, put_noon, town_of
+from tests.market.service.several_tariffs import NOON_KWH, NOON_S, change, local_cents, put_noon, town_of
 from tests.market.service.town import FIRST, morning_after, opened
 from tests.market.service.two_markets import signed_in
 

@@ -19,75 +19,20 @@ from market.billing.bills.proof import OwnPrices, check_proof
 from market.billing.bills.statement import audit
 from market.billing.invoicing.documents import read_issued
 from market.data.curves.quality import Quality
-from market.households.household import Household
-from market.households.readings import Reading, Source
-from market.office.customers.home_table import read_home_table
-from market.office.homes.importing import import_homes, one_row
 from market.office.invoice_runs.run import write_run
 from market.service.duties.bills import bill_day
 from market.service.duties.spot_prices import set_prices
 from market.town.clock import ReplayClock
 from market.town.proofs import latest_invoice
 from tests.market.at_home.checks.rig import running
-from tests.market.billing.several_tariffs import SPOT_CENTS, TARIFFS, energy_cents
-from tests.market.office.homes.importing import UTILITY
-from tests.market.office.invoice_runs.support import JULY_5, office_of, with_setting
-from tests.market.service.duties.spot_market import publish
-from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s
+from tests.market.billing.several_tariffs import energy_cents
+from tests.market.office.invoice_runs.support import JULY_5, office_of
+from tests.market.service.several_tariffs import NOON_KWH, NOON_S, change, local_cents, put_noon, town_of
+from tests.market.service.town import FIRST, OPENS, morning_after, opened, start_s
 from tests.market.town.support import prove
 from wattloom import cli
 
 pytestmark = pytest.mark.long
-
-CUSTOMERS = """\
-home;name;Tarif;Einspeisevergütung
-ann;Ann;;
-bob;Bob;Heat pump;
-cleo;Cleo;;12,31
-dan;Dan;;28,74
-eve;Eve;Dynamic;
-finn;Finn;;
-"""
-NOON_KWH = {"ann": 6, "bob": 2, "cleo": -4, "dan": -10, "eve": 5, "finn": 0}
-NOON_S = start_s(FIRST) + 12 * 3_600
-
-
-def local_cents(needed_kwh):
-    """Return the community price of Cleo's 4 kWh, which lies between the heat pump's price and her own."""
-    halfway = (20.5 + 12.31) / 2
-    worth = (halfway * 4 + 20.5 * (needed_kwh - 4)) / needed_kwh
-    return (3 * worth + halfway) / 4
-
-
-def town_of(folder, kind="sharing"):
-    homes = [Household(home=name, meter=name, since=FIRST, until=FIRST) for name in NOON_KWH]
-    town = with_setting(make_town(folder / "town", homes), 'kind = "sharing"', f'kind = "{kind}"')
-    (town.path / "tariff.yaml").write_text(TARIFFS)
-    (town.path / "customers.yaml").write_text(UTILITY)
-    publish(town, *(FIRST + timedelta(days=more) for more in range(200)), prices=SPOT_CENTS * 10)
-    (folder / "customers.csv").write_text(CUSTOMERS)
-    records = town.records()
-    table = read_home_table(folder / "customers.csv")
-    assert import_homes(town, records, table, today=OPENS, now_s=start_s(OPENS), apply=True).is_applied
-    records.close()
-    return town
-
-
-def put_noon(market, quality=Quality.MEASURED):
-    readings = {
-        home: Reading(net_wh=[1_000 * kwh * (hour == 12) for hour in range(24)], quality=[quality] * 24)
-        for home, kwh in NOON_KWH.items()
-    }
-    market.records.put_readings(start_s(FIRST), readings, source=Source.METER)
-
-
-def change(market, home, **cells):
-    now_s = int(market.clock.seconds())
-    table = one_row(home, cells)
-    result = import_homes(
-        market.town, market.records, table, today=market.day(now_s), now_s=now_s, apply=True
-    )
-    assert result.is_applied, result.faults
 
 
 async def invoices_on(market, day):

@@ -83,7 +83,7 @@ def test_parts_of_different_publishers_are_not_mixed(tmp_path):
 )
 def test_a_broken_download_ends_in_our_own_error(tmp_path, content):
     (tmp_path / "ann.xlsx").write_bytes(content)
-    with pytest.raises(DataError, match=r"cannot be read|is a web page|has no rows"):
+    with pytest.raises(DataError, match=r"cannot be read|is a damaged ZIP archive|is a web page|has no rows"):
         read_meter_file(tmp_path / "ann.xlsx")
 
 
