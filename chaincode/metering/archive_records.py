@@ -83,7 +83,7 @@ class Checked(Record, frozen=True, kw_only=True):
     bookmark: str = ""
     rows: int = 0
     peaks: list[str] = msgspec.field(default_factory=list)
-    secret: HexDigest | UnsetType = UNSET
+    secret: Annotated[HexDigest | UnsetType, since(ARCHIVES_SALTED)] = UNSET
 
 
 class Dropped(Record, frozen=True, kw_only=True):

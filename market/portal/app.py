@@ -31,7 +31,7 @@ from market.portal.home import (
     visits,
 )
 from market.portal.home import page as home
-from market.portal.language import gettext, with_local_day
+from market.portal.language import gettext
 from market.portal.market_kind import follow_kind
 from market.portal.money import bill_pdf, community, history, proof, shared
 from market.portal.money import page as money
@@ -132,7 +132,6 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
     )
     name_cookies(app, is_secure=is_secure, port=parts.port if url else port)
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
-    app.jinja_env.finalize = with_local_day
     app.jinja_env.globals.update(navigation=NAVIGATION, waiting=waiting, page_of=page_of, page_url=page_url)
     portal.attach(app)
     app.extensions[appliances.SITE] = devices.appliance_site

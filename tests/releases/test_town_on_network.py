@@ -59,6 +59,12 @@ def move_to_network():
         file.unlink()
 
 
+def deliver_readings(days):
+    """Put a meter file with the days from `TRADED` on into the inbox."""
+    folder = write_days(Path("measured"), days=days, start=TRADED)
+    (folder / "homes.csv").rename(f"town/readings/{days}-days.csv")
+
+
 def vote_for_newest_rules(client):
     run(f"network readiness net --rules {NEWEST_RULES} --declare")
     upgrade = {"type": "upgrade", "version": NEWEST_RULES, "from_height": client.describe().height + 60}
@@ -103,7 +109,7 @@ def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_va
     tmp_path, monkeypatch
 ):
     monkeypatch.chdir(unpack("861bf0a/stored.tar.xz", tmp_path, "town") / "town")
-    (write_days(Path("measured"), days=32, start=TRADED) / "homes.csv").rename("town/readings/july.csv")
+    deliver_readings(days=6)
     move_to_network()
     planned_s = int(PLANNED.timestamp())
     try:
@@ -113,6 +119,7 @@ def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_va
             vote_for_newest_rules(client)
             serve_until(Duty.SESSION, planned_s)
             move_clock(Path("net"), int(BILLED.timestamp()))
+            deliver_readings(days=8)
             serve_until(Duty.BILL, planned_s)
             period = period_of(client, planned_s)
             bills, [old, *_] = (

@@ -12,7 +12,7 @@ from flask import Flask
 from market.households.kinds import LOADS, NAMES
 from market.portal import axes, charts, formats, real_prices
 from market.portal.formats import clock, date_of, power, weekday
-from market.portal.language import gettext, lacks_sharing, language, locale, reworded
+from market.portal.language import gettext, lacks_sharing, language, locale, reworded, with_local_day
 from market.portal.refusals import translated
 from market.portal.today import pledges, price_hours
 from market.portal.today.advice import advice
@@ -49,6 +49,7 @@ def speak(app: Flask) -> None:
     app.jinja_env.globals.update(DEVICE_NAMES=NAMES)
     app.jinja_env.globals.update(axes=axes, charts=charts, language=language, locale=locale, _=gettext)
     app.jinja_env.filters.update(translated=translated, reworded=reworded)
+    app.jinja_env.finalize = with_local_day
     # Jinja wraps the globals in a ChainMap, which is slow to search and copy at each import of macros.
     shared = app.jinja_env.globals
     app.jinja_env.make_globals = lambda d: {**shared, **d} if d else shared  # type: ignore[method-assign]

@@ -107,8 +107,8 @@ async def street(tmp_path, ledger, monkeypatch):
 
 
 async def test_a_car_follows_the_second_slot_of_its_last_plan_until_the_new_plan_is_ready(street):
-    await street.start(replace(CAR_ONLY, car_wish=CarWish(until_s=at(22), need_wh=2_000)), 20.99)
-    assert (await street.tick(20.99)).car_w == 0
+    await street.start(replace(CAR_ONLY, car_wish=CarWish(until_s=at(22), need_wh=2_000)), 20.98)
+    assert (await street.tick(20.98)).car_w == 0
     planned_wh = street.agent.plan.car_wh[1]
     assert planned_wh >= 2_000
     for hour in (21, 21.02, 21.04, 21.06):  # beyond the two minutes for which old targets last

@@ -33,7 +33,9 @@ def test_a_new_market_warns_that_its_published_tariff_has_ended(tmp_path):
 
 
 def test_no_market_is_made_with_the_tariff_of_another_time_zone(tmp_path):
-    code, said = run("init", tmp_path / "town", "--tariff", "au-energyaustralia-2017")
+    code, said = run(
+        "init", tmp_path / "town", "--tariff", "au-energyaustralia-2017", "--time-zone", "Europe/Vienna"
+    )
     assert code == 2
     assert "Australia/Sydney" in said
     assert not (tmp_path / "town").exists()
