@@ -108,13 +108,24 @@ def costs_of_day(tariffs, homes, *, on_ledger=False):
     inside = (narrowest.utility - narrowest.fee + narrowest.feed_in) / 2
     costs = {}
     for row, home in enumerate(homes):
-        prices, metered_wh = (narrowest, net_wh[row]) if on_ledger else (tariffs.of(home), homes[home])
-        pays = (metered_wh.clip(min=0) - bought_wh[row]) * prices.utility + bought_wh[row] * (
-            inside + prices.fee
+        pays = (drawn_wh[row] - bought_wh[row]) * narrowest.utility + bought_wh[row] * (
+            inside + narrowest.fee
         )
-        earns = ((-metered_wh).clip(min=0) - sold_wh[row]) * prices.feed_in + sold_wh[row] * inside
+        earns = (fed_wh[row] - sold_wh[row]) * narrowest.feed_in + sold_wh[row] * inside
+        if not on_ledger:
+            own = tariffs.of(home)
+            bought, sold = _in_whole_wh(bought_wh[row]), _in_whole_wh(sold_wh[row])
+            pays += (homes[home].clip(min=0) - bought) * own.utility + bought * (own.fee - narrowest.fee)
+            pays -= (drawn_wh[row] - bought) * narrowest.utility
+            earns += ((-homes[home]).clip(min=0) - sold) * own.feed_in
+            earns -= (fed_wh[row] - sold) * narrowest.feed_in
         costs[home] = pays.sum(), earns.sum()
     return costs
+
+
+def _in_whole_wh(hours_wh):
+    """Round a day's hours so that their running sum stays within half a Wh."""
+    return np.diff(np.floor(hours_wh.cumsum() + 0.5), prepend=0)
 
 
 def ledger_cents(tariffs, readings, billed):
