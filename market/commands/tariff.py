@@ -189,7 +189,8 @@ def _read_named(name_or_file: str, name: str) -> Tariff:
     """Read a file's main tariff, or one of its named ones, without the others."""
     whole = read_tariff(name_or_file)
     found = whole.named(name)
-    return replace(found, tariffs=msgspec.UNSET).with_sources_of(whole)
+    title = f"{whole.name}, {named.name}" if (named := whole.find(name)) else whole.name
+    return replace(found, name=title, tariffs=msgspec.UNSET).with_sources_of(whole)
 
 
 def _read_earlier(name_or_file: str) -> Tariff:

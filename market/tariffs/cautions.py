@@ -37,7 +37,25 @@ def current_cautions(tariff: Tariff, name_or_file: str = "") -> list[str]:
 
 
 def sharing_cautions(tariff: Tariff, name_or_file: str, first: date, last: date) -> list[Caution]:
-    """Return the cautions for a period. Days outside the tariff count as its nearest day."""
+    """Return the cautions for a period. Days outside the tariff count as its nearest day.
+
+    A named tariff that takes part gets its own, because its lists replace whole lists of the main tariff.
+    """
+    (_, main), *others = tariff.with_names()
+    usual = _own_cautions(main, name_or_file, first, last)
+    known = {caution.finding for caution in usual}
+    inside = {named.name for named in tariff.tariffs or () if named.shares is not False}
+    further = [
+        caution._replace(finding=f"on the tariff {name}, {caution.finding}")
+        for name, own in others
+        if name in inside
+        for caution in _own_cautions(own, "", first, last)
+        if caution.finding not in known
+    ]
+    return usual + further
+
+
+def _own_cautions(tariff: Tariff, name_or_file: str, first: date, last: date) -> list[Caution]:
     if no_prices(tariff):  # that warning says more
         return []
     start = nearest_day(tariff, first).toordinal()

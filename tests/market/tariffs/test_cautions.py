@@ -67,6 +67,21 @@ def test_a_stated_zero_and_other_years_get_no_caution(tmp_path, old, new):
     assert cautions_in_2026(tmp_path, COMPLETE.replace(old, new)) == []
 
 
+def test_a_named_tariff_that_takes_part_gets_the_cautions_that_the_main_one_has_not(tmp_path):
+    only_energy = "charges: [{name: Energy, part: energy, energy_from: utility, cents_per_kwh: 15}]"
+    named = f"""\
+tariffs:
+  - {{name: Heat pump, {only_energy}}}
+  - {{name: Outside, shares: false, {only_energy}}}
+  - {{name: Old roof, feed_in: [{{cents_per_kwh: 28}}]}}
+"""
+    fee, roof = cautions_in_2026(tmp_path, COMPLETE + named)
+    assert fee.startswith("on the tariff Heat pump, energy from neighbours pays no grid fee")
+    assert roof.startswith("on the tariff Old roof, sharing cannot pay")
+    without_feed_in = cautions_in_2026(tmp_path, COMPLETE.replace(FEED_IN, "") + named)
+    assert sum("feed-in earns nothing" in each for each in without_feed_in) == 1
+
+
 def test_the_caution_about_grid_fees_names_every_fee_and_levy(tmp_path):
     losses = "  - {name: Losses, part: grid, energy_from: utility, cents_per_kwh: 1}\n"
     duty = "  - {name: Duty, part: duty, energy_from: utility, cents_per_kwh: 2}\n"

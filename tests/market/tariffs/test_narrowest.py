@@ -62,6 +62,16 @@ def test_a_feed_in_price_ends_sharing_if_it_reaches_the_supply_price_in_half_of_
     assert ends_sharing(read(TARIFFS), JUNE, round(cents * 10_000)) == ends
 
 
+@pytest.mark.parametrize(
+    ("day", "ends"), [(date(2023, 1, 1), False), (MAY, False), (JULY, True), (date(2025, 1, 1), True)]
+)
+def test_a_feed_in_price_is_compared_with_the_prices_of_the_tariffs_nearest_day(read, day, ends):
+    old_price = "cents_per_kwh: 20, valid_until: 2024-06-30}"
+    new_line = "{name: Energy, part: energy, energy_from: utility, cents_per_kwh: 10, valid_from: 2024-07-01}"
+    text = ONE_TARIFF.replace("cents_per_kwh: 20}", f"{old_price}\n  - {new_line}")
+    assert ends_sharing(read(f"{text}valid_until: 2024-12-31\n"), day, 200_000) == ends
+
+
 def test_the_history_keeps_each_days_prices_of_a_named_tariff_and_whether_it_shared(read):
     later = DYNAMIC_INSIDE.replace("cents_per_kwh: 17", "cents_per_kwh: 18")
     joined = followed_by(followed_by(read(ONE_TARIFF), read(TARIFFS), JUNE), read(later), JULY)
@@ -131,7 +141,9 @@ def test_the_narrowing_names_each_tariff_and_counts_the_hours_without_sharing(re
 def test_tariff_show_takes_a_named_tariff_and_needs_no_spot_prices_for_it(read, tmp_path):
     read(TARIFFS)
     command = ["tariff", "show", str(tmp_path / "tariff.yaml"), "--at", str(JUNE), "--named", "heat pump"]
-    assert "22.0000" in CliRunner().invoke(cli.app, command).output
+    said = CliRunner().invoke(cli.app, command).output
+    assert said.startswith("Town, Heat pump\n")
+    assert "22.0000" in said
 
 
 def test_tariff_check_says_which_tariff_narrows_the_prices(read, tmp_path):
