@@ -183,7 +183,7 @@ def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
         self_billed=last.invoice.self_billed,
         off_ledger=bool(last.tariff_days or last.reconciliation.returned_nano)
         or any(each.late_prices_nano or each.by_tariff_nano is not None for each in standing.days)
-        or any(each.late_sums_nano is not UNSET for each in standing.days)
+        or any(each.late_sums_nano is not UNSET and not each.outside for each in standing.days)
         or bool(last.reconciliation.shared_fees_nano or last.reconciliation.other_meters_nano)
         or bool(last.reconciliation.late_readings_nano or last.reconciliation.settled_nano)
         or bool(last.reconciliation.corrected_nano or last.reconciliation.late_sums_nano)

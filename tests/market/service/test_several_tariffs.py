@@ -19,6 +19,7 @@ from market.billing.bills.proof import OwnPrices, check_proof
 from market.billing.bills.statement import audit
 from market.billing.invoicing.documents import read_issued
 from market.data.curves.quality import Quality
+from market.households.readings import Reading, Source
 from market.office.invoice_runs.run import write_run
 from market.service.duties.bills import bill_day
 from market.service.duties.spot_prices import set_prices
@@ -191,6 +192,21 @@ async def test_orders_and_requests_bring_the_pools_prices_only_for_energy_that_f
     assert gains["finn"] < 0
     assert sum(gains.values()) <= bought_kwh["ann"] * 26 + bought_kwh["bob"] * 20.5 - 2 * 12.31 + 0.01
     assert [check_proof(proof, genesis_hash).wrong for proof in proofs.values()] == [[]] * 6
+
+
+async def test_a_neighbours_late_readings_leave_the_invoice_of_a_home_outside_provable(tmp_path):
+    async with opened(town_of(tmp_path)) as market:
+        put_noon(market)
+        await morning_after(market, FIRST)
+        late = Reading(net_wh=[3_000 * (hour == 12) for hour in range(24)], quality=[Quality.MEASURED] * 24)
+        market.records.put_readings(start_s(FIRST), {"bob": late}, source=Source.METER)
+        await bill_day(market, start_s(FIRST), [])
+        issued = await invoices_on(market, JULY_5)
+        proofs = await proofs_of(market)
+        genesis_hash = market.town.ledger().genesis().hash
+    assert issued["dan"].days[0].late_sums_nano == 0
+    assert check_proof(proofs["dan"], genesis_hash).invoice_cents == issued["dan"].invoice.total_cents
+    assert check_proof(proofs["ann"], genesis_hash).invoice_cents is None
 
 
 async def test_estimated_feed_in_is_not_paid_to_a_home_outside_the_market(tmp_path):
