@@ -1,13 +1,24 @@
 """An assessment bills each home by the tariff and the feed-in price that the customer list gives it."""
 
+import asyncio
 import json
+import random
+from contextlib import closing
 from datetime import datetime, timedelta, timezone
 
 import pytest
 
+from market.billing.invoicing.documents import read_issued
 from market.commands.market.assess import assess
 from market.data.tables.table import DataError
+from market.office.customers.home_table import read_home_table
+from market.office.homes.importing import import_homes
+from market.office.invoice_runs.run import write_run
+from market.replay.run import replaying
+from market.replay.town import open_town
 from tests.market.billing.several_tariffs import SPOT_CENTS, TARIFFS
+from tests.market.office.homes.importing import UTILITY
+from tests.market.office.invoice_runs.support import office_of
 
 pytestmark = pytest.mark.long
 
@@ -36,13 +47,22 @@ DAILY_SAVING_CENTS = {
 }
 
 
-def assessed(folder, tariff=TARIFFS, customers=CUSTOMERS, **options):
-    rows = (
-        f"{meter},{start.isoformat()},{max(kwh, 0)},{max(-kwh, 0)}\n"
-        for meter, noon_kwh in NOON_KWH.items()
-        for start in HOURS
-        for kwh in [noon_kwh if start.hour == 12 else 0]
-    )
+def at_noon_kwh(meter, start):
+    return NOON_KWH[meter] * (start.hour == 12)
+
+
+def varying_kwh(meter, start):
+    """Return a net energy that no forecast meets. The market has a surplus only in some hours."""
+    chance = random.Random(f"{meter} {start}")
+    usual_kwh = NOON_KWH[meter] / 2 * (10 <= start.hour < 15)
+    if meter == "cleo" and start.hour > 12:
+        usual_kwh *= 3
+    return round(0.3 + usual_kwh * chance.uniform(0.1, 1), 3)
+
+
+def assessed(folder, tariff=TARIFFS, customers=CUSTOMERS, net_kwh=at_noon_kwh, **options):
+    readings = ((meter, start, net_kwh(meter, start)) for meter in NOON_KWH for start in HOURS)
+    rows = (f"{meter},{start.isoformat()},{max(kwh, 0)},{max(-kwh, 0)}\n" for meter, start, kwh in readings)
     (folder / "meters.csv").write_text("meter,start,import_kwh,export_kwh\n" + "".join(rows))
     later = (FIRST_HOUR + timedelta(hours=hour) for hour in range(-3 * 24, 13 * 24))
     prices = (f"{start.isoformat()},{10 * SPOT_CENTS[start.hour]}\n" for start in later)
@@ -115,3 +135,41 @@ def test_with_one_tariff_the_lists_names_get_a_caution_and_its_feed_in_prices_co
     report = assessed(tmp_path, TARIFFS.partition("tariffs:")[0])
     assert any("has tariffs such as Dynamic, but all homes are" in each for each in report["findings"])
     assert report["cases"]["today"]["homes"]["dan"]["bill"] == pytest.approx(DAYS * (-2.874 + 0.3), abs=0.006)
+
+
+async def invoiced_cents(folder, kind):
+    """Run a market on the files of an assessment, and return its invoices' totals by meter."""
+    replayed = open_town(
+        folder / "town",
+        folder / "meters.csv",
+        days=DAYS,
+        tariff=str(folder / "tariff.yaml"),
+        most_homes=len(NOON_KWH),
+        kind=kind,
+        battery_kwh=0,
+        meter_only=True,
+    )
+    town = replayed.town
+    (town.path / "customers.yaml").write_text(UTILITY)
+    with closing(town.records()) as records:
+        table = read_home_table(folder / "customers.csv")
+        today = replayed.first - timedelta(days=1)
+        result = import_homes(town, records, table, today=today, now_s=replayed.start_s, apply=True)
+        assert result.is_applied, result.faults
+        meters = {each.home: each.meter for each in records.households()}
+    async with replaying(replayed) as simulation:
+        await simulation.run_until(replayed.end_s, lambda *_: None)
+        for home in meters:  # so that the month is complete
+            simulation.market.records.change_household(home, since=replayed.first, until=HOURS[-1].date())
+        await simulation.market.clock.wait_until(int((FIRST_HOUR + timedelta(days=34)).timestamp()))
+        run = await write_run(office_of(simulation.market))
+    assert run.held == []
+    return {meters[each.home]: each.invoice.total_cents for each in read_issued(town.invoices)}
+
+
+@pytest.mark.parametrize("kind", ["sharing", "peer-to-peer"])
+def test_a_running_market_invoices_each_home_what_the_assessment_says(tmp_path, kind):
+    case = assessed(tmp_path, net_kwh=varying_kwh, jobs=1)["cases"][kind]
+    assert case["total"]["saving"] > 0.5
+    expected_cents = {meter: 100 * each["bill_with_vat"] for meter, each in case["homes"].items()}
+    assert asyncio.run(invoiced_cents(tmp_path, kind)) == pytest.approx(expected_cents, abs=1.001)
