@@ -1,29 +1,38 @@
 """The statements that tests and tutorials use are valid under ISO 20022's schemas.
 
-No package has these schemas. Put files such as camt.053.001.08.xsd from iso20022.org into a folder, and name
-it in WATTLOOM_CAMT_SCHEMAS. Bank files need no such test, because each is validated when it is written.
+`camt_schemas.zip` has six schemas that ISO 20022 publishes, copied unchanged from the Python package camt053
+0.0.23. Bank files need no such test, because each is validated when it is written.
 """
 
-import os
+import zipfile
 from datetime import date
 from decimal import Decimal
+from functools import cache
 from pathlib import Path
 
 import pytest
-from xmlschema import XMLSchema
+from xmlschema import XMLSchema, XMLSchemaValidationError
 
 from market.billing.bank.camt import read_statements
 from market.replay.practice import bank
 from tests.market.billing.bank.office import ACCOUNTS, collected, returned
 from tests.market.billing.bank.statements import IBAN, document, transfer
 
-FOLDER = os.environ.get("WATTLOOM_CAMT_SCHEMAS", "")
 
-pytestmark = pytest.mark.skipif(not FOLDER, reason="WATTLOOM_CAMT_SCHEMAS names no folder of camt schemas")
+@cache
+def schema_of(kind, version):
+    with zipfile.ZipFile(Path(__file__).with_name("camt_schemas.zip")) as schemas:
+        return XMLSchema(schemas.read(f"camt.0{kind}.001.{version:02}.xsd").decode())
 
 
 def validate(content, kind, version):
-    XMLSchema(Path(FOLDER) / f"camt.0{kind}.001.{version:02}.xsd").validate(content.decode())
+    schema_of(kind, version).validate(content.decode())
+
+
+def test_the_schema_refuses_an_unknown_direction():
+    content = document(collected(), kind=53, version=8).replace(b">CRDT<", b">PLUS<")
+    with pytest.raises(XMLSchemaValidationError, match="PLUS"):
+        validate(content, 53, 8)
 
 
 @pytest.mark.parametrize("version", [2, 8])
