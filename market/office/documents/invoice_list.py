@@ -8,7 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
+from market.billing.bank.matching import numbers_in
 from market.billing.bank.planning import read_invoices
+from market.billing.bank.swiss import referenced_numbers
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
@@ -63,10 +65,12 @@ def sent_invoice(town: Town, number: int) -> Sent | None:
 
 
 def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
-    """Return the invoices with a number, or else those of the homes that a search finds.
+    """Return the invoices that a search names, or else those of the homes that it finds.
 
-    A month such as 2026-03 narrows the search.
+    A month such as 2026-03 narrows the search, unless the search quotes a payment reference.
     """
+    if (numbers := _quoted_numbers(town, query)) and (quoted := sent_invoices(town, numbers)):
+        return quoted
     months = set(MONTH.findall(query))
     rest = MONTH.sub("", query).strip()
     invoices = [each for each in sent_invoices(town) if not months or each.pdf.parent.name in months]
@@ -74,13 +78,18 @@ def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
         return invoices
     if rest.isdecimal():  # as a part of a name it would find every home0017
         return [each for each in invoices if str(each.number) == rest]
-    if quoted := set(printed_in(rest)):
-        printed = read_printed(town.invoices).items()
-        if numbers := {number for number, each in printed if quoted.intersection(printed_in(each.text))}:
-            return [each for each in invoices if each.number in numbers]
     homes = matching_homes(town, records, rest)
     # An erased home has left the list of homes, but its invoices are kept.
     return [each for each in invoices if each.home in homes or each.home == rest.casefold()]
+
+
+def _quoted_numbers(town: Town, text: str) -> set[int]:
+    """Return the invoices that a text names as RE-2026-0017, as "Invoice 17", or by a QR-bill's reference."""
+    if quoted := set(printed_in(text)):
+        printed = read_printed(town.invoices).items()
+        if numbers := {number for number, each in printed if quoted.intersection(printed_in(each.text))}:
+            return numbers
+    return set(referenced_numbers(text) or numbers_in(text))
 
 
 def read_listed(town: Town, found: Iterable[Sent]) -> list[Listed]:

@@ -14,6 +14,7 @@ from pypdf import PdfReader
 
 from chaincode.api.records import encode
 from market.billing.bank.planning import read_invoices
+from market.billing.bank.swiss import reference_of
 from market.billing.invoicing.documents import pdf_of
 from market.billing.letters import outbox
 from market.billing.letters.outbox import Mailing, MailState
@@ -278,3 +279,19 @@ def test_homes_invoices_and_accounts_are_found_in_the_same_way(office):
         assert {each["home"] for each in page("/homes", sought)["listed"]} == homes
         assert {each["home"] for each in page("/office/invoices", sought)["listed"]} == homes
         assert {each["homes"][0] for each in page("/office/accounts", sought)["accounts"]} == homes
+
+
+def test_a_payment_reference_from_a_statement_finds_its_invoice(office):
+    [issued] = read_invoices(office.town.invoices, [2])
+    swiss = replace(issued.utility, iban="CH5800791123000889012")
+    for sought, numbers in (
+        ("Invoice 2", [2]),
+        ("invoice-2", [2]),
+        ("Rechnung Nr. 2 und 4", [4, 2]),
+        ("Smalltown Energy, invoice 2, 2024-05", [2]),
+        (reference_of(swiss, 2), [2]),
+        ("Invoice 99", []),
+        ("Invoice 99 ann@example.org", [1]),
+    ):
+        page = office.staff.get("/office/invoices.json", query_string={"q": sought}).json
+        assert [each["number"] for each in page["listed"]] == numbers, sought
