@@ -5,6 +5,7 @@ is derived here, so that no change of an address or a setting can take a documen
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
@@ -81,6 +82,17 @@ class Dispatch:
         printed = outbox.printed_documents(self.town.invoices)
         waiting = (each for each in self._mailings().values() if each.state is MailState.WAITING)
         return [each for each in waiting if each.document not in printed]
+
+    def count_to_send(self, since: date) -> int:
+        """Return how many documents would be e-mailed if the market sent those from `since` on."""
+        folder = self.town.invoices
+        printed = outbox.printed_documents(folder)
+        count = 0
+        for name, mailing in outbox.read_mailings(folder, since).items():
+            if mailing.state is MailState.WAITING and name not in printed:
+                with suppress(BillingError):  # a document with a damaged record is not sent
+                    count += bool(self.address_of(name)) and not self.is_outdated(name)
+        return count
 
     def is_outdated(self, document: str) -> bool:
         """Tell whether a document is a reminder that asks for the wrong amount, or for a day that is over."""

@@ -7,7 +7,6 @@ import msgspec
 from flask import Blueprint, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.billing.letters.outbox import MailState, printed_documents, read_mailings
 from market.office.administration.community import is_set_up_closed
 from market.office.administration.mail_settings import (
     FIELDS,
@@ -19,6 +18,7 @@ from market.office.administration.mail_settings import (
     save_mail,
 )
 from market.office.cells import BadCells, CellProblem
+from market.office.documents.dispatch import Dispatch
 from market.office.homes.importing import Remark
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
@@ -79,8 +79,8 @@ def change() -> ResponseReturnValue:
         problems = bad.problems if isinstance(bad, BadCells) else [bad]
         faults = [Remark(0, each.column, each.said(gettext)) for each in problems]
         return render_template("mail_settings.html", figures=figures, cells=cells, faults=faults), 422
-    mailings = read_mailings(town.invoices, after.invoices_from) if after and after.invoices_from else {}
-    unprinted = (mailings[name] for name in mailings.keys() - printed_documents(town.invoices))
+    since = after.invoices_from if after else None
+    dispatch = Dispatch(town, portal.records, portal.today())
     page = render_template(
         "mail_settings.html",
         figures=figures,
@@ -88,7 +88,7 @@ def change() -> ResponseReturnValue:
         changes=changes,
         asks_password=bool(after and after.user),
         keeps_password=has_password(town, after),
-        waiting=sum(each.state is MailState.WAITING for each in unprinted),
+        waiting=dispatch.count_to_send(since) if since else 0,
     )
     return page, 409 if "digest" in form else 200
 

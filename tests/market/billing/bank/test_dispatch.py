@@ -62,6 +62,20 @@ async def test_invoices_before_the_first_day_of_e_mails_are_printed_and_then_nev
     assert inbox == []
 
 
+async def test_only_unprinted_documents_of_customers_with_an_address_are_announced_as_e_mails(office):
+    def count(today=APRIL_1, since=date.min):
+        return Dispatch(office.town, office.records, today).count_to_send(since)
+
+    await write_reminders(office.desk(APRIL_1), anyway=True)
+    assert count() == 0
+    set_address(office, "tom", "tom@example.org")
+    assert count() == 2  # his invoice and his reminder
+    assert count(since=APRIL_1) == 1
+    assert count(today=date(2026, 6, 1)) == 1  # the reminder is outdated
+    by_post.mark_printed_until(Dispatch(office.town, office.records, APRIL_1), APRIL_1)
+    assert count() == 0
+
+
 def test_no_damage_that_changes_the_text_of_a_pdf_goes_unnoticed(sample, tmp_path):
     def text_of(content):
         return [page.extract_text() for page in PdfReader(io.BytesIO(content)).pages]
