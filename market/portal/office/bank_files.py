@@ -24,6 +24,7 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
+from market.portal.office.importing import column_name
 
 bp = Blueprint("bank_files", __name__)
 
@@ -140,6 +141,16 @@ def export_of(month: str) -> Export:
         raise ConsoleError(gettext("Write the month as 2026-05."))
     first = date.fromisoformat(f"{month}-01-01"[:10])
     return export_month(the_portal().town, the_portal().ledger(), first, whole_year="-" not in month)
+
+
+@bp.app_template_global()
+def faulty_field_name(field: str) -> str:
+    """Return the form's label of a field such as `mandate.signed_on`; empty if a fault is in no field."""
+    path = field.removeprefix("utility.")
+    for column in (path.replace(".", "_"), path.partition(".")[0]):
+        if (label := column_name(column)) != column:
+            return label
+    return {"mandate": gettext("Mandate"), "customer": gettext("Customer")}.get(column, "")
 
 
 def _remedies() -> dict[str, str]:

@@ -81,7 +81,10 @@ def test_a_clerk_sees_the_fault_mends_it_and_gets_a_later_file(town, sign_in):
     staff = sign_in("", Role.STAFF)
     assert "ann: the payment of invoice 1 waits: mandate.signed_on: 2042-01-05" in check_of(town).sentence
     assert "market.bank_files" in {each.key for each in town_checks(town) if each.state == "warning"}
-    assert "Tragen Sie ein gültiges Mandat ein" in staff.get(PAGE, headers={"Accept-Language": "de"}).text
+    german = staff.get(PAGE, headers={"Accept-Language": "de"}).text
+    assert "Tragen Sie ein gültiges Mandat ein" in german
+    assert "Mandat unterschrieben am: " in german
+    assert "signed_on" not in german
     assert attempt("market bank-files", town.path).exit_code == 1
     assert staff.get("/office/bank.json").json["in_no_file"] == [1]
     assert "in no bank file yet: 1" in staff.get("/office/invoices").text

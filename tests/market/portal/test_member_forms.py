@@ -12,6 +12,8 @@ from msgspec.structs import replace
 from market.households.household import Household
 from market.office.invoice_runs.progress import Job, save_job
 from market.office.invoice_runs.report import Held, RunReport, keep_run
+from market.portal.office.bank_files import faulty_field_name
+from market.portal.office.importing import column_name
 from market.portal.people.accounts import Role
 from market.service.health import work
 from tests.market.data.splits.samples import metering_data, point_id, sdat
@@ -322,8 +324,11 @@ def test_half_a_day_is_not_counted_as_a_day_with_new_readings(portal, staff):
 
 def test_the_german_console_writes_days_in_one_format_and_its_fields_keep_theirs(portal, staff):
     first = first_month(portal)
-    save(staff, NEW, ANNA | {"meter": "CH1", "since": str(first)})
-    for path in ("/homes", "/office/homes/home0001/move", "/office/changes", "/office/prices"):
+    mandate = {"iban": "AT611904300234573201", "mandate_reference": "M-1", "mandate_signed_on": "2020-01-02"}
+    save(staff, NEW, ANNA | mandate | {"meter": "CH1", "since": str(first)})
+    member = "/office/homes/home0001"
+    assert "02.01.2020" in staff.get(member, headers=GERMAN).text
+    for path in ("/homes", member, f"{member}/move", "/office/changes", "/office/prices"):
         page = staff.get(path, headers=GERMAN).text
         shown = re.sub(r"(?s)<textarea.*?</textarea>|<[^>]+>", " ", page)
         assert re.findall(r".{,30}\d{4}-\d\d-\d\d", shown) == [], path
@@ -343,3 +348,17 @@ def test_a_check_links_to_the_page_that_mends_it_instead_of_naming_a_command(app
         shown = render_template_string(page, check=check)
     assert '<a href="/office/readings">Import the missing meter files</a>' in shown
     assert "wattloom market" not in shown
+
+
+def test_the_german_console_names_fields_by_their_labels_and_not_by_their_keys(staff):
+    labels = {
+        "iban.new": "IBAN",
+        "mandate.returned": "Mandat",
+        "mandate.reference": "Mandatsreferenz",
+        "utility.creditor_id": "Gläubiger-ID",
+        "mark-paid": "",
+    }
+    with staff:
+        staff.get("/office/readings", headers=GERMAN)
+        assert {field: faulty_field_name(field) for field in labels} == labels
+        assert column_name("meter_fees") == "Gebühr je Zählpunkt und Monat"
