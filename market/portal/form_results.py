@@ -28,6 +28,9 @@ MAX_BYTES: Final = 128 << 20
 REFUSAL_MARK: Final = b"<!-- refusal -->"
 """The place in `base.html` at which a refusal is shown."""
 
+SUCCESS_PARAMETERS: Final = frozenset({"done", "saved", "confirmed", "approved", "written"})
+"""The query parameters by which a view's redirect makes a page say that a form has succeeded."""
+
 
 @dataclass(frozen=True, slots=True)
 class FormResult:
@@ -157,10 +160,16 @@ def _form_page() -> str:
     routes = current_app.url_map.bind("")
     path, query = _referrer()
     if path and routes.test(path, "GET"):
-        return _url(path, query)
+        return _url(path, _without_success(query))
     action = PurePosixPath(request.path)
     above = (str(each) for each in (action, *action.parents))
     return _url(next(each for each in above if routes.test(each, "GET")), "")
+
+
+def _without_success(query: str) -> str:
+    """Drop the report of an earlier form's success, which would contradict a refusal on the same page."""
+    parameters = query.split("&")
+    return "&".join(each for each in parameters if each.partition("=")[0] not in SUCCESS_PARAMETERS)
 
 
 def _referrer() -> tuple[str, str]:

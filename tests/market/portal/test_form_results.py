@@ -72,6 +72,15 @@ def test_a_wrong_password_for_an_invitation_returns_to_its_form(anna):
     assert 'id="refusal"' not in anna.get("/account").text
 
 
+def test_a_refusal_does_not_repeat_that_an_earlier_form_has_succeeded(anna):
+    earlier = "/account/details?done=address&other=1"
+    assert "Your postal address is changed" in anna.get(earlier).text
+    page = send(anna, "/account/details/address", {"password": "a wrong guess"}, page=earlier)
+    assert refusal_of(page).startswith("The password is wrong")
+    assert "Your postal address is changed" not in page.text
+    assert page.request.query_string == b"other=1"
+
+
 def test_a_wrong_password_on_the_backup_page_returns_to_its_form(clerk, monkeypatch):
     monkeypatch.setattr("market.portal.office.backup.offers_download", lambda _: True)
     for action in ("/office/backup", "/office/backup/code"):
