@@ -250,6 +250,7 @@ class HomeProcess(AgentProcess[MarketLink]):
             private=None if self._dry_run else self._trading.site,
             sharing=self._trading.estimate_sharing,
             handed_over_s=link.store.note(HANDED_OVER, int) or 0,
+            is_replayed=link.facts.is_replayed,
             balance_worth=lambda: link.facts.balance_worth,
             market_facts=lambda: link.facts,
         )

@@ -231,7 +231,7 @@ def _cost(source: PageBackend, household: Household, bill: SettledDay) -> Billed
         billed_gain_nano = bill.on_invoice.rebate_nano - bill.services_nano
     devices_nano = saved_nano = None
     devices_gross_nano = vat_nano = 0
-    if bill.start_s > source.handed_over_s and not _has_gaps(source, household, bill):
+    if _is_steering_known(source, household, bill):
         with suppress(NoPrice):
             slots = source.calendar.slots_of(bill.day)
             tariff = source.tariff()
@@ -269,10 +269,14 @@ def _cost(source: PageBackend, household: Household, bill: SettledDay) -> Billed
     )
 
 
-def _has_gaps(source: PageBackend, household: Household, bill: SettledDay) -> bool:
-    """Tell whether a gap hides what steering has cost, so that only the gain against the tariff is known."""
+def _is_steering_known(source: PageBackend, household: Household, bill: SettledDay) -> bool:
+    """Tell whether the readings show what steering has added to a bill. Otherwise its gain omits that."""
+    # A replay's meter counts a simulated home, and not the devices that this agent steers.
+    if source.is_replayed or bill.start_s <= source.handed_over_s:
+        return False
     days = source.store.readings(bill.start_s, bill.start_s + 1, source=Source.LIVE, home=household.home)
-    return household.is_flexible and any(day[household.home].missing for day in days.values())
+    has_gaps = any(day[household.home].missing for day in days.values())
+    return not (household.is_flexible and has_gaps)
 
 
 def _rebates(bills: Sequence[SettledDay]) -> Rebates | None:

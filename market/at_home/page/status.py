@@ -88,6 +88,7 @@ class PageBackend:
     set_learning : keeps whether the agent learns the house
     traded_slots : the starts of the slots ahead that have a firm trade. This call blocks, too
     handed_over_s : start of the last day on which the utility's agent ran the home, wholly or in part
+    is_replayed : whether the market is a simulation
     check : the check of the running agent's devices; None without devices
     private : the home's private trades; None if the agent makes none
     sharing : the home's estimated prices in some slots, by their start; none without a market
@@ -116,6 +117,7 @@ class PageBackend:
     set_learning: Callable[[bool], None] = lambda _is_on: None
     traded_slots: Callable[[], Sequence[int]] = tuple
     handed_over_s: int = 0
+    is_replayed: bool = False
     check: DeviceCheck | None = None
     private: Callable[[], DeskSite] | None = None
     balance_worth: Callable[[], BalanceWorth | None] = lambda: None

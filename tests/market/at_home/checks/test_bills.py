@@ -484,6 +484,7 @@ async def test_a_bill_that_the_sensor_contradicts_has_one_verdict_and_none_in_a_
         assert link.checker.report.faults == []
         assert "Checked and right" in page_of(link)
         assert HomeProcess(link, dry_run=False)._ledger().services is None
+        assert HomeProcess(link, dry_run=True)._source().is_replayed
 
         link.facts = replace(link.facts, is_replayed=False)
         link.checker.trust(link.facts.genesis_hash)

@@ -145,3 +145,14 @@ def test_the_cost_of_steering_is_unknown_on_a_day_with_a_gap(family):
     assert bill["devices_nano"] is None
     assert bill["saved_nano"] is None
     assert "€2.40" in browser.get("/today").text
+
+
+def test_devices_that_a_replays_meter_does_not_count_change_no_gain(family):
+    alone = reading(24)
+    alone.net_wh[20] -= 8_000  # without the community, the battery would have given this much
+    family.store.put_readings(at(0) - 86_400, {"ours": alone}, source=Source.ALONE)
+    assert "worse off" in family.browser().get("/today").text
+    family.source = dataclasses.replace(family.source, is_replayed=True)
+    browser = family.browser()
+    assert browser.get("/today.json").json["bill"]["devices_nano"] is None
+    assert "worse off" not in browser.get("/today").text
