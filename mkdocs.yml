@@ -43,6 +43,7 @@ nav:
       - how-to/utility/bank.md
       - how-to/utility/backup.md
       - Further tasks:
+          - tutorials/private-trade.md
           - tutorials/clerks-month.md
           - how-to/utility/customers.md
           - how-to/utility/readings.md
@@ -193,7 +194,6 @@ nav:
   - Research:
       - tutorials/market-day.md
       - tutorials/auction.md
-      - tutorials/private-trade.md
       - research/papers.md
       - research/savings.md
       - research/peaks.md

@@ -25,8 +25,11 @@ USUAL = TUTORIALS / "first-transactions.md"
 AT_HOME = TUTORIALS / "agent-at-home.md"
 """The page whose reader has a Home Assistant."""
 
-IN_A_BROWSER = {TUTORIALS / f"{name}.md" for name in ("clerks-month", "austria", "austria.de", "switzerland")}
-"""The pages of `test_clerks_month.py` and `test_countries.py`."""
+IN_A_BROWSER = {
+    TUTORIALS / f"{name}.md"
+    for name in ("clerks-month", "austria", "austria.de", "switzerland", "private-trade")
+}
+"""The pages of `test_clerks_month.py`, `test_countries.py` and `test_private_trade.py`."""
 
 WALKED = [
     USUAL,

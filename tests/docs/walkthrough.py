@@ -15,8 +15,8 @@ from tests.docs.command_server import forking_commands
 from tests.docs.pages import Block, Page
 from wattloom.ports import free_ports, reserve_hundred
 
-PORTS = ("7460", "9460", "7470", "9470", "8470", "8380", "9480", "9481", "7480", "7490")
-"""The ports of gateways, metrics, portal and a home's page; each run takes free ones in their place."""
+PORTS = ("7460", "9460", "7470", "9470", "8470", "8471", "8380", "9480", "9481", "7480", "7490", "1884")
+"""The ports of gateways, metrics, pages and a broker; each run takes free ones in their place."""
 
 NETWORK_PORTS = re.compile(r"\b75(\d\d)\b")
 """The ports of a network's nodes, from its base port on; each run takes a free hundred in their place."""
@@ -30,7 +30,7 @@ MARKET_ON_NETWORK = re.compile(r"^wattloom market init (\S+) --network.*$", re.M
 NODE_HOSTS = re.compile(r"\bnode\.[a-z]+\.example\b")
 """The hosts of a network's nodes, which are all this machine here."""
 
-LOGS = ("*.log", "*/nodes/*/run/node.log")
+LOGS = ("*.log", "meters/*.log", "*/nodes/*/run/node.log")
 
 LIMIT_S = 840
 """For a whole page; a busy machine takes minutes for the longest."""
@@ -50,7 +50,7 @@ def walk(
 ) -> list[tuple[Block, str]]:
     """Run a page's blocks and return what is to be compared: each `output` block and what was really said."""
     blocks = page.blocks()
-    script = _with_free_ports(PRELUDE + prelude + "".join(_steps(blocks)))
+    script = with_free_ports(PRELUDE + prelude + "".join(_steps(blocks)))
     packages = folder / "packages"
     environment = {
         **os.environ,
@@ -75,9 +75,14 @@ def walk(
         for genesis in folder.glob("*/genesis.json"):
             processes.stop(NetworkFolder(genesis.parent).nodes())
     said = done.stdout.split(MARK)
-    logs = "".join(log.read_text("utf-8") for place in LOGS for log in folder.glob(place))
-    assert done.returncode == 0, f"{page.name}, in this block:\n{MARK}{said[-1]}{done.stderr}{logs}"
+    assert done.returncode == 0, (
+        f"{page.name}, in this block:\n{MARK}{said[-1]}{done.stderr}{logs_of(folder)}"
+    )
     return list(_expected(blocks, [part.partition("\n")[2] for part in said]))
+
+
+def logs_of(folder: Path) -> str:
+    return "".join(log.read_text("utf-8") for place in LOGS for log in folder.glob(place))
 
 
 def _steps(blocks: list[Block]) -> Iterator[str]:
@@ -102,7 +107,7 @@ def _expected(blocks: list[Block], said: list[str]) -> Iterator[tuple[Block, str
             yield block, last
 
 
-def _with_free_ports(script: str) -> str:
+def with_free_ports(script: str) -> str:
     script = NEW_MARKET.sub(r"""\g<0>; sed -i '/^address =/s/:[0-9]*"/:7460"/' \1/market.toml""", script)
     for port in ("7470", "7480", "7490"):  # the pattern keeps the usual port out of the replacements below
         usual = f"{port[:3]}[0]"
@@ -118,8 +123,12 @@ def _with_free_ports(script: str) -> str:
 
 def run_as_written(path, folder, prelude="", shell=("bash",), limit_s=LIMIT_S):
     for block, said in walk(Page(path), folder, prelude, shell, limit_s):
-        position = 0
-        for line in block.text.splitlines():
-            position = said.find(line, position)
-            assert position >= 0, f"{line!r} was not printed (in this order); instead:\n{said}"
-            position += len(line)
+        require_lines(block.text, said)
+
+
+def require_lines(expected: str, said: str) -> None:
+    position = 0
+    for line in expected.splitlines():
+        position = said.find(line, position)
+        assert position >= 0, f"{line!r} was not printed (in this order); instead:\n{said}"
+        position += len(line)

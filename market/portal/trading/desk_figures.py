@@ -43,6 +43,7 @@ class DeskSite:
     may_change : whether the visitor may act for the home
     balance_nano : the account's free money less its credit; None: the ledger does not answer
     portal_url : where links lead, and where the family confirms orders of purses
+    open_from_s : no delivery may begin earlier, because the market cannot bill it
     has_mandate : whether the ledger takes the key of the home's agent
     billed_in : returns the private trades that the home's bills have in some seconds; only the portal can
     ledger_offers : returns the offers on the ledger; None if it does not answer, or its rules are too old
@@ -64,6 +65,7 @@ class DeskSite:
     may_change: bool
     portal_url: str
     meter_readiness: Readiness | None = None
+    open_from_s: int = 0
     has_mandate: Callable[[], bool] = lambda: True
     billed_in: Callable[[range], Sequence[PrivateSlot]] = lambda _: ()
     ledger_offers: Callable[[], Sequence[PublicOffer] | None] = lambda: None
@@ -74,7 +76,7 @@ class DeskSite:
         """Return the times at which a delivery may begin."""
         slot_s = self.calendar.slot_s
         first_s = self.calendar.start_of(self.now_s) + slot_s
-        starts = range(first_s, first_s + AHEAD_S, slot_s)
+        starts = range(max(first_s, self.open_from_s), first_s + AHEAD_S, slot_s)
         return [at_s for at_s in starts if self.household.takes_part(self.calendar.day(at_s))]
 
     def minutes(self) -> list[int]:

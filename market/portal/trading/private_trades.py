@@ -102,6 +102,7 @@ def portal_site() -> DeskSite:
         balance_nano=lambda: signing.available_nano(household.home),
         has_meter=meter is not None,
         meter_readiness=None if meter is None else meter.readiness,
+        open_from_s=first_open_s(portal),
         may_trade=bool(facts.servers) and household.is_hosted,
         may_change=the_account().role is Role.HOME,
         portal_url=request.url_root.rstrip("/"),
@@ -111,6 +112,16 @@ def portal_site() -> DeskSite:
         sharing=lambda starts_s: sharing_estimates(portal, starts_s, household),
         exposures=cache(lambda: _coming_exposures(portal, household.home)),
     )
+
+
+def first_open_s(portal: Portal) -> int:
+    """Return the start of tomorrow if the ledger lacks today, as on a market's first day; otherwise 0.
+
+    A hold node confirms no sale on such a day, so the buyer's money would be held until the trade expires.
+    """
+    today = portal.slots_of(portal.today())
+    is_skipped = portal.views.period(today.start) is None and portal.views.period(today.stop) is not None
+    return today.stop if is_skipped else 0
 
 
 def _coming_exposures(portal: Portal, home: str) -> dict[int, Exposure]:

@@ -77,7 +77,8 @@ def _reason(moment: CheckMoment, meter: CertifiedMeter, homes: str) -> Message:
             "the ledger has too few meters to confirm the keys of %(homes)s",
             homes=homes,
             remedy=Remedy(
-                "enrol and run more meters, three under the default rules", page="office.meters.show"
+                "run at least three under the default rules; a meter counts about a minute after its start",
+                page="office.meters.show",
             ),
         )
     if state is ReceiptState.DECLINES:

@@ -142,19 +142,24 @@ class Server:
         eventually(found, f"the start of {type(self).__name__}")
 
 
+def _find_broker_program(name):
+    path = os.pathsep.join([*map(str, SERVICES.glob("mosquitto-*/*bin")), os.environ["PATH"], "/usr/sbin"])
+    return shutil.which(name, path=path)
+
+
+def mosquitto_program():
+    program = _find_broker_program("mosquitto")
+    if program is None:
+        missing("mosquitto is missing: `make services` installs it")
+    return program
+
+
 class Mosquitto(Server):
     """A broker that forgets all when it is killed; `lines` replace its permission for anonymous clients."""
 
     def __init__(self, folder, lines=("allow_anonymous true",)):
         super().__init__(folder)
-        path = os.pathsep.join(
-            [*map(str, SERVICES.glob("mosquitto-*/*bin")), os.environ["PATH"], "/usr/sbin"]
-        )
-        self.program, self.passwd = (
-            shutil.which(name, path=path) for name in ("mosquitto", "mosquitto_passwd")
-        )
-        if self.program is None:
-            missing("mosquitto is missing: `make services` installs it")
+        self.program, self.passwd = mosquitto_program(), _find_broker_program("mosquitto_passwd")
         # Started by root, it would become a user who may not read this folder.
         lines = [
             f"listener {self.port} {LOOPBACK}",

@@ -17,6 +17,8 @@ from market.meter.reports import Readiness, ReceiptState
 from market.negotiation.sealing import NegotiationKey
 from market.portal.trading.desk_figures import SITE, DeskSite, money_figures, trade_figures
 from market.portal.trading.desk_wording import obstacle_sentence
+from market.portal.trading.private_trades import first_open_s
+from market.read_model.views import Views
 from tests.market.portal.conftest import hidden_fields
 
 NEW, HOUR_S = "/market/private/new", 3_600
@@ -77,6 +79,21 @@ def test_the_form_shows_the_planned_surplus_and_a_price_that_beats_sharing(sign_
     assert "SPB" in page
     browser.post(NEW, data=sale(site, "0.3"))
     assert surplus_by_hour(browser, site)[12] == 700
+
+
+@pytest.mark.parametrize(("open_hours", "first_hour"), [((24,), 24), ((0, 24), 1), ((), 1)])
+def test_no_delivery_is_offered_on_a_day_that_the_market_has_skipped(
+    sign_in, site, app, portal, monkeypatch, open_hours, first_hour
+):
+    browser = sign_in("home0001")
+    periods = {site.now_s + hour * HOUR_S: object() for hour in open_hours}
+    with monkeypatch.context() as patched:
+        patched.setattr(Views, "period", lambda _, start_s: periods.get(start_s))
+        open_from_s = first_open_s(portal)
+    app.extensions[SITE] = lambda: replace(site, open_from_s=open_from_s)
+    assert min(surplus_by_hour(browser, site)) == first_hour
+    browser.post(NEW, data=sale(site, "0.3"))
+    assert len(site.desk.trades()) == (first_hour <= 12)
 
 
 def test_the_surplus_of_a_home_without_steered_devices_is_its_forecast(sign_in, site, app):
