@@ -77,8 +77,11 @@ class RedatedFile(NamedTuple):
     content: bytes
 
 
-def list_files(folder: Path, *, today: date) -> list[BankFile]:
-    """Return the files for the bank, the latest first. May raise `BillingError`."""
+def list_files(folder: Path, *, today: date, with_notices: bool = True) -> list[BankFile]:
+    """Return the files for the bank, the latest first. May raise `BillingError`.
+
+    Finding the notices reads the invoice of every coming debit.
+    """
     stored = issued_numbers(folder)
     listed = [each for each in orders_since(folder, date.min) if each.number in stored]
     books = open_books(folder)
@@ -100,7 +103,7 @@ def list_files(folder: Path, *, today: date) -> list[BankFile]:
                 hand_in_by=last,
                 hand_in_from=first if cents > 0 and today < first and not is_booked else None,
                 is_booked=is_booked,
-                notices=[] if is_booked else _notices(folder, orders, today),
+                notices=_notices(folder, orders, today) if with_notices and not is_booked else [],
             )
         )
     return sorted(found, key=lambda each: (each.day, each.name), reverse=True)

@@ -74,7 +74,7 @@ class Renewed(msgspec.Struct, frozen=True, kw_only=True):
     left_out: list[int]
 
 
-def state_of(town: Town, records: Records, today: date) -> BankFilesState:
+def state_of(town: Town, records: Records, today: date, *, with_notices: bool = True) -> BankFilesState:
     """List the bank files, and the payments that are in none, without the ledger; raise `BillingError`."""
     folder = town.invoices
     plan = (
@@ -84,7 +84,7 @@ def state_of(town: Town, records: Records, today: date) -> BankFilesState:
     )
     return BankFilesState(
         today=today,
-        files=renewing.list_files(folder, today=today),
+        files=renewing.list_files(folder, today=today, with_notices=with_notices),
         ready=_payments(plan.ready),
         waiting=_waiting(plan.waiting),
         is_held=read_gap(folder).held_since_s is not None,

@@ -227,7 +227,7 @@ def _left_of(run: RunReport) -> tuple[list[str], int]:
     """Return a run's bank files that are not booked yet, and the number of payments that are in no file."""
     portal = the_portal()
     try:
-        state = state_of(portal.town, portal.records, portal.today())
+        state = state_of(portal.town, portal.records, portal.today(), with_notices=False)
     except BillingError:  # the page Bank files says why; invoices can still be found
         return run.bank_files, len(run.payments_waiting)
     booked = {each.name for each in state.files if each.is_booked}

@@ -11,6 +11,7 @@ import pytest
 from msgspec import structs
 
 from market.households.household import Household
+from market.portal.context import Portal
 from tests.market.portal.conftest import hidden_fields
 from tests.market.portal.order_forms import form, own, portal  # noqa: F401 - fixtures
 
@@ -134,8 +135,12 @@ def test_the_form_names_the_minor_unit_of_the_currency(sign_in, portal, currency
         (-2, 6, "buy", "0.01", "pays more than it asks"),
     ],
 )
-def test_negative_prices_have_their_worst_case(sign_in, portal, form, utility, feed_in, side, price, shown):
+def test_negative_prices_have_their_worst_case(
+    sign_in, portal, form, monkeypatch, utility, feed_in, side, price, shown
+):
     browser, tariff = sign_in("home0002"), portal.tariff
+    # The ledger has opened the day at the former prices, which would otherwise count too.
+    monkeypatch.setattr(Portal, "book_prices", lambda own, start_s: own.tariff.prices([start_s]))
     vars(portal)["tariff"] = structs.replace(
         tariff,
         charges=(structs.replace(tariff.charges[0], cents_per_kwh=Decimal(utility)),),
