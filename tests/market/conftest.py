@@ -15,9 +15,17 @@ from werkzeug.routing import Rule
 ANY_TABLE = "SELECT 1 FROM sqlite_master"
 
 
+class TemplateCache(FileSystemBytecodeCache):
+    """Keeps apart the applications that share a template, but compile it with different options."""
+
+    def get_bucket(self, environment, name, filename, source):
+        options = (environment.finalize is None, environment.trim_blocks, environment.lstrip_blocks)
+        return super().get_bucket(environment, f"{name} {options}", filename, source)
+
+
 @pytest.fixture(scope="package", autouse=True)
 def _shortcuts(tmp_path_factory):
-    templates = FileSystemBytecodeCache(str(tmp_path_factory.mktemp("templates")))
+    templates = TemplateCache(str(tmp_path_factory.mktemp("templates")))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(command, "upgrade", _upgrade_from_dump(command.upgrade))
         patch.setattr(Rule, "_compile_builder", _compile_on_first_use(Rule._compile_builder))

@@ -204,7 +204,7 @@ def caller_as(site, role):
         return Caller(code=code_of(site.person(Role.HOME)[0]))
     if role == TOKEN:
         owner = site.person(Role.STAFF)[1].name
-        return Caller(token=site.accounts.tokens.issue(owner, "all", Permission, until_s=2**40))
+        return Caller(token=site.accounts.tokens.issue(owner, "all", Permission, until_s=2**33))
     if role == LINK:
         return Caller(code=site.link(Role.GUEST))
     return Caller() if role == STRANGER else site.person(Role(role))[1]
