@@ -149,7 +149,8 @@ def test_the_cost_of_steering_is_unknown_on_a_day_with_a_gap(family):
 
 def test_devices_that_a_replays_meter_does_not_count_change_no_gain(family):
     alone = reading(24)
-    alone.net_wh[20] -= 8_000  # without the community, the battery would have given this much
+    for hour in (20, 21, 22):
+        alone.net_wh[hour] -= 800  # without the community, the battery would have covered the home's use
     family.store.put_readings(at(0) - 86_400, {"ours": alone}, source=Source.ALONE)
     assert "worse off" in family.browser().get("/today").text
     family.source = dataclasses.replace(family.source, is_replayed=True)
