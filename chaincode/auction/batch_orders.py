@@ -94,6 +94,14 @@ def require_open_for_batch(ctx: Context, market: Market, slot_start_s: int, *, e
         raise BookFull(limit=MAX_BATCHES)
 
 
+def require_name(name: str) -> None:
+    """Raise unless a row's first value can be a home's name."""
+    try:
+        msgspec.convert(name, Name)
+    except msgspec.ValidationError:
+        raise InvalidArgument(reason="a row begins with a home's name") from None
+
+
 class NewBatch:
     """Collects the rows of one transaction. A refused order writes nothing."""
 
@@ -129,10 +137,7 @@ class NewBatch:
             self._homes[name] = home
 
     def _load_home(self, name: str, orders: Sequence[RowOrder]) -> _Home:
-        try:
-            msgspec.convert(name, Name)
-        except msgspec.ValidationError:
-            raise InvalidArgument(reason="a row begins with a home's name") from None
+        require_name(name)
         if not 1 <= len(orders) <= MAX_ORDERS_OF_ROW:
             raise InvalidArgument(reason=f"a row has 1 to {MAX_ORDERS_OF_ROW} orders")
         party_id = f"{self._ctx.caller.organisation}.{name}"

@@ -4,13 +4,15 @@ At night nobody sells, and a bid would only lock its home's money and unlock it 
 one record, and touches no home. Because the ledger holds it, even an ask of the last second finds its buyers.
 """
 
+from collections.abc import Sequence
+
 from msgspec.structs import replace
 
 from chaincode.api import Caller, ChaincodeError, Context, InvalidArgument, Record
 from chaincode.api import keys as api_keys
 from chaincode.api.versions import STANDBY_BATCHES
 from chaincode.auction import batches, keys, markets, order_ids, prices, slots
-from chaincode.auction.batch_orders import NewBatch, require_open_for_batch, reserve_ids
+from chaincode.auction.batch_orders import NewBatch, require_name, require_open_for_batch, reserve_ids
 from chaincode.auction.batch_records import (
     MAX_BATCHED_ORDERS,
     MAX_ORDERS_OF_ROW,
@@ -18,9 +20,10 @@ from chaincode.auction.batch_records import (
     BatchIds,
     PlaceBatch,
     Row,
+    RowOrder,
 )
 from chaincode.auction.errors import BookFull
-from chaincode.auction.records import Market
+from chaincode.auction.records import Market, Order, Side
 
 ROW_WORK = 8
 """Units of timer work that placing one home's orders takes."""
@@ -38,12 +41,13 @@ def place_standby_batch(ctx: Context, request: PlaceBatch) -> None:
     """Store a batch of bids that is placed when the gate closes, if the book has a seller then.
 
     Until then the bids lock nothing, and no query shows them. They are checked as in `place_batch` when they
-    are placed, and a refused one is left out. They rank as if they had been placed now.
+    are placed, and a refused one is left out. They rank as if they had been placed now. A bid that a home
+    places by itself in the meantime replaces as much energy of its row.
 
     Raises
     ------
     NotFound : no such market
-    InvalidArgument : a row does not have one to three bids, or no slot begins then
+    InvalidArgument : a row lacks a home's name or one to three bids, or no slot begins then
     BookClosed, BookFull : the slot takes no more orders, or no more of this organisation on standby
     Forbidden, WrongForm, NoTariff : see `place_order`
     """
@@ -56,7 +60,8 @@ def place_standby_batch(ctx: Context, request: PlaceBatch) -> None:
     # CHECK
     require_open_for_batch(ctx, market, start_s, earlier=len(earlier))
     prices.order_rates(ctx, market, start_s)
-    for _, orders in request.rows:
+    for name, orders in request.rows:
+        require_name(name)
         if not 1 <= len(orders) <= MAX_ORDERS_OF_ROW or any(energy_wh < 1 for energy_wh, _ in orders):
             raise InvalidArgument(reason=f"a row on standby has 1 to {MAX_ORDERS_OF_ROW} bids")
     if count + sum(batch.ids.count for batch in earlier) > MAX_BATCHED_ORDERS:
@@ -107,6 +112,30 @@ def _place(ctx: Context, market: Market, slot_start_s: int, waiting: StandbyBatc
     except ChaincodeError:  # one refused batch must not keep the book from clearing
         return
     for row, (name, orders) in enumerate(waiting.rows):
-        batch.add_row(row, name, orders)
+        own_wh = _later_bids_wh(ctx, market, slot_start_s, name, after=waiting.ids.position)
+        if still_needed := _reduced(orders, own_wh):
+            batch.add_row(row, name, still_needed)
     if batch.placed:
         batch.save(waiting.ids)
+
+
+def _later_bids_wh(ctx: Context, market: Market, slot_start_s: int, name: str, *, after: str) -> int:
+    """Return the energy for which a home has bid by itself while it could not see its bids on standby."""
+    party_id = f"{ctx.caller.organisation}.{name}"
+    exposure = slots.load_exposure(ctx, market.market_id, slot_start_s, party_id)
+    if exposure.side is not Side.BUY:
+        return 0
+    later_ids = [order_id for order_id in exposure.orders if order_id > after]
+    later = (ctx.state.find(keys.order(market.market_id, slot_start_s, each), Order) for each in later_ids)
+    return sum(order.terms.energy_wh for order in later if order is not None)
+
+
+def _reduced(orders: Sequence[RowOrder], by_wh: int) -> list[RowOrder]:
+    """Take some energy from a home's bids, beginning with the first one."""
+    left = []
+    for energy_wh, price_nano_per_wh in orders:
+        taken_wh = min(energy_wh, by_wh)
+        by_wh -= taken_wh
+        if taken_wh < energy_wh:
+            left.append((energy_wh - taken_wh, price_nano_per_wh))
+    return left

@@ -3,6 +3,7 @@
 The optimum of that one problem is what every coordination is measured against.
 """
 
+import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -146,10 +147,13 @@ def solve_central(homes: Sequence[Home]) -> CentralOptimum:
     """
     stated = [HomeModel(home) for home in homes]
     clearing = sum((home.trade_kwh for home in stated[1:]), start=stated[0].trade_kwh) == 0
-    problem = cp.Problem(
-        cp.Minimize(sum((home.objective for home in stated), start=cp.Constant(0.0))),
-        [clearing, *(constraint for home in stated for constraint in home.constraints)],
-    )
+    with warnings.catch_warnings():
+        # For hundreds of homes, cvxpy advises its programmers to vectorise. That is no help to a user.
+        warnings.filterwarnings("ignore", ".* contains too many subexpressions")
+        problem = cp.Problem(
+            cp.Minimize(sum((home.objective for home in stated), start=cp.Constant(0.0))),
+            [clearing, *(constraint for home in stated for constraint in home.constraints)],
+        )
     solve_or_explain(problem, stated, subject=f"the community of {len(stated)} homes")
     schedules = tuple(home.schedule() for home in stated)
     return CentralOptimum(

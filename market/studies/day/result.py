@@ -213,7 +213,7 @@ def _energy_balances(day: DayResult) -> DayCheck:
 def _nobody_loses(day: DayResult) -> DayCheck:
     worst = min(day.homes, key=lambda home: home.gain + home.rounding_bound)
     detail = (
-        f"least gain {worst.gain:.4f} $ ({worst.home}), comfort weighed as the home does; "
+        f"least gain {worst.gain:z.4f} $ ({worst.home}), comfort weighed as the home does; "
         f"rounding may cost {worst.rounding_bound:.4f} $"
     )
     return DayCheck("nobody loses", worst.gain >= -worst.rounding_bound, detail)

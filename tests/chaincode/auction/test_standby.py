@@ -91,6 +91,24 @@ def test_a_batch_that_is_sent_again_after_a_restart_buys_once(street):
     assert street.slot().volume_wh == 400 + 100 + 300
 
 
+@pytest.mark.parametrize(("own_wh", "bought_wh"), [(10, 500), (400, 500), (450, 500), (500, 500), (700, 700)])
+def test_a_family_that_bids_beside_its_unseen_bids_does_not_buy_twice(street, own_wh, bought_wh):
+    stand_by(street, {"h00": BIDS["h00"]})
+    street.place(street.homes[0], Side.BUY, own_wh, 250)
+    street.place(street.homes[2], Side.SELL, 3_000, 120)
+    street.clear()
+    assert street.slot().volume_wh == bought_wh
+    assert street.locked_nano() == 0
+
+
+def test_a_bid_that_the_agent_knew_of_takes_nothing_from_its_row(street):
+    street.place(street.homes[0], Side.BUY, 300, 250)
+    stand_by(street, {"h00": BIDS["h00"]})
+    street.place(street.homes[2], Side.SELL, 3_000, 120)
+    street.clear()
+    assert street.slot().volume_wh == 300 + 500
+
+
 def test_bids_are_checked_when_they_enter_the_book(street):
     stand_by(street, {"h00": [(5_000, 250)], "h01": [(300, 250)], "h02": [(200, 290)], "h03": [(70, 250)]})
     street.submit(street.homes[1], "registry:revoke_agent", ClientId(client_id=street.agents[1].client_id))
@@ -130,6 +148,11 @@ def test_a_book_that_clears_too_late_places_nothing(street):
 def test_only_one_to_three_bids_of_a_home_can_stand_by(street, orders):
     with pytest.raises(InvalidArgument, match="1 to 3 bids"):
         stand_by(street, {"h00": orders})
+
+
+def test_a_name_that_would_stop_the_books_timer_cannot_stand_by(street):
+    with pytest.raises(InvalidArgument, match="a home's name"):
+        stand_by(street, {"h00/1": [(100, 200)]})
 
 
 def test_each_organisation_has_its_own_limits(street, monkeypatch):

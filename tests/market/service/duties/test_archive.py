@@ -201,7 +201,7 @@ def test_a_changed_or_missing_row_proves_nothing(seen, forge, words):
 def test_a_root_that_the_utility_has_only_stated_proves_nothing(seen):
     state = {each.key: each.value.replace('"dropped"', '"stated"') for each in seen.proof.state.values}
     with pytest.raises(ProofInvalid, match="has not checked"):
-        _Findings(state).take_archived(seen.proof)
+        _Findings(state, own_prices=None).take_archived(seen.proof)
 
 
 def test_a_lost_copy_is_named_and_not_taken_for_a_day_without_bills(seen):
