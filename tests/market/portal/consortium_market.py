@@ -51,9 +51,10 @@ def prepared(made):
 
 
 @contextmanager
-def running_consortium(path, data, tariffs):
+def running_consortium(path, data, tariffs, coordination):
     """Start four validators and all that two utilities of two homes each run, on the day before the first."""
-    made = open_utilities(path, data, days=1, most_homes=4, speed=1, tariffs=tariffs)
+    settings = {"coordination": coordination}
+    made = open_utilities(path, data, days=1, most_homes=4, speed=1, tariffs=tariffs, settings=settings)
     towns, network = example.connect(list(map(prepared, made))), path / NETWORK
     loop, services = asyncio.new_event_loop(), AsyncExitStack()
     thread = threading.Thread(target=loop.run_forever)  # Playwright has an event loop of its own in this one

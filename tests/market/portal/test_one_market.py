@@ -127,6 +127,13 @@ def balance_cents(page, partner):
     return 100 * Fraction(re.search(r"\d+\.\d+", shown)[0])
 
 
+def require_planned_on_ledger(staff):
+    sessions = staff.request.get("/console/session.json").json()["newest"]
+    [session] = (each for each in sessions if each["slot_start_s"] == at(0))
+    shown = staff.request.get(f"/console/session.json?id={session['session_id']}").json()
+    assert (session["phase"], session["homes"], shown["terms"]["is_off_ledger"]) == ("settled", 2, False)
+
+
 @pytest.mark.usefixtures("engine_program")
 @pytest.mark.parametrize(("day", "stopped", "jumps"), FORMS)
 def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculation(
@@ -136,7 +143,11 @@ def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculat
     tariffs = {name: tmp_path / f"{name}.yaml" for name in ("north", "east")}
     for file, prices in zip(tariffs.values(), (NORTH, EAST), strict=True):
         file.write_text(one_market.tariff_text(prices))
-    with running_consortium(tmp_path / "m", data, tariffs) as market, running_chromium() as chromium:
+    coordination = "second-order" if stopped else "admm"
+    with (
+        running_consortium(tmp_path / "m", data, tariffs, coordination) as market,
+        running_chromium() as chromium,
+    ):
         together, wait = market.together, market.wait
 
         def live_until(until_s, only=None):
@@ -164,6 +175,8 @@ def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculat
             wait_for(partial(is_left_out, page), "both sides have declared the trade")
             assert "Traded in full" in text_of(page, "/market/trades")
         north, east = (signed_in(chromium, url, "staff", DESKTOP) for url in market.urls.values())
+        if coordination == "admm":
+            require_planned_on_ledger(north)
 
         live_until(at(24))
         for days in (1, 2):  # July has no data, so only its mornings are lived
