@@ -277,11 +277,14 @@ def test_a_home_sees_and_proves_the_order_that_its_utility_has_sent_in_a_batch(t
     assert street.utility.query("registry:read_delegations", asked, Mandates).mandates == [mandate]
     name = anna.party_id.partition(".")[2]
     batch = PlaceBatch(**street.where, rows=[(name, [(10, 200), (10, 201)])])
+    own = ExposureRef(**street.where, party_id=anna.party_id)
+    waiting = street.utility.submit("auction:place_standby_batch", batch)
+    town.saw(waiting.height + 1)
+    assert anna.query("auction:read_exposure", own, Exposure).orders == [], "no query shows bids on standby"
     placed = street.utility.submit("auction:place_batch", batch, BatchResult)
     assert placed.result.placed == 1
     town.saw(placed.height + 1)
 
-    own = ExposureRef(**street.where, party_id=anna.party_id)
     [order_id] = anna.query("auction:read_exposure", own, Exposure).orders
     order = anna.query("auction:read_order", OrderRef(**street.where, order_id=order_id), OrderView).order
     assert order.terms == bid(10, 200)

@@ -253,7 +253,7 @@ def test_a_member_that_fails_the_checksum_of_its_zip_file_is_refused(tmp_path, n
     with zipfile.ZipFile(file := tmp_path / "meters.zip", "w") as archive:
         archive.write(tmp_path / name, name)
     flip(file, file.read_bytes().index(b"M1", 5_000) + 1)
-    with pytest.raises(DataError, match="CRC"):
+    with pytest.raises(DataError, match="is a damaged ZIP archive"):
         totals(file)
 
 
@@ -265,5 +265,5 @@ def test_a_sheet_that_fails_the_checksum_of_its_workbook_is_refused(tmp_path):
             book.writestr(name, packed_book.read(name))
     assert totals(file) == (TOTALS, [])
     flip(file, file.read_bytes().index(b"<v>0.") + len(b"<v>0."))
-    with pytest.raises(DataError, match="CRC"):
+    with pytest.raises(DataError, match="is a damaged ZIP archive"):
         totals(file)
