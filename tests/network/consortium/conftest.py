@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from identity.backups.recovery_code import RecoveryCode
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
@@ -84,6 +85,8 @@ def make(tmp_path):
 def running(engine_program, tmp_path_factory):
     """Return a network whose four nodes run; a test leaves all of them running."""
     network = create_network(with_free_ports(parse_spec(FOUR)), tmp_path_factory.mktemp("up") / "network")
+    recovery = RecoveryCode(network.path)
+    recovery.confirm(recovery.create())  # or else one test's backup would raise an alarm in the later ones
     try:
         processes.start(network.nodes())
         until(network, lambda found: all(node.state == "running" for node in found.nodes))
