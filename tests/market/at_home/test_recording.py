@@ -54,6 +54,7 @@ def recorded(site):
 async def stop(process):
     stopped = asyncio.Event()
     stopped.set()
+    process._steer = asyncio.Event().wait  # a step would race with the stop
     await process.run(stopped, lambda _: None)
 
 
