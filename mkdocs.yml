@@ -87,12 +87,12 @@ nav:
       - tutorials/first-transactions.md
       - tutorials/first-contract.md
       - how-to/contract-author/write-a-contract.md
-      - reference/plugins.md
+      - reference/contracts/plugins.md
       - Further tasks:
           - how-to/contract-author/private-data.md
           - how-to/contract-author/coming-from-fabric.md
   - Load tester:
-      - reference/load-tests.md
+      - reference/operation/load-tests.md
       - how-to/operator/capacity.md
   - Grid operator:
       - how-to/grid-operator/services.md
@@ -125,31 +125,31 @@ nav:
           - simulate: reference/commands/simulate.md
           - tariff: reference/commands/tariff.md
       - Running a market:
-          - reference/settings.md
-          - reference/market-service.md
-          - reference/customers.md
-          - reference/readings.md
-          - reference/invoices.md
-          - reference/bank.md
-          - reference/communities.md
-          - reference/console.md
-          - reference/portal-access.md
-          - reference/health-checks.md
-          - reference/recovery.md
-      - reference/meter-files.md
-      - reference/accounts.md
-      - reference/tariffs.md
-      - reference/tariff-fields.md
-      - reference/devices.md
-      - reference/device-profiles.md
-      - reference/profile-fields.md
-      - reference/stored-formats.md
-      - reference/python.md
-      - reference/contract-api.md
-      - reference/client-api.md
-      - Gateway API: reference/gateway.md
-      - Identity API: reference/identity.md
-      - reference/portal.md
+          - reference/market/settings.md
+          - reference/market/market-service.md
+          - reference/market/customers.md
+          - reference/market/readings.md
+          - reference/market/invoices.md
+          - reference/market/bank.md
+          - reference/market/communities.md
+          - reference/market/console.md
+          - reference/market/portal-access.md
+          - reference/market/health-checks.md
+          - reference/market/recovery.md
+      - reference/files/meter-files.md
+      - reference/market/customer-accounts.md
+      - reference/files/tariffs.md
+      - reference/files/tariff-fields.md
+      - reference/homes/devices.md
+      - reference/homes/device-profiles.md
+      - reference/homes/profile-fields.md
+      - reference/files/stored-formats.md
+      - reference/interfaces/python.md
+      - reference/interfaces/contract-api.md
+      - reference/interfaces/client-api.md
+      - Gateway API: reference/interfaces/gateway-api.md
+      - Identity API: reference/interfaces/identity-api.md
+      - reference/interfaces/portal-api.md
       - Contracts:
           - Functions and records:
               - reference/contracts.md
@@ -170,27 +170,27 @@ nav:
           - services: reference/contracts/services.md
           - transactive: reference/contracts/transactive.md
       - Operation:
-          - reference/deployment.md
-          - reference/ledger-operations.md
-          - reference/network-operations.md
-          - reference/network-file.md
-          - reference/identity-operations.md
-          - reference/meter-certificates.md
+          - reference/operation/deployment.md
+          - reference/operation/ledger-operations.md
+          - reference/operation/network-operations.md
+          - reference/operation/network-file.md
+          - reference/operation/identity-operations.md
+          - reference/operation/meter-certificates.md
       - Homes:
-          - reference/family-pages.md
-          - reference/agent-at-home.md
-          - reference/home-settings.md
-          - reference/bill-proofs.md
-          - reference/private-trades.md
+          - reference/homes/family-pages.md
+          - reference/homes/agent-at-home.md
+          - reference/homes/home-settings.md
+          - reference/homes/bill-proofs.md
+          - reference/homes/private-trades.md
       - Protocols and security:
-          - reference/coordination.md
-          - reference/live-balance.md
-          - reference/meter-receipts.md
-          - reference/privacy.md
-          - reference/threats.md
-      - reference/energy-models.md
-      - reference/model-quantities.md
-      - reference/performance.md
+          - reference/protocols/coordination.md
+          - reference/protocols/live-balance.md
+          - reference/protocols/meter-receipts.md
+          - reference/protocols/privacy.md
+          - reference/protocols/threats.md
+      - reference/models/energy-models.md
+      - reference/models/model-quantities.md
+      - reference/models/performance.md
   - Research:
       - tutorials/market-day.md
       - tutorials/auction.md
@@ -206,8 +206,8 @@ nav:
   - For contributors:
       - CONTRIBUTING.md
       - design.md
-      - reference/ledger-internals.md
-      - reference/market-internals.md
+      - ledger-internals.md
+      - market-internals.md
       - Decisions: decisions/index.md
 
 not_in_nav: |

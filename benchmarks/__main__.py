@@ -132,7 +132,8 @@ def main(
         EngineName, typer.Option(envvar="ENGINE", help="Ledger engine for `trades`.")
     ] = EngineName.SOLO,
     write_docs: Annotated[
-        bool, typer.Option("--write-docs", help="Also replace the tables in docs/reference/performance.md.")
+        bool,
+        typer.Option("--write-docs", help="Also replace the tables in docs/reference/models/performance.md."),
     ] = False,
 ) -> None:
     """Measure, print and write."""

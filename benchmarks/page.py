@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-PERFORMANCE: Final = Path(__file__).resolve().parent.parent / "docs" / "reference" / "performance.md"
+PERFORMANCE: Final = Path(__file__).resolve().parent.parent / "docs/reference/models/performance.md"
 
 _PLACE: Final = re.compile(r"(<!-- benchmark: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 

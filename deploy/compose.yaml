@@ -1,4 +1,4 @@
-# A market and its portal in containers; see docs/reference/deployment.md.
+# A market and its portal in containers; see docs/reference/operation/deployment.md.
 # The containers use the host's network, so the ledger, the portal and the metrics stay on its loopback, and
 # the host's nginx (nginx.conf) reaches the portal as it does without containers.
 name: wattloom

@@ -1,9 +1,9 @@
 """Verify a meter's certificates back to a trusted CA of its manufacturer, as the ledger does from rules 5 on.
 
-`docs/reference/meter-certificates.md` states the profile. Earlier rules use `verify.verify_meter`, which
-accepts only the strict profile of our own certificates. With `is_rules_5`, only a root can be trusted, and a
-serial number must not be 0. Every function that refuses raises `IdentityRejected`, and names the certificate,
-the field and what is accepted.
+`docs/reference/operation/meter-certificates.md` states the profile. Earlier rules use `verify.verify_meter`,
+which accepts only the strict profile of our own certificates. With `is_rules_5`, only a root can be trusted,
+and a serial number must not be 0. Every function that refuses raises `IdentityRejected`, and names the
+certificate, the field and what is accepted.
 """
 
 import re

@@ -28,8 +28,8 @@ CONTRIBUTOR_PAGES = (
     "CONTRIBUTING.md",
     "design.md",
     "decisions/",
-    "reference/ledger-internals.md",
-    "reference/market-internals.md",
+    "ledger-internals.md",
+    "market-internals.md",
 )
 """The start of the path of each page that the search leaves out, because it is not meant for users."""
 

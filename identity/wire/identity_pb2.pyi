@@ -768,7 +768,7 @@ Global___ProveConsistencyResponse: _TypeAlias = ProveConsistencyResponse  # noqa
 @_typing.final
 class RequestExistenceRequest(_message.Message):
     """What a meter asks of one witness. The service passes it on: it never sees a tree, only what blinding has made
-    of it (RFC 9474), and whether meter and witness may ask and sign stands on the ledger. docs/reference/meter-receipts.md
+    of it (RFC 9474), and whether meter and witness may ask and sign stands on the ledger. docs/reference/protocols/meter-receipts.md
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -1010,7 +1010,7 @@ Global___DeliverResponse: _TypeAlias = DeliverResponse  # noqa: Y015
 
 @_typing.final
 class SignReceiptsRequest(_message.Message):
-    """A meter's regular call to its own market. docs/reference/meter-receipts.md"""
+    """A meter's regular call to its own market. docs/reference/protocols/meter-receipts.md"""
 
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -143,7 +143,9 @@ def find_pairs(folder: Path) -> list[tuple[Path, Path]]:
     found = [tuple(_find_file(folder, name) for name in names) for names in PAIRS]
     if whole := [(homes, weather) for homes, weather in found if homes is not None and weather is not None]:
         return whole
-    remedy = "put homes.csv and weather.csv there (.csv.gz is accepted), see docs/reference/meter-files.md"
+    remedy = (
+        "put homes.csv and weather.csv there (.csv.gz is accepted), see docs/reference/files/meter-files.md"
+    )
     raise DataError(file=folder, problem="holds no pair of homes and weather files", remedy=remedy)
 
 

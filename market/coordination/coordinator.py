@@ -2,7 +2,8 @@
 
 Newton's method along the central path of the community's problem: homes report how a step changes the sum
 of their trades, and how that depends on prices; the coordinator chooses prices at which the sum vanishes.
-Once the barrier is small, rounds of exchange ADMM check the prices. See docs/reference/coordination.md.
+Once the barrier is small, rounds of exchange ADMM check the prices.
+See docs/reference/protocols/coordination.md.
 
 If the numbers break down, over-relaxed exchange ADMM takes over, which is slower and more robust. Source:
 Boyd et al. 2011, 3.4.3 and 7.3.2, doi:10.1561/2200000016.

@@ -1,4 +1,4 @@
-"""A home's devices behind plain MQTT topics; docs/reference/devices.md has the messages."""
+"""A home's devices behind plain MQTT topics; docs/reference/homes/devices.md has the messages."""
 
 import math
 import threading

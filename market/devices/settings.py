@@ -1,4 +1,4 @@
-"""The `[devices]` table of a home's settings; docs/reference/devices.md explains the links."""
+"""The `[devices]` table of a home's settings; docs/reference/homes/devices.md explains the links."""
 
 import json
 from collections.abc import Iterator

@@ -1,7 +1,7 @@
 """The kinds of device that an agent steers, and the fields in which records hold each kind.
 
 Code that treats all devices alike loops over `KINDS`. What differs between the kinds stands in one module for
-each layer: see "Add a kind of device" in `docs/reference/market-internals.md`.
+each layer: see "Add a kind of device" in `docs/market-internals.md`.
 """
 
 from collections.abc import Iterable, Mapping

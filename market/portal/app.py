@@ -1,4 +1,4 @@
-"""The portal's web application. A new page is a blueprint here; see docs/reference/market-internals.md."""
+"""The portal's web application. A new page is a blueprint here; see docs/market-internals.md."""
 
 import secrets
 from datetime import timedelta

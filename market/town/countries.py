@@ -70,7 +70,7 @@ $ledger
 on_demand = true              # nothing is billed until you ask for it, so the program may rest for months
 invoice_period = "quarter"    # or "month" or "year"; see docs/how-to/utility/invoices.md
 
-[accounts]                    # see docs/reference/accounts.md
+[accounts]                    # see docs/reference/market/customer-accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out
 printed_reference = true      # customers quote the printed invoice number in their transfers
 
@@ -89,7 +89,7 @@ wait_for_final = true         # and for final values in place of temporary ones;
 """)
 
 ON_DEMAND_TARIFF: Final = Template(f"""\
-# Prices without VAT; see docs/reference/tariffs.md
+# Prices without VAT; see docs/reference/files/tariffs.md
 name: Community tariff
 source: {EXAMPLE_SOURCE}
 currency: EUR

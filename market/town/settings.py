@@ -385,7 +385,7 @@ class ReadingsSettings(_Section, frozen=True, kw_only=True):
 
 
 class MarketSettings(_Section, frozen=True, kw_only=True):
-    """All of `market.toml`. docs/reference/settings.md is generated from the docstrings of this module.
+    """All of `market.toml`. docs/reference/market/settings.md is generated from this module's docstrings.
 
     Fields
     ------
@@ -500,7 +500,7 @@ TEMPLATE: Final = SettingsTemplate(
 organisation = "$organisation"         # the utility's name on the ledger
 chain_id = "$chain_id"             # the ledger's name
 time_zone = "$time_zone"   # time zone of the market; choose it before the first start
-tariff = "$tariff"   # a published tariff, or a file beside this one; see docs/reference/tariffs.md
+tariff = "$tariff"   # a published tariff, or a file beside this one; see docs/reference/files/tariffs.md
 # sharing = "sharing.yaml"   # the sharing key; by use if left out; see docs/how-to/utility/tariffs.md
 slot_minutes = $slot_minutes             # 15, 30 or 60: as your meters count
 credit = 500                  # how much a home may owe, for each month of its invoice period
@@ -515,7 +515,7 @@ $invoices_on # day of the month on which the last month's invoices are written
 invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/invoices.md
 # bill_closed_days_from = 2026-01-01  # invoice days before the first start, too
 
-[accounts]                    # see docs/reference/accounts.md
+[accounts]                    # see docs/reference/market/customer-accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out
 printed_reference = true      # customers quote the printed invoice number in their transfers
 # approval_above = 100        # larger payouts and credits need two people; 500 with two staff accounts
@@ -541,7 +541,7 @@ $servers
 # views = "postgresql://wattloom@localhost/views"
 # accounts = "postgresql://wattloom@localhost/accounts"
 
-[readings]                    # what your meter files leave open; see docs/reference/meter-files.md
+[readings]                    # what your meter files leave open; see docs/reference/files/meter-files.md
 # time_zone = "$time_zone"   # time zone of their timestamps
 # label = "end"               # the end of an interval that its time names
 # unit = "kWh"
@@ -552,15 +552,15 @@ estimate_after_days = 3       # when their readings are so late, and in any case
 # [meters]                    # certified meters; see docs/how-to/utility/readings.md
 # address = "127.0.0.1:7470"  # where they reach the identity service, which runs inside the service
 
-# [mqtt]                      # steers hosted homes' devices; see docs/reference/agent-at-home.md
+# [mqtt]                      # steers hosted homes' devices; see docs/reference/homes/agent-at-home.md
 # host = "broker.example.org" # on port 8883, with TLS
 # user = "market"             # its password stands in keys/mqtt.password
 
-# [transformer]               # a meter for the live balance; see docs/reference/live-balance.md
+# [transformer]               # a meter for the live balance; see docs/reference/protocols/live-balance.md
 # link = "mqtt"               # it publishes {"grid_w": 12500} to wattloom/grid.transformer/telemetry
 # mqtt = { host = "broker.example.org" }
 
-# [solar_forecast]            # from Open-Meteo; see docs/reference/coordination.md, also for its terms
+# [solar_forecast]            # from Open-Meteo; for its terms, see docs/reference/protocols/coordination.md
 # url = "https://api.open-meteo.com/v1/forecast"
 # latitude = 48.21
 # longitude = 16.37
@@ -606,7 +606,7 @@ $ledger
 invoice_period = "quarter"    # or "month" or "year"; see docs/how-to/utility/invoices.md
 # first_invoiced_month = 2026-01-01   # if another program has billed earlier months that your files have
 
-[accounts]                    # see docs/reference/accounts.md
+[accounts]                    # see docs/reference/market/customer-accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out
 printed_reference = true      # customers quote the printed invoice number in their transfers
 

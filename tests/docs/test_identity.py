@@ -15,7 +15,7 @@ from network.identity_commands import GRACE_S
 from tests.docs.pages import ROOT, Page
 
 GUIDE = Page(ROOT / "docs/how-to/operator/identity.md").text
-TEXT = Page(ROOT / "docs/reference/identity-operations.md").text
+TEXT = Page(ROOT / "docs/reference/operation/identity-operations.md").text
 
 
 def section(heading):

@@ -21,8 +21,8 @@ from network.gateway.load import Limits, Metrics, TimerMetrics
 from network.state.store import Store
 from tests.docs.pages import ROOT, Page
 
-TEXT = Page(ROOT / "docs/reference/network-operations.md").text
-NETWORK_FILE = Page(ROOT / "docs/reference/network-file.md").text
+TEXT = Page(ROOT / "docs/reference/operation/network-operations.md").text
+NETWORK_FILE = Page(ROOT / "docs/reference/operation/network-file.md").text
 
 OPEN_FOR = OpenFor.__metadata__[0]
 

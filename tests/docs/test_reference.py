@@ -13,8 +13,8 @@ from network.wire import gateway_pb2
 from tests.docs.pages import ROOT
 
 CONTRACTS_PAGE = (ROOT / "docs" / "reference" / "contracts.md").read_text("utf-8")
-GATEWAY_PAGE = (ROOT / "docs" / "reference" / "gateway.md").read_text("utf-8")
-SETTINGS_PAGE = (ROOT / "docs" / "reference" / "settings.md").read_text("utf-8")
+GATEWAY_PAGE = (ROOT / "docs/reference/interfaces/gateway-api.md").read_text("utf-8")
+SETTINGS_PAGE = (ROOT / "docs/reference/market/settings.md").read_text("utf-8")
 
 
 WRITE = (
@@ -61,10 +61,10 @@ def test_the_settings_page_has_each_setting_with_its_default():
 @pytest.mark.parametrize(
     ("name", "row"),
     [
-        ("home-settings", "| `tick_s` | integer, 5 to 60 | `20` |"),
-        ("home-settings", '| `grid_positive` | `"export"`, `"import"` | required |'),
-        ("home-settings", "| `extra_holidays` | list of up to 20 strings | not set |"),
-        ("network-file", "| `keep_blocks` | integer, at least 1,000 | `100000` |"),
+        ("homes/home-settings", "| `tick_s` | integer, 5 to 60 | `20` |"),
+        ("homes/home-settings", '| `grid_positive` | `"export"`, `"import"` | required |'),
+        ("homes/home-settings", "| `extra_holidays` | list of up to 20 strings | not set |"),
+        ("operation/network-file", "| `keep_blocks` | integer, at least 1,000 | `100000` |"),
     ],
 )
 def test_a_page_of_settings_gives_each_type_and_default(name, row):
@@ -72,7 +72,7 @@ def test_a_page_of_settings_gives_each_type_and_default(name, row):
 
 
 def test_the_page_of_routes_lists_json_downloads_and_the_forms_of_the_agent():
-    page = (ROOT / "docs" / "reference" / "portal.md").read_text("utf-8")
+    page = (ROOT / "docs/reference/interfaces/portal-api.md").read_text("utf-8")
     portal, agent = page.split("## An agent at home")
     for route in ("GET /homes.json", "GET /money/day/DAY.csv", "GET /money/proof/PERIOD"):
         assert f"| `{route}` |" in portal

@@ -16,7 +16,7 @@ from network.state import world
 from network.transactions import LedgerRefusal
 from tests.docs.pages import ROOT, Page
 
-TEXT = Page(ROOT / "docs/reference/ledger-operations.md").text
+TEXT = Page(ROOT / "docs/reference/operation/ledger-operations.md").text
 
 LIMITS = {
     "transaction, certificates included": [transactions.MAX_TRANSACTION_BYTES],

@@ -4,7 +4,7 @@ from market.negotiation.inboxes import DEFAULT_LIMITS
 from market.negotiation.mailbox import REGISTERED_S
 from tests.docs.pages import ROOT
 
-TEXT = (ROOT / "docs/reference/private-trades.md").read_text("utf-8")
+TEXT = (ROOT / "docs/reference/homes/private-trades.md").read_text("utf-8")
 
 
 def test_stated_limits_are_the_real_ones():

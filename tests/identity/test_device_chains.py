@@ -90,7 +90,7 @@ def test_a_refusal_names_the_certificate_and_the_field(tmp_path, place, change, 
 
 
 def test_the_manuals_recipe_makes_a_genuine_meter(tmp_path):
-    [recipe] = pages.Page(pages.ROOT / "docs/reference/meter-certificates.md").blocks()
+    [recipe] = pages.Page(pages.ROOT / "docs/reference/operation/meter-certificates.md").blocks()
     subprocess.run(["bash", "-ec", recipe.text], cwd=tmp_path, check=True, capture_output=True)
     chain = MeterIdentity.load(tmp_path / "meter").chain
     found = verify_device(chain, chain[-1], manufactured_at_s=valid_from_s(chain))

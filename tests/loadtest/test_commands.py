@@ -186,7 +186,7 @@ def test_the_user_of_the_guide_loads_the_plug_in_of_the_guide(tmp_path, monkeypa
     (info / "entry_points.txt").write_text("[wattloom.contracts]\npledges = pledges:pledges\n")
     save_example("how-to/contract-author/write-a-contract.md", info.parent / "pledges.py")
     monkeypatch.setenv("PYTHONPATH", str(info.parent), prepend=os.pathsep)
-    save_example("reference/load-tests.md", tmp_path / "pledger.py")
+    save_example("reference/operation/load-tests.md", tmp_path / "pledger.py")
     run, _ = load(tmp_path, "pledger.py", "--plugin=pledges")
     assert list(run.full.counts.requests) == ["pledges:pledge"]
 

@@ -1,4 +1,4 @@
-"""Which Python names are public, by the rules of docs/reference/python.md, and facts about them."""
+"""Which Python names are public, according to docs/reference/interfaces/python.md, and facts about them."""
 
 import dis
 import inspect

@@ -66,7 +66,8 @@ HOME_SECTIONS = (
 
 TARIFF_INTRODUCTION = """\
 [Tariff files](tariffs.md) has an example, and says how lines combine. All prices are without VAT. For the
-lines of a community's fees and discounts, see [Tariffs and fees](communities.md#tariffs-and-fees)."""
+lines of a community's fees and discounts, see
+[Tariffs and fees](../market/communities.md#tariffs-and-fees)."""
 
 TARIFF_SECTIONS = (
     Section("Top level", Tariff),
@@ -82,7 +83,7 @@ TARIFF_SECTIONS = (
 )
 
 NETWORK_INTRODUCTION = """\
-One YAML file describes a new network; see [Run a network](../how-to/operator/network.md). To change a
+One YAML file describes a new network; see [Run a network](../../how-to/operator/network.md). To change a
 node's settings later, edit its `node.json`, not the engine's `config.toml`. A change of `peers` there needs
 no restart."""
 
@@ -95,7 +96,7 @@ NETWORK_SECTIONS = (
         ClockSpec,
         "This makes a **test ledger**, whose contracts see a simulated time. Certificates and the validity "
         "of transactions still use the machines' clocks. Any member's administrator can [move the simulated "
-        "clock forward](contracts/governance.md#the-clock-of-a-test-ledger).",
+        "clock forward](../contracts/governance.md#the-clock-of-a-test-ledger).",
     ),
 )
 

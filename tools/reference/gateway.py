@@ -26,7 +26,7 @@ so that any gRPC tool can find its way.
 
 An error carries `google.rpc.ErrorInfo` with the domain `wattloom` and the refusal's stable code as its
 reason, a `RefusalDetail` with the exact facts, and `google.rpc.RetryInfo` where waiting helps. An error
-without `ErrorInfo` is the transport's. Codes are explained in [contracts](contracts.md) and below."""
+without `ErrorInfo` is the transport's. Codes are explained in [contracts](../contracts.md) and below."""
 
 PROTOS: Final = ("network/wire/gateway.proto", "network/wire/transaction.proto")
 
@@ -35,7 +35,7 @@ The gRPC service of an organisation's identity service, and the messages that it
 file below `identity/wire` defines them. TLS always. Health is `grpc.health.v1.Health`, and
 reflection is on. An error carries `google.rpc.ErrorInfo` with the domain `wattloom` and a stable code as its
 reason, and `google.rpc.RetryInfo` where waiting helps; what a verifier rejects has the verifier's own code
-(`identity/errors.py`). Running one: [the guide](../how-to/operator/identity.md)."""
+(`identity/errors.py`). Running one: [the guide](../../how-to/operator/identity.md)."""
 
 IDENTITY_PROTOS: Final = ("identity/wire/identity.proto",)
 

@@ -29,11 +29,11 @@ ALIASES = {"Clock": "A function that returns the time in Unix seconds."}
 CONTRACTS = """\
 Import these names from `chaincode.api`, except for `payments` from `chaincode.accounts`, and `MemoryLedger`,
 `Call` and `caller` from `chaincode.testing`.
-[Write a contract](../how-to/contract-author/write-a-contract.md) shows them in use."""
+[Write a contract](../../how-to/contract-author/write-a-contract.md) shows them in use."""
 
 CLIENT = """\
 Import these names from `network.client`.
-[Follow events](../how-to/contract-author/write-a-contract.md#follow-events) shows a listener."""
+[Follow events](../../how-to/contract-author/write-a-contract.md#follow-events) shows a listener."""
 
 
 def python_pages() -> dict[str, str]:
@@ -42,8 +42,10 @@ def python_pages() -> dict[str, str]:
     for_authors |= {name: getattr(testing, name) for name in ("MemoryLedger", "Call", "caller")}
     for_clients = {name: getattr(client, name) for name in client.__all__}
     return {
-        "contract-api.md": _page(header("Contract API", CONTRACTS, source="chaincode/api"), for_authors),
-        "client-api.md": _page(header("Client API", CLIENT, source="network/client"), for_clients),
+        "interfaces/contract-api.md": _page(
+            header("Contract API", CONTRACTS, source="chaincode/api"), for_authors
+        ),
+        "interfaces/client-api.md": _page(header("Client API", CLIENT, source="network/client"), for_clients),
     }
 
 

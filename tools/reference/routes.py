@@ -12,13 +12,13 @@ from market.portal.app import PAGES
 from reference.markdown import code, header, page, table
 
 INTRODUCTION: Final = """\
-These routes are for programs that read data from [the portal](../how-to/utility/portal.md), or from
+These routes are for programs that read data from [the portal](../../how-to/utility/portal.md), or from
 [an agent at home](#an-agent-at-home). Energy is in Wh, power in W, and money in 1e-9 of the currency, unless
 a field's name has another unit. A bill's amount is positive if the home pays it. A balance or a payment is
 positive if it is in the account's favour.
 
-A utility's own systems use [the API with tokens](../how-to/utility/api.md). Python programs can also query
-[the read model](market-internals.md#the-read-model)."""
+A utility's own systems use [the API with tokens](../../how-to/utility/api.md). Python programs can also query
+[the read model](../../market-internals.md#the-read-model)."""
 
 PORTAL: Final = """\
 Each page's data is also available as JSON, under the page's path plus `.json`. `/openapi.json` describes the
@@ -26,7 +26,7 @@ fields (OpenAPI 3.1). Parameters go into the query, as in `/today.json?period=we
 `2026-05-04`, and months as `2026-05`. A chart's `week` has 7 days, and its `month` has 30."""
 
 AGENT: Final = """\
-Programs send the access code of [the agent's page](agent-at-home.md#the-page) in the header
+Programs send the access code of [the agent's page](../homes/agent-at-home.md#the-page) in the header
 `Authorization: Bearer CODE`. A `POST` takes a form. Its answer is 303 on success, and 422 for a wrong
 field."""
 

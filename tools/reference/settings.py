@@ -10,16 +10,16 @@ from reference.markdown import code, header, page, table
 
 INTRODUCTION = """\
 `wattloom market init` writes `market.toml` into the market folder; see [Run a
-market](../how-to/utility/running-market.md). After you edit the file, restart the service and the portal.
+market](../../how-to/utility/running-market.md). After you edit the file, restart the service and the portal.
 An unknown or invalid setting is refused with a message that names its line. Paths are relative to the
 market folder.
 
 The **default** applies if the file does not contain the setting. The file of a new [energy
-community](../how-to/utility/communities.md) states a few other values, such as quarterly invoices."""
+community](../../how-to/utility/communities.md) states a few other values, such as quarterly invoices."""
 
 DEVICE_SECTIONS = {
-    "mqtt": "Its settings are those of [any MQTT broker](home-settings.md#devicesmqtt).",
-    "transformer": "Its settings are those of [a home's `[devices]` table](home-settings.md#devices).",
+    "mqtt": "Its settings are those of [any MQTT broker](../homes/home-settings.md#devicesmqtt).",
+    "transformer": "It has the settings of [a home's `[devices]` table](../homes/home-settings.md#devices).",
 }
 """Sections whose settings the page of `home.toml` lists."""
 

@@ -1,1 +1,1 @@
-"""The family's page, served by the agent at home. See docs/reference/agent-at-home.md."""
+"""The family's page, served by the agent at home. See docs/reference/homes/agent-at-home.md."""

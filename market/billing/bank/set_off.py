@@ -2,7 +2,7 @@
 
 Set-offs are computed from the current documents, bank files and journal, so a late payment or a returned
 debit can change them. A new document cannot, because it fixes those that it would displace. The rules are
-described in docs/reference/accounts.md.
+described in docs/reference/market/customer-accounts.md.
 """
 
 from collections import Counter

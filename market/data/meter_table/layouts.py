@@ -92,7 +92,7 @@ def read_meaning(text: str) -> Meaning:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
-    """One publisher's files; the fields are documented in docs/reference/meter-files.md."""
+    """One publisher's files; the fields are documented in docs/reference/files/meter-files.md."""
 
     name: str = ""
     header: tuple[str, ...] = ()

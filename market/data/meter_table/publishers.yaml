@@ -1,4 +1,4 @@
-# Layouts that Wattloom knows; docs/reference/meter-files.md explains the fields.
+# Layouts that Wattloom knows; docs/reference/files/meter-files.md explains the fields.
 # Of several that fit, the one that names most columns and titles counts, and of these the first.
 # Sources: the publishers' own downloads, as documented or read by public parsers in 2026; the data sets' notes.
 

@@ -1,6 +1,6 @@
 """Profiles: how each make of device is found in Home Assistant, and which actions put it into each mode.
 
-The shipped ones are the YAML files in `profiles/`. docs/reference/device-profiles.md has an example.
+The shipped ones are the YAML files in `profiles/`. docs/reference/homes/device-profiles.md has an example.
 """
 
 import re

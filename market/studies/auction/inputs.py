@@ -114,7 +114,7 @@ def _months(folder: Path) -> Iterator[MeasuredDays]:
     if len(reasons) == len(found):
         problem = "; ".join(f"{each.file.name} {each.problem}" for each in reasons)
         problem = problem or f"holds none of {', '.join(FILES)}"
-        remedy = "give homes of the whole of November 2012, see docs/reference/meter-files.md"
+        remedy = "give homes of the whole of November 2012, see docs/reference/files/meter-files.md"
         raise NotMeasured(file=folder, problem=problem, remedy=remedy)
 
 

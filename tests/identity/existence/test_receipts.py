@@ -293,7 +293,7 @@ def test_a_larger_draw_begins_with_the_smaller(seed, places, number):
 
 
 def test_the_rule_is_the_documented_one():
-    """The places of docs/reference/meter-receipts.md; whoever changes the rule splits the ledger."""
+    """The places of docs/reference/protocols/meter-receipts.md; a change of the rule splits the ledger."""
     seed = draw_seed("north", epoch=7, block_hash=HASH)
     assert seed.hex() == "4f27ec90455670f13192c4a5a7a49606dff4d798dcb7ceba779b6716cba25376"
     assert draw_witnesses(seed, places={"north": 1_000, "south": 20}, number=5) == [

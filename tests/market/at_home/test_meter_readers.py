@@ -26,7 +26,7 @@ from tests.releases.shell import run
 from wattloom import DAY_S
 from wattloom.ports import free_address
 
-MANUAL = (Path(__file__).parents[3] / "docs/reference/readings.md").read_text()
+MANUAL = (Path(__file__).parents[3] / "docs/reference/market/readings.md").read_text()
 TASMOTA, DSMR = re.findall(r"```toml\n(\[reader\].*?)```", MANUAL, re.DOTALL)
 
 

@@ -77,7 +77,7 @@ def test_settings_that_do_not_fit_their_profile_are_named(tmp_path, change, sent
 
 
 def test_the_manual_lists_each_profile_with_its_budget_and_its_example_loads(tmp_path):
-    page = (SHIPPED.parents[3] / "docs" / "reference" / "device-profiles.md").read_text()
+    page = (SHIPPED.parents[3] / "docs/reference/homes/device-profiles.md").read_text()
     for name, profile in shipped_profiles().items():
         assert re.search(rf"\| `{name}` \|.*\| {profile.writes_per_day or 'no limit'} \|", page), name
     (tmp_path / "mine.yaml").write_text(page.split("```yaml")[1].split("```")[0])

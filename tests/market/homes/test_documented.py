@@ -1,4 +1,4 @@
-"""docs/reference/model-quantities.md has every quantity of homes and devices, with the code's default."""
+"""docs/reference/models/model-quantities.md has every quantity of homes and devices, with its default."""
 
 from dataclasses import MISSING, fields
 from itertools import zip_longest
@@ -11,7 +11,7 @@ from market.homes.devices.loads_and_renewables import MustRun, Renewable, Shifta
 from market.homes.devices.storage import Battery, ElectricVehicle
 from market.homes.home import DemandResponse, Home, SlotTariff
 
-PAGE = Path(__file__).parents[3] / "docs/reference/model-quantities.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/models/model-quantities.md"
 RECORDS = (Home, SlotTariff, DemandResponse, MustRun, Renewable, Hvac, Battery, Shiftable, ElectricVehicle)
 
 

@@ -165,7 +165,7 @@ def test_a_damaged_day_is_named(tmp_path, cut):
 
 
 def test_the_example_of_the_tariff_page_opens_every_day(tmp_path):
-    page = (Path(__file__).parents[3] / "docs/reference/tariffs.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/reference/files/tariffs.md").read_text()
     (tmp_path / "mine.yaml").write_text(page.split("```yaml")[1].split("```")[0])
     assert "is fine" in call("check", tmp_path / "mine.yaml").stdout
     tariff, street, lowest = read_tariff(tmp_path / "mine.yaml"), Neighbourhood(0), 0

@@ -202,7 +202,7 @@ async def decisions(market):
 
 
 async def test_an_organisation_reads_every_decision_and_a_neighbour_or_a_stranger_none(traded):
-    """What `docs/reference/privacy.md` says plainly: decisions stand in blocks and state in the clear."""
+    """As docs/reference/protocols/privacy.md says, decisions stand in blocks and state in the clear."""
     sent = await decisions(traded)
     assert len(sent) == 3 * 5
     key, validators = seat(SESSION, "community.home0002"), traded.folder.genesis().validator_set
