@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, Text, joined, message_of, prefixed
 
 MAX_FILE_BYTES: Final = 1 << 20
 
@@ -23,30 +24,32 @@ Place = tuple[str | int, ...]
 class FieldError(WattloomError):
     """A field in a form, or the equivalent command option, is invalid; `lines` count from 1."""
 
-    def __init__(self, field: str, what: str, *, lines: tuple[int, ...] = ()) -> None:
-        where = f"{'lines' if len(lines) > 1 else 'line'} {' and '.join(map(str, lines))}"
-        if not lines:
-            where = field
-        elif field != WHOLE_FILE:
-            where = f"{where}, {field}"
-        super().__init__(f"{where}: {what}")
+    def __init__(self, field: str, what: Text, *, lines: tuple[int, ...] = ()) -> None:
+        where = list[Text]()
+        if len(lines) == 1:
+            where.append(Message("line %(line)s", line=lines[0]))
+        elif lines:
+            where.append(Message("lines %(first)s and %(last)s", first=joined(lines[:-1]), last=lines[-1]))
+        if field != WHOLE_FILE:
+            where.append(field)
+        super().__init__(prefixed(joined(where) or Message("the file"), what))
         self.field = field
         self.what = what
         self.lines = lines
 
-    def in_file(self, file: Path) -> str:
+    def in_file(self, file: Path) -> Message:
         """Return the error message with the file's name in front."""
-        return str(self) if self.field == str(file) else f"{file}, {self}"
+        return message_of(self) if self.field == str(file) else joined([file, self])
 
 
 class WrongField(ValueError):
     """Raised by a record's own validation for an invalid field; `other` is a field it conflicts with."""
 
-    def __init__(self, place: str | Place, what: str, *, other: Place | None = None) -> None:
+    def __init__(self, place: str | Place, what: Text, *, other: Place | None = None) -> None:
         self.place: Place = (place,) if isinstance(place, str) else place
         self.what = what
         self.other = other
-        super().__init__(f"{field_name(self.place)}: {what}")
+        super().__init__(prefixed(field_name(self.place), what))
 
     def below(self, outer: Place) -> "WrongField":
         """Return the same error with its field paths prefixed by the enclosing record's path."""

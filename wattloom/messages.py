@@ -5,11 +5,13 @@ the remedy as a command. A page translates the sentence before it fills in the v
 a link. A message can be pickled and encoded as JSON, so it can be stored or sent to another process.
 """
 
+import errno
 import shlex
+import socket
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from typing import Final
+from typing import Any, Final
 
 SEPARATOR: Final = "; "
 
@@ -102,7 +104,30 @@ class Message:
 
 
 Text = Message | str
-"""A message, or a finished English text."""
+"""A message, or a finished text: a name, what somebody has typed, or a note of an earlier release."""
+
+SYSTEM_ERRORS: Final = {
+    errno.EACCES: Message("Permission denied"),
+    errno.EADDRINUSE: Message("Address already in use"),
+    errno.ECONNREFUSED: Message("Connection refused"),
+    errno.ECONNRESET: Message("Connection reset by peer"),
+    errno.EDQUOT: Message("Disk quota exceeded"),
+    errno.EEXIST: Message("File exists"),
+    errno.EFBIG: Message("File too large"),
+    errno.EHOSTUNREACH: Message("No route to host"),
+    errno.EIO: Message("Input/output error"),
+    errno.EISDIR: Message("Is a directory"),
+    errno.EMFILE: Message("Too many open files"),
+    errno.ENAMETOOLONG: Message("File name too long"),
+    errno.ENETUNREACH: Message("Network is unreachable"),
+    errno.ENOENT: Message("No such file or directory"),
+    errno.ENOSPC: Message("No space left on device"),
+    errno.ENOTDIR: Message("Not a directory"),
+    errno.EPERM: Message("Operation not permitted"),
+    errno.EPIPE: Message("Broken pipe"),
+    errno.EROFS: Message("Read-only file system"),
+}
+"""The common errors of the operating system, in the words for which operators search."""
 
 
 def raised_message(error: BaseException) -> Message | None:
@@ -111,12 +136,34 @@ def raised_message(error: BaseException) -> Message | None:
     return first if isinstance(first, Message) else None
 
 
+def system_reason(error: OSError) -> Message:
+    """Return why a file or a connection has failed, without the error's number or the file's name."""
+    if isinstance(error, socket.gaierror):
+        return Message("the host name is unknown")
+    if isinstance(error, TimeoutError):
+        return Message("timed out")
+    is_from_system = type(error).__module__ == "builtins"  # libraries such as ssl have numbers of their own
+    if is_from_system and error.errno in SYSTEM_ERRORS:
+        return SYSTEM_ERRORS[error.errno]
+    return Message(error.strerror or str(error))
+
+
 def message_of(source: Text | BaseException) -> Message:
     """Return an error's message. A finished text becomes a message without values."""
     if isinstance(source, Message):
         return source
-    raised = raised_message(source) if isinstance(source, BaseException) else None
-    return raised or Message(str(source))
+    if isinstance(source, BaseException) and (raised := raised_message(source)):
+        return raised
+    if isinstance(source, OSError):
+        reason = system_reason(source)
+        return prefixed(source.filename, reason) if source.filename else reason
+    return Message(str(source))
+
+
+def joined(items: Iterable[object], separator: str = ", ") -> Message:
+    """Join names, days or messages, each of which a page then shows in its language."""
+    values: dict[str, Any] = {str(number): item for number, item in enumerate(items)}
+    return Message(separator.join(f"%({name})s" for name in values), **values)
 
 
 def join_messages(texts: Iterable[Text]) -> Text:
@@ -124,13 +171,19 @@ def join_messages(texts: Iterable[Text]) -> Text:
     parts = [text for text in texts if text]
     if not any(isinstance(part, Message) for part in parts):
         return SEPARATOR.join(map(str, parts))
-    joined = Message(SEPARATOR.join(f"%({number})s" for number in range(len(parts))))
-    joined.parts = {str(number): message_of(part) for number, part in enumerate(parts)}
-    return joined
+    return joined(map(message_of, parts), SEPARATOR)
 
 
-def prefixed(subject: object, text: Text) -> Text:
+def prefixed(subject: object, text: Text | BaseException) -> Message:
     """Put what a text is about, such as a day or a file, before it."""
-    if isinstance(text, Message):
-        return Message("%(subject)s: %(text)s", subject=subject, text=text)
-    return f"{subject}: {text}"
+    return Message("%(subject)s: %(text)s", subject=subject, text=text)
+
+
+def day_and_time(at: datetime) -> Message:
+    """Return a time to the minute, such as 2026-05-04 08:00."""
+    return Message("%(day)s %(time)s", day=at.date(), time=f"{at:%H:%M}")
+
+
+def year_and_month(day: date) -> Message:
+    """Return the month of a day, such as 2026-05."""
+    return Message("%(year)s-%(month)s", year=f"{day:%Y}", month=f"{day:%m}")

@@ -1,14 +1,17 @@
 """The language of a request, and the portal's sentences in it; `market.translation` reads the catalogues."""
 
 from datetime import date
+from functools import partial
 from pathlib import Path
 from typing import Final
 
+from babel.dates import format_date
 from flask import current_app, g, request
 
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
 from market.translation import LOCALES as LOCALES
 from market.translation import read_catalogue, translate
+from wattloom.messages import SEPARATOR, Message, Remedy, Text, message_of
 
 PORTAL: Final = Path(__file__).parent
 
@@ -51,6 +54,24 @@ def with_local_day(value: object) -> object:
     if type(value) is date and language() == "de" and CONSOLE.intersection(request.blueprints):
         return f"{value:%d.%m.%Y}"
     return value
+
+
+def translated(source: Text | BaseException) -> str:
+    """Return a message and its remedies as plain text in the language of the request."""
+    message = message_of(source)
+    return SEPARATOR.join([without_remedies(message), *map(remedy_text, message.remedies())])
+
+
+def without_remedies(message: Message) -> str:
+    """Return a message in the language of the request, and leave out its remedies."""
+    say_day = partial(format_date, locale=locale())
+    return message.fill(gettext(message.sentence), say_day, without_remedies)
+
+
+def remedy_text(remedy: Remedy) -> str:
+    """Return a remedy in the language of the request. Its command is named only if no page does the same."""
+    sentence = gettext(remedy.sentence)
+    return f"{sentence}: {remedy.command}" if remedy.command and not remedy.page else sentence
 
 
 def reworded(sentence: str) -> str:

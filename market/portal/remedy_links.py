@@ -4,9 +4,8 @@ from flask import current_app, g, url_for
 from markupsafe import Markup, escape
 
 from market.portal.console.words import plain
-from market.portal.language import gettext
+from market.portal.language import gettext, remedy_text, without_remedies
 from market.portal.people.access import may_open
-from market.portal.refusals import remedy_text, without_remedies
 from wattloom.messages import Remedy, Text, message_of
 
 

@@ -22,21 +22,32 @@ import zlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from copy import copy
 from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import IO, Final, NamedTuple, Self, cast
 
 from market.data.findings import FileFindings
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, prefixed
+from wattloom.messages import Message, Text, join_messages, joined, message_of, prefixed
 
 MAX_SENTENCE_CHARACTERS: Final = 4_000
 
 
 def shortened(sentence: str) -> str:
-    """Cut the middle out of a long message about a file, which may quote a cell of any length."""
+    """Cut the middle out of a long text about a file, which may quote a cell of any length."""
     half = MAX_SENTENCE_CHARACTERS // 2
     return sentence if len(sentence) <= 2 * half else f"{sentence[: half - 1]}…{sentence[-half:]}"
+
+
+def with_short_values(text: Text) -> Text:
+    """Shorten each value of a message."""
+    if isinstance(text, str):
+        return shortened(text)
+    short = copy(text)
+    short.values = {name: shortened(value) for name, value in text.values.items()}
+    short.parts = {name: message_of(with_short_values(part)) for name, part in text.parts.items()}
+    return short
 
 
 class DataError(WattloomError):
@@ -55,22 +66,18 @@ class DataError(WattloomError):
         self,
         *,
         file: Path,
-        problem: str,
-        remedy: str,
+        problem: Text,
+        remedy: Text,
         line: int | None = None,
         column: str | None = None,
         part: str = "",
     ) -> None:
         if f"/{file.as_posix()}".endswith(f"/{part}"):  # a file of a folder is its own part
             part = ""
-        place = [str(file), part] if part else [str(file)]
-        if line is not None:
-            place.append(f"line {line}")
-        if column is not None:
-            place.append(f"column {column}")
-        problem = shortened(problem)
-        remedy = shortened(remedy)
-        super().__init__(f"{shortened(', '.join(place))}: {problem}; {remedy}")
+        problem = with_short_values(problem)
+        remedy = with_short_values(remedy)
+        place = with_short_values(joined([file, *_place(part, line, column)]))
+        super().__init__(prefixed(place, join_messages([problem, remedy])))
         self.file = file
         self.line = line
         self.column = column
@@ -81,7 +88,7 @@ class DataError(WattloomError):
     @classmethod
     def of(cls, file: Path, message: Message) -> Self:
         """Return the error for a whole file, with a message that pages can translate."""
-        error = cls(file=file, problem=str(message), remedy="")
+        error = cls(file=file, problem=message, remedy="")
         error.args = (prefixed(file.name, message),)
         return error
 
@@ -89,10 +96,19 @@ class DataError(WattloomError):
         """Pickle the error by its attributes, so that it can leave a worker process."""
         return type(self).__new__, (type(self), *self.args), vars(self)
 
-    def within_file(self) -> str:
+    def within_file(self) -> Text:
         """Return the problem and its place in the file, without the file's name and the remedy."""
-        place = [self.part, f"line {self.line}" if self.line else "", self.column and f"column {self.column}"]
-        return ": ".join(filter(None, (", ".join(filter(None, place)), self.problem)))
+        place = _place(self.part, self.line, self.column)
+        return prefixed(joined(place), self.problem) if place else self.problem
+
+
+def _place(part: str, line: int | None, column: str | None) -> list[Text]:
+    place: list[Text] = [part] if part else []
+    if line is not None:
+        place.append(Message("line %(line)s", line=line))
+    if column is not None:
+        place.append(Message("column %(column)s", column=column))
+    return place
 
 
 class NotMeasured(DataError):

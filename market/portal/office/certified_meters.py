@@ -10,9 +10,8 @@ from market.office.homes.meter_administration import MeterRow, enrol_from_files,
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.office.uploads import uploaded
-from market.portal.refusals import translated
 from market.town.meter_enrolment import MeterRefused, manufacturers_of, meter_named
 from market.town.records.certified_meters import CertifiedMeter
 

@@ -14,8 +14,7 @@ from market.office.cells import BadCells, CellProblem
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
-from market.portal.language import gettext
-from market.portal.refusals import translated
+from market.portal.language import gettext, translated
 from market.tariffs.errors import TariffError
 from market.town.own_prices import is_example
 

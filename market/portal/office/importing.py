@@ -18,10 +18,9 @@ from market.office.today import market_now_s
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
-from market.portal.language import gettext, language
+from market.portal.language import gettext, language, translated
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.permissions import PRICES
-from market.portal.refusals import translated
 from market.portal.remedy_links import link_to
 from market.town.readings.inbox import take_again
 from wattloom.messages import Remedy

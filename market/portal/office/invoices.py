@@ -39,10 +39,9 @@ from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.paging import page_of
 from market.portal.people.access import may_open
-from market.portal.refusals import translated
 from market.town.on_demand import is_asked, read_rounds
 
 bp = Blueprint("invoices", __name__)

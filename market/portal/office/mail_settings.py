@@ -23,9 +23,8 @@ from market.office.homes.importing import Remark
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, without_remedies
 from market.portal.people.access import may_open
-from market.portal.refusals import without_remedies
 from market.town.mail import MailError, ascii_address, connected, send
 from wattloom.messages import message_of
 

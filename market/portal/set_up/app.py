@@ -18,9 +18,8 @@ from market.office.cells import BadCells
 from market.portal.app import LONGEST_FORM
 from market.portal.asgi import Message, Receive, Send, show_page
 from market.portal.cross_site import keep_other_sites_out
-from market.portal.language import PORTAL, gettext, language
+from market.portal.language import PORTAL, gettext, language, translated
 from market.portal.office.community import translated_faults
-from market.portal.refusals import translated
 from market.portal.set_up.community import KINDS, create_community
 from market.town.folder import Town
 from wattloom.errors import WattloomError

@@ -12,8 +12,15 @@ from flask import Flask
 from market.households.kinds import LOADS, NAMES
 from market.portal import axes, charts, formats, real_prices
 from market.portal.formats import clock, date_of, power, weekday
-from market.portal.language import gettext, lacks_sharing, language, locale, reworded, with_local_day
-from market.portal.refusals import translated
+from market.portal.language import (
+    gettext,
+    lacks_sharing,
+    language,
+    locale,
+    reworded,
+    translated,
+    with_local_day,
+)
 from market.portal.today import pledges, price_hours
 from market.portal.today.advice import advice
 from market.portal.today.battery import LEAST_W, BatteryNow, Does

@@ -12,4 +12,5 @@ ROOT = Path(market.__file__).parents[1]
 def modules_with_messages():
     folders = ("identity", "market", "network", "wattloom")
     files = (file for folder in folders for file in (ROOT / folder).rglob("*.py"))
-    return [file for file in files if "from wattloom.messages import" in file.read_text("utf-8")]
+    importers = [file for file in files if "from wattloom.messages import" in file.read_text("utf-8")]
+    return [ROOT / "wattloom" / "messages.py", *importers]

@@ -29,7 +29,12 @@ READERS = [("**.py", "python"), ("**.html", "jinja2")]
 def sentences_of_messages():
     keywords = dict.fromkeys(("Message", "Remedy"))
     found = (each for file in modules_with_messages() for each in extract_from_file("python", file, keywords))
-    return {each[1] for each in found}
+    return {each[1] for each in found if has_words(each[1]) or each[1] in catalogue("de")}
+
+
+def has_words(sentence):
+    """Tell a sentence from a frame such as `%(subject)s: %(text)s`, which needs no translation."""
+    return re.search("[A-Za-z]", re.sub(VALUE, "", sentence)) is not None
 
 
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
@@ -48,7 +53,8 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     sentences |= {*SENTENCES.values(), *WITHOUT_SHARING.values()}
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
-        assert catalogue(language).keys() == sentences
+        assert sorted(sentences - catalogue(language).keys()) == []
+        assert sorted(catalogue(language).keys() - sentences) == []
 
 
 def test_translations_keep_their_values():
