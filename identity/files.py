@@ -1,15 +1,16 @@
 """Key and certificate files: private ones are made with mode 0600, and read only while they stay private."""
 
-import fcntl
 import os
 import shlex
 import stat
 import struct
 from contextlib import suppress
 from pathlib import Path
-from typing import IO, BinaryIO, Final
+from typing import BinaryIO, Final
 
 from identity.errors import KeyFileError
+from wattloom.atomic_files import replacing
+from wattloom.messages import Message, system_reason
 
 PRIVATE: Final = 0o600
 PUBLIC: Final = 0o644
@@ -27,7 +28,7 @@ def write_new(path: Path, content: bytes, *, mode: int) -> None:
     except FileExistsError:
         raise KeyFileError(f"{path}: exists already; choose another folder, nothing is overwritten") from None
     except OSError as error:
-        raise KeyFileError(f"{path}: cannot be written ({error.strerror})") from error
+        raise _not_written(path, error) from error
     try:
         with os.fdopen(descriptor, "wb") as file:
             os.fchmod(file.fileno(), mode)  # restore permissions that the umask removed
@@ -36,18 +37,26 @@ def write_new(path: Path, content: bytes, *, mode: int) -> None:
             os.fsync(file.fileno())
     except OSError as error:
         path.unlink()  # half a file would be in the way of the next attempt
-        raise KeyFileError(f"{path}: cannot be written ({error.strerror})") from error
+        raise _not_written(path, error) from error
 
 
 def replace(path: Path, content: bytes, *, mode: int) -> None:
     """Create or replace a file atomically and durably."""
-    beside = path.with_name(f"{path.name}.new")
-    beside.unlink(missing_ok=True)
-    write_new(beside, content, mode=mode)
+    draft_name = f"{path.name}.new"
     try:
-        beside.replace(path)
+        # A draft that a crash has left may have a wider mode.
+        path.with_name(draft_name).unlink(missing_ok=True)
+        with replacing(path, draft_name=draft_name, mode=mode) as file:
+            os.fchmod(file.fileno(), mode)  # restore permissions that the umask removed
+            file.write(content)
     except OSError as error:
-        raise KeyFileError(f"{path}: cannot be replaced ({error.strerror})") from error
+        raise _not_written(path, error) from error
+
+
+def _not_written(path: Path, error: OSError) -> KeyFileError:
+    return KeyFileError(
+        Message("%(path)s: cannot be written (%(reason)s)", path=path, reason=system_reason(error))
+    )
 
 
 def write_private(path: Path, content: bytes) -> None:
@@ -80,20 +89,6 @@ def sync_folder(folder: Path) -> None:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
-
-
-def lock(path: Path, *, wait: bool = False) -> IO[str]:
-    """Take an exclusive lock on a file, and return the open file. Closing it releases the lock.
-
-    If another process has the lock, raise `BlockingIOError` or, with `wait`, wait until it is released.
-    """
-    held = path.open("w")
-    try:
-        fcntl.flock(held, fcntl.LOCK_EX if wait else fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        held.close()
-        raise
-    return held
 
 
 def read_private(path: Path) -> bytes:

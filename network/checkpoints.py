@@ -23,6 +23,7 @@ from network.chain.verify import Tip
 from network.state.store import OWN_TABLES, Store
 from wattloom.atomic_files import replacing
 from wattloom.errors import WattloomError
+from wattloom.file_locks import lock_file
 from wattloom.formats import read_stated
 
 FORMAT: Final = 1
@@ -77,7 +78,7 @@ class CheckpointFolder:
                 raise CheckpointUnusable(
                     f"{self.path} holds {min(foreign)}, which is no part of a checkpoint: name a new folder"
                 )
-            lock = files.lock(self.path / "checkpoint.lock")
+            lock = lock_file(self.path / "checkpoint.lock")
         with lock:
             shutil.rmtree(scratch, ignore_errors=True)  # of a run that was killed
             try:

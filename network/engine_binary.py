@@ -5,7 +5,6 @@ tables), so it is the same engine on every machine of an architecture. Go is the
 enough, else a wheel of it in the same cache.
 """
 
-import fcntl
 import os
 import re
 import shutil
@@ -17,6 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from wattloom.errors import WattloomError
+from wattloom.file_locks import lock_file
 from wattloom.processes import cache_folder
 
 OLDEST_GO = (1, 25)
@@ -68,8 +68,7 @@ def go_version(go: Path) -> tuple[int, int]:
 def install_lock(folder: Path) -> Iterator[None]:
     """Hold a lock in a folder, waiting for another process that holds it."""
     folder.mkdir(parents=True, exist_ok=True)
-    with (folder / "install.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with lock_file(folder / "install.lock", wait=True):
         yield
 
 

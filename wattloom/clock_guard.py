@@ -4,7 +4,6 @@ A server notes how its clock stands to the time since the machine's start, which
 includes sleep. The note is a file, so other processes reach the same verdict, and a pause outlasts a restart.
 """
 
-import fcntl
 import os
 import threading
 import time
@@ -20,6 +19,7 @@ from msgspec.structs import replace
 
 from wattloom.atomic_files import replacing
 from wattloom.errors import WattloomError
+from wattloom.file_locks import is_locked, locked
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.logs import log
 
@@ -173,7 +173,7 @@ class ClockGuard:
         thread = threading.Thread(target=keep_looking, name="clock", daemon=True)
         with ExitStack() as stack:
             with suppress(FileNotFoundError):  # on a full disk, only this process knows of a leap
-                stack.enter_context(self._locked(fcntl.LOCK_EX))
+                stack.enter_context(locked(self._file.parent))
             thread.start()
             try:
                 yield
@@ -236,21 +236,8 @@ class ClockGuard:
             os.fchmod(file.fileno(), 0o644)  # root may confirm the time
 
     def _is_watched(self) -> bool:
-        try:
-            with self._locked(fcntl.LOCK_SH | fcntl.LOCK_NB):
-                return False
-        except BlockingIOError:
-            return True
-
-    @contextmanager
-    def _locked(self, operation: int) -> Iterator[None]:
-        """Lock the note's folder. The server's lock tells other processes that the note is in force."""
-        descriptor = os.open(self._file.parent, os.O_RDONLY)
-        try:
-            fcntl.flock(descriptor, operation)
-            yield
-        finally:
-            os.close(descriptor)
+        """Tell whether a server has locked the note's folder, which means that the note is in force."""
+        return is_locked(self._file.parent)
 
 
 def _now() -> _Note:

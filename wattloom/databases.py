@@ -1,10 +1,9 @@
 """A relational database of a server: SQLite or PostgreSQL, with migrations by Alembic."""
 
-import fcntl
 import sqlite3
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from threading import Lock
@@ -17,6 +16,7 @@ from sqlalchemy.schema import CreateSchema
 
 from wattloom import logs, postgres
 from wattloom.errors import WattloomError
+from wattloom.file_locks import locked
 from wattloom.formats import keep_copy, newer_format, tell_migrated
 from wattloom.health import Check, CheckDefinition
 
@@ -365,10 +365,10 @@ def _locked_log(log: Path | None) -> Iterator[None]:
         yield
         return
     until_s = time.monotonic() + _BUSY_S
-    with log.open("rb") as held:
+    with ExitStack() as stack:
         while True:
             try:
-                fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                stack.enter_context(locked(log, wait=False))
                 break
             except BlockingIOError:
                 if time.monotonic() > until_s:

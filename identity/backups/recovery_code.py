@@ -3,10 +3,9 @@
 The owner prints the code, and confirms this by typing it back. No backup contains the code.
 """
 
-import fcntl
 import os
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, Literal
 
@@ -16,6 +15,7 @@ from msgspec.structs import replace
 from identity import files
 from identity.backups.encryption import BackupKeyError, key_file_text, keys_in, new_key, public_key_of
 from identity.errors import KeyFileError
+from wattloom.file_locks import locked
 from wattloom.messages import Message
 
 KEY_FILE: Final = "backup.key"
@@ -71,13 +71,13 @@ class RecoveryCode:
 
     def create(self) -> str:
         """Make a new code for all further backups, and return it. The caller must show it."""
-        with self._locked():
+        with locked(self.key_file.parent):
             self._add_code(self.state() or CodeState(public_key=""))
         return self.show()
 
     def ensure(self) -> CodeState:
         """Return the state, after making a code if there is none that anybody can know."""
-        with self._locked():
+        with locked(self.key_file.parent):
             state = self.state() or CodeState(public_key="", is_unannounced=True)
             if state.is_confirmed or self._code_of(state):
                 return state
@@ -98,7 +98,7 @@ class RecoveryCode:
 
     def accept(self, keys: Iterable[str], *, is_from_owner: bool) -> bool:
         """Tell whether one of `keys` is the code. If so, store it; if the owner gave it, confirm it."""
-        with self._locked():
+        with locked(self.key_file.parent):
             state = self.state()
             code = next((key for key in keys if state and public_key_of(key) == state.public_key), None)
             if state is None or code is None:
@@ -118,7 +118,7 @@ class RecoveryCode:
         It protects an owner who has never heard of the code from being locked out. It is not the code
         itself, so a copy of it opens no backup that is made after the confirmation.
         """
-        with self._locked():
+        with locked(self.key_file.parent):
             if (state := self.state()) is None:
                 return None
             file = _temporary_key(backups, state)
@@ -151,16 +151,6 @@ class RecoveryCode:
     def _write(self, state: CodeState) -> None:
         files.replace(self._state_file, msgspec.json.encode(state), mode=files.PRIVATE)
         files.sync_folder(self._state_file.parent)
-
-    @contextmanager
-    def _locked(self) -> Iterator[None]:
-        """Lock the folder itself, which leaves no file behind."""
-        folder = os.open(self.key_file.parent, os.O_RDONLY)
-        try:
-            fcntl.flock(folder, fcntl.LOCK_EX)
-            yield
-        finally:
-            os.close(folder)
 
 
 def _temporary_key(backups: Path, state: CodeState) -> Path:

@@ -17,6 +17,7 @@ from market.at_home.settings import HomeError, HomeSettings, read_settings, sett
 from market.at_home.store import HomeStore
 from market.households.consent import Consent, Purpose
 from market.households.household import Household
+from wattloom.file_locks import lock_file
 from wattloom.formats import FORMAT_FILE, FolderFormat
 
 HOME_FOLDER: Final = FolderFormat("home")
@@ -132,18 +133,18 @@ class HomeFolder:
             own_agent=self.key.public_key.spki.hex(),
         )
 
-    def lock(self) -> IO[str]:
+    def lock(self) -> IO[bytes]:
         """Take and return the file lock that lets only one agent run; raise `HomeError` if it is held."""
         for _ in range(LOCK_TRIES):  # `is_running` takes it for a moment
             with suppress(BlockingIOError):
-                return files.lock(self.path / LOCK)
+                return lock_file(self.path / LOCK)
             time.sleep(0.05)
         raise HomeError(f"{self.path}: its agent is running; stop that `wattloom home run` first")
 
     def is_running(self) -> bool:
         """Tell whether an agent runs on this folder."""
         try:
-            files.lock(self.path / LOCK).close()
+            lock_file(self.path / LOCK).close()
         except BlockingIOError:
             return True
         return False

@@ -39,6 +39,7 @@ from market.meter.reports import REPORTS_EVERY_S
 from market.meter.running import RunningMeter, open_epochs, open_meter
 from network.client import Client, list_all
 from wattloom.errors import WattloomError
+from wattloom.file_locks import lock_file
 from wattloom.form import FieldError
 from wattloom.health import Part
 from wattloom.logs import log
@@ -118,7 +119,7 @@ async def run_meter(folder: Path, *, password: str | None = None) -> None:
     tasks = Supervisor()
     with ExitStack() as stack:
         try:
-            stack.enter_context(files.lock(folder / "run.lock"))
+            stack.enter_context(lock_file(folder / "run.lock"))
         except BlockingIOError:
             raise MeterUnusable(f"{folder}: another process runs this meter") from None
         process = _MeterProcess(folder, settings, password, stack)

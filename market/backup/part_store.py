@@ -12,6 +12,7 @@ import msgspec
 from identity import files
 from market.backup import archive
 from market.backup.archive import ArchivedFile, Part
+from wattloom.file_locks import lock_file
 
 PART_NAME: Final = re.compile(r"([a-z]+-\d{4}-\d\d-[0-9a-f]{16})-([0-9a-f]{16})\.tar\.gz(?:\.age)?")
 """Kind, month and fingerprint of the files, and then the start of the SHA-256 of the part itself."""
@@ -40,7 +41,7 @@ class PartStore:
         """Hold the lock that keeps `delete_unused` from deleting a part which a running backup reuses."""
         if create:
             files.make_folder(self.path)
-        with files.lock(self.path / "parts.lock", wait=True) if self.path.is_dir() else nullcontext():
+        with lock_file(self.path / "parts.lock", wait=True) if self.path.is_dir() else nullcontext():
             yield
 
     def find(self, stem: str, warn: Tell) -> Part | None:

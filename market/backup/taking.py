@@ -36,6 +36,7 @@ from network.private.files import PayloadFiles
 from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.moved import has_moved
 from network.state.errors import StorageDamaged, StorageFull
+from wattloom.file_locks import lock_file
 from wattloom.scratch import scratch_in
 
 PLAIN_COPY: Final = "backup.new"
@@ -260,10 +261,10 @@ def _free_name(folder: Path, facts: MarketDescription) -> Path:
 def _alone(town: Town, tell: Tell) -> Iterator[None]:
     path = town.path / "backup.lock"
     try:
-        lock = files.lock(path)
+        lock = lock_file(path)
     except BlockingIOError:
         tell("another backup of this market runs; this one begins when that ends")
-        lock = files.lock(path, wait=True)
+        lock = lock_file(path, wait=True)
     with lock:
         yield
 

@@ -32,6 +32,7 @@ from identity.existence.signers import OpenSslSigner
 from market.holds.errors import NoPurse, NotHeld, WalletUnusable
 from market.holds.purse_keys import PurseKeys, PursePlace
 from market.holds.rule import free_nano
+from wattloom.file_locks import lock_file
 from wattloom.formats import SqliteFormat
 
 SECRET_FILE: Final = "wallet.key"  # noqa: S105 - its name
@@ -102,7 +103,7 @@ class Wallet:
         self._keys = PurseKeys(secret, chain_id=chain_id, organisation=organisation)
         with ExitStack() as stack:
             try:
-                stack.enter_context(files.lock(folder / LOCK_FILE))
+                stack.enter_context(lock_file(folder / LOCK_FILE))
             except BlockingIOError:
                 raise WalletUnusable(f"{folder}: another process has this wallet open") from None
             self._db = WALLET_FORMAT.open(folder / STATE_FILE)

@@ -29,6 +29,7 @@ from identity.existence.receipts import TREE_SALT_BYTES, Tree, derive_scalar, mo
 from identity.existence.signers import SIGNERS, Signer
 from market.meter.errors import MeterUnusable
 from market.meter.store import KeptTree, MeterStore, RollbackCounter, WitnessQuestion
+from wattloom.file_locks import lock_file
 
 _PEM = re.compile(rb"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----")
 
@@ -373,9 +374,9 @@ def _public_keys(tree: KeptTree) -> list[bytes]:
     return [tree.public_keys[at : at + size] for at in range(0, len(tree.public_keys), size)]
 
 
-def _locked(folder: Path, *, wait: bool) -> IO[str]:
+def _locked(folder: Path, *, wait: bool) -> IO[bytes]:
     """Return the lock of a folder, held until it is closed; raise `MeterUnusable` if another has it."""
     try:
-        return files.lock(folder / LOCK_FILE, wait=wait)
+        return lock_file(folder / LOCK_FILE, wait=wait)
     except BlockingIOError:
         raise MeterUnusable(f"{folder}: another process has this meter open") from None

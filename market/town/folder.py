@@ -1,9 +1,7 @@
 """The market folder: a utility's settings, keys, ledger and records on disk."""
 
-import fcntl
 import hashlib
 import hmac
-import os
 import secrets
 import shutil
 from collections.abc import Callable, Mapping, Sequence
@@ -48,6 +46,7 @@ from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
 from wattloom.clock_guard import ClockGuard
 from wattloom.databases import DatabaseUnusable, read_once
+from wattloom.file_locks import is_locked, lock_file, locked
 from wattloom.form import WrongField, as_text
 from wattloom.formats import FolderFormat
 from wattloom.health import Part
@@ -108,14 +107,10 @@ def _migrate(path: Path) -> None:
     """Migrate a market folder of format 1. Wrong settings are refused before anything is written."""
     read_settings(path / SETTINGS, warns=False)
     # The service and the portal may start together. A lock on the folder leaves no file behind.
-    folder = os.open(path, os.O_RDONLY)
-    try:
-        fcntl.flock(folder, fcntl.LOCK_EX)
+    with locked(path):
         if _format_of(path) < TOWN_FOLDER.version:
             migrate_settings(path / SETTINGS)
             TOWN_FOLDER.write(path)
-    finally:
-        os.close(folder)
 
 
 class Town:
@@ -222,14 +217,14 @@ class Town:
         """Return the folder of the market's own ledger."""
         return LedgerFolder(self.path / "ledger")
 
-    def acquire_service_lock(self, tell: Callable[[str], None]) -> IO[str]:
+    def acquire_service_lock(self, tell: Callable[[str], None]) -> IO[bytes]:
         """Take the service lock, waiting while another service holds it."""
         path = self.path / "service.lock"
         try:
-            return files.lock(path)
+            return lock_file(path)
         except BlockingIOError:
             tell("another service runs this market; this one takes over when that ends")
-            return files.lock(path, wait=True)
+            return lock_file(path, wait=True)
 
     def clock_guard(self) -> ClockGuard:
         """Return the guard against leaps of the clock, which the service watches and any process may ask."""
@@ -237,16 +232,7 @@ class Town:
 
     def is_served(self) -> bool:
         """Tell whether a service holds the service lock."""
-        try:
-            with (self.path / "service.lock").open("rb") as lock:
-                fcntl.flock(
-                    lock, fcntl.LOCK_SH | fcntl.LOCK_NB
-                )  # shared, so that two callers do not block each other
-        except BlockingIOError:
-            return True
-        except FileNotFoundError:
-            pass
-        return False
+        return is_locked(self.path / "service.lock")
 
     @property
     def is_simulated(self) -> bool:
@@ -529,7 +515,7 @@ class Town:
         authority = Authority.load(self.keys / "ca")
         draft = self.keys / "home.new"
         since_s = max(now_s - BACKDATE_S, parse(authority.certificate).not_before_s)  # it may be from today
-        with files.lock(self.path / "keys.lock", wait=True):
+        with lock_file(self.path / "keys.lock", wait=True):
             shutil.rmtree(draft, ignore_errors=True)
             for name in (each for each in names if not (self.keys / each).exists()):
                 own = authority.issue_client(name, role="home", not_before_s=since_s, days=KEY_DAYS)

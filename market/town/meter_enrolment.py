@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import ClientIdentity, SigningKey
 from identity.device_chains import (
@@ -33,6 +32,7 @@ from market.town.periods import FOR_EVER_S, earliest_day
 from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from wattloom.errors import WattloomError
+from wattloom.file_locks import lock_file
 
 if TYPE_CHECKING:
     from identity.service.database import Database
@@ -109,7 +109,7 @@ def trust_manufacturer(town: Town, root: bytes) -> str:
         raise MeterRefused(
             f"this is no manufacturer's root certificate; ask for its ca.pem; {error}"
         ) from None
-    with files.lock(town.path / "keys.lock", wait=True):
+    with lock_file(town.path / "keys.lock", wait=True):
         known = manufacturers_of(town).get(name)
         if known is not None and canonical_certificate(known) != canonical_certificate(root):
             raise MeterRefused(f"another root certificate of {name} is trusted already")
@@ -179,7 +179,7 @@ def enrol_meters(
     owners = {each.meter: each.home for each in homes.values()}
     made = []
     assigned = {it.meter for each in homes.values() for it in each.meters_between(0, FOR_EVER_S)}
-    with files.lock(town.path / "keys.lock", wait=True):
+    with lock_file(town.path / "keys.lock", wait=True):
         known = {each.lfdi: each for each in records.certified_meters()}
         in_use = {each.meter: each for each in known.values() if each.revoked_s is None}
         for home, chain in chains.items():
@@ -264,7 +264,7 @@ def relayer(town: Town) -> ClientIdentity:
 
 def late_officer(town: Town, name: str, role: str) -> ClientIdentity:
     """Return an officer's key, creating it on first use with the same validity as the utility's key."""
-    with files.lock(town.path / "keys.lock", wait=True):
+    with lock_file(town.path / "keys.lock", wait=True):
         name = town.late_officer_name(name)
         if not (town.keys / name).exists():
             draft = town.keys / "officer.new"

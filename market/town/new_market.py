@@ -1,6 +1,5 @@
 """The first files of a new market, and a way to create a market completely or not at all."""
 
-import fcntl
 import os
 import shutil
 from collections.abc import Iterator
@@ -14,6 +13,7 @@ from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TEMPLATE, CountryProfil
 from market.town.folder import SETTINGS, Town
 from market.town.settings import OFFICIAL_TEMPLATE, TEMPLATE, MarketKind, SettingsError
 from market.town.settings_template import NetworkParameters, ServerParameters
+from wattloom.file_locks import locked
 
 LEDGER_ADDRESS: Final = "127.0.0.1:7460"
 
@@ -85,7 +85,7 @@ def drafting(folder: Path) -> Iterator[Path]:
     which must not be replaced. Raises `SettingsError` if the folder is not empty.
     """
     files.make_folder(folder)
-    with _locked(folder):
+    with locked(folder):
         require_empty(folder)
         shutil.rmtree(folder / DRAFT, ignore_errors=True)
         try:
@@ -105,7 +105,7 @@ def finish_set_up(folder: Path) -> None:
     """Move a complete draft into its folder, if there is one. This also resumes an interrupted move."""
     if not (complete := folder / COMPLETE).is_dir():
         return
-    with _locked(folder):
+    with locked(folder):
         # The settings come last, so that no other command takes half a market for a whole one.
         for path in sorted(complete.iterdir(), key=lambda each: each.name == SETTINGS):
             if os.path.lexists(target := folder / path.name):
@@ -113,14 +113,6 @@ def finish_set_up(folder: Path) -> None:
             path.rename(target)
         complete.rmdir()
         files.sync_folder(folder)
-
-
-@contextmanager
-def _locked(folder: Path) -> Iterator[None]:
-    """Lock the folder itself, because a lock file would be left behind in it."""
-    with _opened(folder) as descriptor:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        yield
 
 
 @contextmanager

@@ -4,7 +4,6 @@ Inspecting runs in a scratch home, so that nothing in the node's folder changes:
 engine never rewrites, are linked there, and its other files, which are small, are copied.
 """
 
-import fcntl
 import os
 import re
 import shutil
@@ -21,6 +20,7 @@ import msgspec
 from network.cometbft.rpc import NO_SOCKET_PATH, SOCKET_PATH, RpcClient, RpcRefused, RpcUnavailable
 from network.engine_binary import find_engine
 from wattloom.errors import WattloomError
+from wattloom.file_locks import locked
 from wattloom.logs import log
 from wattloom.processes import tied_to_this_thread
 
@@ -231,10 +231,10 @@ def _held(store: Path) -> Iterator[None]:
     if not lock.exists():  # a copy may lack it
         yield
         return
-    with lock.open("rb") as file:
+    with ExitStack() as stack:
         try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
+            stack.enter_context(locked(lock, wait=False))
+        except BlockingIOError:
             raise NodeRuns(
                 f"{store} is open in a running node: stop the node, or name its RPC address instead"
             ) from None

@@ -37,6 +37,7 @@ from network.private.files import PayloadFiles
 from network.state.errors import StorageFull
 from network.state.history import read_version
 from network.state.store import Store
+from wattloom.file_locks import lock_file
 from wattloom.formats import read_stated
 from wattloom.scratch import scratch_folder, scratch_in
 
@@ -90,7 +91,7 @@ def back_up(node: NodeFolder, out: Path, *, with_keys: bool = False) -> Manifest
     settings = node.settings()
     folder = _folder(out)
     with (
-        files.lock(node.path.parents[1] / "backup.lock", wait=True),
+        lock_file(node.path.parents[1] / "backup.lock", wait=True),
         scratch_in(node.path / PLAIN_COPY) as scratch,
     ):
         height = _copy_state(node, scratch)

@@ -3,7 +3,6 @@
 Only that release can execute its blocks, so they stay in the old folder, which is read and never written.
 """
 
-import fcntl
 import shutil
 import time
 from collections.abc import Iterator
@@ -26,6 +25,7 @@ from network.state.errors import RestoreRejected
 from network.state.history import SEPARATOR, StateVersion
 from network.state.restore import Restore, Row
 from network.state.store import META, STATE, VERSION_IN_FORMAT_0, Store
+from wattloom.file_locks import lock_file
 
 
 def carry_over(old: Path, new: Path) -> tuple[Genesis, Conversion]:
@@ -66,15 +66,14 @@ def _stopped(path: Path) -> Iterator[Store]:
     """Open a format 0 store for reading, and lock it so that the old release cannot write to it."""
     if not (path / "data.mdb").exists():
         raise LedgerFolderError(f"{path.parent} has no blocks: make a new ledger with `wattloom ledger init`")
-    with (path / "writer.lock").open("a") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise LedgerFolderError(f"{path.parent} is running: stop it first") from None
-        with Store(path, tables=TABLES, read_only=True, oldest_format=0) as store:
-            if store.format != 0:
-                raise LedgerFolderError(f"{path.parent} has format {store.format}: serve it as it is")
-            yield store
+    try:
+        lock = lock_file(path / "writer.lock")
+    except BlockingIOError:
+        raise LedgerFolderError(f"{path.parent} is running: stop it first") from None
+    with lock, Store(path, tables=TABLES, read_only=True, oldest_format=0) as store:
+        if store.format != 0:
+            raise LedgerFolderError(f"{path.parent} has format {store.format}: serve it as it is")
+        yield store
 
 
 def _checked_rows(store: Store) -> list[Row]:

@@ -6,9 +6,7 @@ pages that it sees from being reused, so one that is never closed makes the file
 """
 
 import errno
-import fcntl
 import gc
-import os
 import resource
 import shlex
 import shutil
@@ -16,6 +14,7 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import IO
 from weakref import WeakSet
 
 import lmdb
@@ -25,6 +24,7 @@ from network.state.damage import DATA_FILE, require_all_pages, require_not_empty
 from network.state.errors import StateCorrupt, StorageDamaged, StorageFailed, StorageFull, StorageInUse
 from network.state.views import Batch, Snapshot
 from wattloom.errors import MachineFault
+from wattloom.file_locks import is_locked, lock_file
 from wattloom.formats import FormatRefused, newer_format
 
 STATE, BUCKETS, UNDO, META = "state", "buckets", "undo", "meta"
@@ -248,7 +248,7 @@ class Store:
 
     def _release(self) -> None:
         if self._claim is not None:
-            os.close(self._claim)
+            self._claim.close()
             self._claim = None
 
 
@@ -312,24 +312,18 @@ def _file_bytes(path: Path) -> int:
 def is_being_written(path: Path) -> bool:
     """Tell whether a store is open for writing, in this process or another."""
     try:
-        with (path / "writer.lock").open("rb") as lock:
-            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
-    return False
+        return is_locked(path / "writer.lock")
+    except OSError:
+        return False
 
 
-def _claim(path: Path) -> int:
-    """Make the folder private and take its writer lock; return the descriptor that holds the lock."""
+def _claim(path: Path) -> IO[bytes]:
+    """Make the folder private and take its writer lock; return the file that holds the lock."""
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         path.chmod(0o700)
-        claim = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        return lock_file(path / "writer.lock", mode=0o600)
+    except BlockingIOError:
+        raise StorageInUse(path, "another process is writing it; stop that one first") from None
     except OSError as error:
         raise StorageFailed(path, f"{error.strerror}: choose a folder that this user owns") from error
-    try:
-        fcntl.flock(claim, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        os.close(claim)
-        raise StorageInUse(path, "another process is writing it; stop that one first") from None
-    return claim

@@ -15,7 +15,6 @@ from chaincode.accounts.records import Account, Issuer
 from chaincode.api.records import decode
 from chaincode.metering.records import HomeBill
 from chaincode.transactive.records import Bill
-from identity import files
 from identity.service.database import metadata
 from identity.service.folder import ServiceFolder
 from market.meter.errors import AlreadyReceipted
@@ -25,6 +24,7 @@ from network.solo.sequencer import SteppedEngine
 from network.state.store import STATE
 from tests.releases.shell import HERE, ask, attempt, run, serving, unpack
 from wattloom import DAY_S
+from wattloom.file_locks import lock_file
 from wattloom.ports import free_address
 
 
@@ -107,7 +107,7 @@ def test_every_balance_and_bill_of_a_busy_ledger_is_carried_over_and_what_is_owe
 
 
 def test_a_ledger_that_runs_is_damaged_or_is_new_is_not_carried_over():
-    with files.lock(Path("ledger/data/writer.lock")):
+    with lock_file(Path("ledger/data/writer.lock")):
         assert "is running" in attempt("ledger carry-over ledger new").output
     assert "not empty" in attempt("ledger carry-over ledger keys").output
     run("ledger carry-over ledger today")

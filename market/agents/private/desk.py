@@ -39,6 +39,7 @@ from market.negotiation.errors import (
 from market.negotiation.negotiation import Negotiation
 from market.negotiation.sealing import NegotiationKey
 from market.negotiation.terms import Message, MessageKind, Side, Terms
+from wattloom.file_locks import lock_file
 from wattloom.formats import FORMAT_FILE, FolderFormat
 
 DESK_FOLDER: Final = FolderFormat("private trades")
@@ -385,7 +386,7 @@ class PrivateTradeStore:
     def locked(self) -> Iterator[None]:
         """Create the folder if needed, and hold its lock. The caller must not wait for anything meanwhile."""
         files.make_folder(self.path / "trades")
-        with files.lock(self.path / "desk.lock", wait=True):
+        with lock_file(self.path / "desk.lock", wait=True):
             if not self.is_used:
                 DESK_FOLDER.write(self.path)
             yield

@@ -27,6 +27,7 @@ from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market import inventory
 from market.billing.bills.key import BillingError
+from wattloom.file_locks import lock_file
 from wattloom.formats import FolderFormat
 
 REMINDERS: Final = "reminders"
@@ -140,7 +141,7 @@ def writing(folder: Path, *, patience_s: float = 0) -> Iterator[None]:
     until_s = time.monotonic() + patience_s
     while True:
         try:
-            lock = files.lock(folder / LOCK)
+            lock = lock_file(folder / LOCK)
             break
         except BlockingIOError:
             if time.monotonic() >= until_s:

@@ -27,6 +27,7 @@ from market.billing.bills.key import BillingError
 from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import issued_numbers
 from market.billing.letters.reminders import read_reminder, reminder_numbers
+from wattloom.file_locks import lock_file
 from wattloom.formats import read_stated
 
 MAIL: Final = "mail"
@@ -99,7 +100,7 @@ def sending(folder: Path) -> Iterator[None]:
     """Hold the lock that allows only one sender at a time; raise `MailBusy` if it is taken."""
     files.make_folder(folder / MAIL)
     try:
-        lock = files.lock(folder / MAIL / "sending.lock")
+        lock = lock_file(folder / MAIL / "sending.lock")
     except BlockingIOError:
         raise MailBusy from None
     with lock:
@@ -188,7 +189,7 @@ def printed_documents(folder: Path) -> set[str]:
 def record_printed(folder: Path, documents: Iterable[str]) -> None:
     """Store that some documents have been printed."""
     files.make_folder(folder / MAIL)
-    with files.lock(folder / MAIL / "printed.lock", wait=True):
+    with lock_file(folder / MAIL / "printed.lock", wait=True):
         numbers = defaultdict[str, list[int]](list)
         for kind, number in sorted(map(split_name, printed_documents(folder).union(documents))):
             numbers[kind].append(number)

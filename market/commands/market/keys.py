@@ -13,6 +13,7 @@ from identity.credentials import load_pem, to_pem
 from identity.parsing import describe
 from market.commands.market.backup import Folder
 from market.town.folder import Town
+from wattloom.file_locks import lock_file
 from wattloom.terminal import AsJson, fail, show_facts, show_progress, tell, warn
 
 if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands should not wait for
@@ -143,9 +144,9 @@ def keep_root_certificate(folder: Path, certificate: bytes) -> None:
         tell(f"{file} is the organisation's certificate now; replace its other copies")
 
 
-def while_stopped(town: Town) -> IO[str]:
+def while_stopped(town: Town) -> IO[bytes]:
     """Take the service lock, or end the command."""
     try:
-        return files.lock(town.path / "service.lock")
+        return lock_file(town.path / "service.lock")
     except BlockingIOError:
         fail(f"{town.path}: its service runs, and would lose its keys; stop it for some minutes")

@@ -13,7 +13,6 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from identity import files
 from market.billing.bank.swiss import FRANCS
 from market.billing.customers import Customer, Language
 from market.billing.invoicing.meter_weights import read_weights, weights_in
@@ -70,6 +69,7 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, FieldChange
 from market.town.records.changes import Transaction
 from market.town.records.points import MeteringPoint
+from wattloom.file_locks import lock_file
 
 NO_TEXT: Final = "\N{EN DASH}"
 
@@ -174,7 +174,7 @@ def import_homes(
     """
     if not apply:
         return _ImportPlan(town, records, table, today, say, may_set_prices).result
-    with files.lock(town.path / "import.lock", wait=True):
+    with lock_file(town.path / "import.lock", wait=True):
         follow_files(town, records)  # else a file's edit would vanish behind this change
         plan = _ImportPlan(town, records, table, today, say, may_set_prices)
         if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):

@@ -15,6 +15,7 @@ from identity import files
 from market.office.invoice_runs.plan import Progress
 from market.office.invoice_runs.report import RunReport
 from market.town.folder import Town
+from wattloom.file_locks import lock_file
 
 JOB_FILE: Final = "run/invoices.json"
 
@@ -96,13 +97,13 @@ def progress_saver(town: Town, job: Job) -> Progress:
     return save
 
 
-def lock_job(town: Town, *, tries: int, job_file: str = JOB_FILE) -> IO[str] | None:
+def lock_job(town: Town, *, tries: int, job_file: str = JOB_FILE) -> IO[bytes] | None:
     """Take the lock of the running job; None if another process holds it."""
     files.make_folder((town.path / job_file).parent)
     for tried in range(tries):
         time.sleep(RETRY_S if tried else 0)
         try:
-            return files.lock((town.path / job_file).with_suffix(".lock"))
+            return lock_file((town.path / job_file).with_suffix(".lock"))
         except BlockingIOError:
             continue
     return None

@@ -21,6 +21,7 @@ from market.tariffs.tariff import Tariff, TariffError
 from market.town.agenda import AHEAD
 from market.town.folder import Town
 from market.town.own_prices import require_own_prices
+from wattloom.file_locks import lock_file
 from wattloom.logs import log
 
 NEXT: Final = "next.json"
@@ -154,7 +155,7 @@ def _begin(town: Town, noted: NextDays, today: date) -> tuple[NextDays, list[str
 
 @contextmanager
 def _locked(town: Town) -> Iterator[None]:
-    with files.lock(town.path / "tariff.lock", wait=True):
+    with lock_file(town.path / "tariff.lock", wait=True):
         yield
 
 

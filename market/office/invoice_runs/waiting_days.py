@@ -10,6 +10,7 @@ from market.town.folder import Town
 from market.town.on_demand import ASKED, is_asked, read_rounds
 from market.town.own_prices import require_own_prices
 from market.town.records import Records
+from wattloom.file_locks import lock_file
 
 LOOK_S: Final = 0.5
 """Interval at which the service looks for a request, and a command for its end, s."""
@@ -24,7 +25,7 @@ def ask_for_bills(town: Town) -> None:
     """Ask the service to bill the waiting days; raise `BillingError` if it is stopped or has no prices."""
     require_own_prices(town, town.stated_tariff(), read_rounds(town.path).first_free)
     _require_service(town)
-    with files.lock(town.path / "tariff.lock", wait=True):  # prices are not saved meanwhile
+    with lock_file(town.path / "tariff.lock", wait=True):  # prices are not saved meanwhile
         files.replace(town.path / ASKED, b"", mode=files.PRIVATE)
 
 

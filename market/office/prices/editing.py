@@ -47,6 +47,7 @@ from market.town.on_demand import is_asked
 from market.town.own_prices import FORM_SOURCE, is_example, require_own_prices
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
+from wattloom.file_locks import lock_file
 
 MAX_TARIFFS: Final = 100
 
@@ -255,7 +256,7 @@ def plan_text(town: Town, records: Records, text: str, *, key: SharingKey | None
 
 def save_plan(town: Town, records: Records, plan: PricePlan, by: ChangeAuthor) -> None:
     """Replace the tariff file and the sharing key; raise `BillingError` while days are being billed."""
-    with files.lock(town.path / "tariff.lock", wait=True):
+    with lock_file(town.path / "tariff.lock", wait=True):
         if is_asked(town.path):
             raise BillingError("days are being billed; wait until that is done")
         with changing_tariff(town, records, by):

@@ -27,6 +27,7 @@ from market.portal.people.accounts import Account
 from market.portal.signing import ContractCall
 from market.service.duties.registration import usual_mandate
 from market.town.folder import PAIRING
+from wattloom.file_locks import lock_file
 
 CODE_S: Final = 600
 """Lifetime of a pairing code, s."""
@@ -72,7 +73,7 @@ def begin(portal: Portal, home: str, by: Account) -> str:
 
 def claim(portal: Portal, code: str, public_key: str) -> str | None:
     """Redeem a code for a key (the same key may repeat this); return its home, or None if invalid."""
-    with files.lock(portal.town.path / "pairing.lock", wait=True):
+    with lock_file(portal.town.path / "pairing.lock", wait=True):
         for file in portal.town.keys.glob(f"*/{PAIRING}"):
             home = file.parent.name
             found = pairing_of(portal, home)

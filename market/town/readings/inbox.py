@@ -4,7 +4,6 @@ A file is moved only after its readings are stored, and importing it again chang
 instant loses no reading and counts none twice.
 """
 
-import fcntl
 import math
 import os
 import re
@@ -33,6 +32,7 @@ from market.town.readings.split_import import UnknownMeters
 from market.town.records import Records
 from market.town.records.certified_meters import FindingKind
 from wattloom.atomic_files import replacing
+from wattloom.file_locks import locked
 from wattloom.logs import log
 from wattloom.messages import Message, Remedy, Text, raised_message
 from wattloom.processes import check_stop
@@ -334,12 +334,8 @@ def _sorting(town: Town) -> Iterator[None]:
     """Lock the inbox, so that no other process moves its files."""
     for folder in (town.inbox, town.inbox / DONE, town.inbox / REFUSED):
         folder.mkdir(exist_ok=True)
-    handle = os.open(town.inbox, os.O_RDONLY)
-    try:
-        fcntl.flock(handle, fcntl.LOCK_EX)
+    with locked(town.inbox):
         yield
-    finally:
-        os.close(handle)
 
 
 def _plain(name: str) -> str:

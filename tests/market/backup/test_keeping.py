@@ -7,7 +7,6 @@ import time
 
 import pytest
 
-from identity import files
 from market.backup import archive, taking
 from market.backup.archive import BackupError
 from market.backup.taking import back_up
@@ -17,6 +16,7 @@ from tests.market.backup.support import decrypted
 from tests.market.backup.towns import CODE, june_town, restored
 from tests.market.service.town import OPENS
 from wattloom import DAY_S
+from wattloom.file_locks import lock_file
 
 
 @pytest.fixture
@@ -41,7 +41,7 @@ def as_of_0_10(file):
 def test_old_backups_are_deleted_under_the_lock(town, backups, monkeypatch):
     def prune(*_, **__):
         with pytest.raises(BlockingIOError):
-            files.lock(town.path / "backup.lock")
+            lock_file(town.path / "backup.lock")
         return ["deleted"]
 
     monkeypatch.setattr(taking, "prune", prune)

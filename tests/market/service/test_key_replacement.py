@@ -21,6 +21,7 @@ from tests.market.service.support import MANDATE, as_agent, authorise
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
 from tests.market.town.support import endpoint_of
 from tests.releases.shell import ask, attempt, run
+from wattloom.file_locks import lock_file
 
 pytestmark = pytest.mark.long
 
@@ -209,7 +210,7 @@ def test_the_command_waits_for_a_stopped_service_and_is_logged(tmp_path):
     settings.write_text(settings.read_text().replace("127.0.0.1:7460", "127.0.0.1:0"))
     town = Town(tmp_path / "town")
     old_id = town.member("bank").client_id
-    with closing(files.lock(town.path / "service.lock")):
+    with closing(lock_file(town.path / "service.lock")):
         assert "its service runs" in attempt("market replace-key", town.path, "bank").output
     assert "is an officer" in attempt("market replace-key", town.path, "bank", "--take-back").output
     told = ask("market replace-key", town.path, "bank")
