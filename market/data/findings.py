@@ -1,8 +1,34 @@
 """The findings of reading a meter file: which items were understood, ignored, or need an answer."""
 
-from dataclasses import dataclass, field
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import NamedTuple
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from wattloom.messages import Message, Text, join_messages, joined, prefixed
+
+LAYOUT_OPTIONS: Final = ("--read", "--direction", "--home-columns", "--counter")
+"""The options that a running market takes only from a layout file."""
+
+
+def options_in(text: Text) -> list[str]:
+    """Return the options that a message offers. They are its values named `option` or `other_option`."""
+    if isinstance(text, str):
+        return []
+    own = [text.values[name] for name in ("option", "other_option") if name in text.values]
+    return own + [option for part in text.parts.values() for option in options_in(part)]
+
+
+def needs_layout(text: Text) -> bool:
+    """Tell whether a warning or a remedy offers one of the `LAYOUT_OPTIONS`."""
+    return any(option.startswith(LAYOUT_OPTIONS) for option in options_in(text))
+
+
+def all_of(items: Iterable[object]) -> Message:
+    """Join one or more items with "and"."""
+    first, *others = items
+    return joined([first, *(Message("and %(item)s", item=item) for item in others)], " ")
 
 
 class Treatment(StrEnum):
@@ -14,7 +40,7 @@ class Treatment(StrEnum):
 
 
 class Finding(NamedTuple):
-    """One finding, such as: `column Gas`, ignored, `not electricity`."""
+    """One finding as `readings check` prints it, such as: `column Gas`, ignored, `not electricity`."""
 
     subject: str
     verdict: Treatment
@@ -35,27 +61,48 @@ class WarningKind(StrEnum):
     OTHER = "other"
 
 
-class FileWarning(NamedTuple):
+@dataclass(frozen=True)
+class FileWarning:
     """A warning about values that were accepted.
 
     Attributes
     ----------
-    text : the whole warning, which ends with its `advice`
+    problem : the warning without its `advice`
     home : empty if it concerns the whole file
     name : for `UNUSED_MEANING`, the name in the `--read` option
     advice : the clause that offers an option; empty if there is none
     """
 
-    text: str
+    problem: Text
     home: str = ""
     kind: WarningKind = WarningKind.OTHER
     name: str = ""
-    advice: str = ""
+    advice: Text = ""
+
+    @property
+    def message(self) -> Text:
+        """The whole warning, for a page."""
+        return join_messages([self.problem, self.advice])
+
+    @cached_property
+    def text(self) -> str:
+        """The whole warning in English, for a terminal."""
+        return str(self.message)
 
     @property
     def finding(self) -> str:
-        """The text without its advice, for readers who do not run the command."""
-        return self.text.removesuffix(f"; {self.advice}") if self.advice else self.text
+        """The warning in English without its advice, for readers who do not run the command."""
+        return str(self.problem)
+
+    def about(self, file: object) -> "FileWarning":
+        """Return the warning with the name of its file before it."""
+        return replace(self, problem=prefixed(file, self.problem))
+
+    def _replace(self, text: str) -> "FileWarning":
+        return self.about(text.removesuffix(f": {self.text}"))
+
+    def __hash__(self) -> int:
+        return hash(self.text)
 
 
 @dataclass(slots=True)
@@ -71,6 +118,7 @@ class FileFindings:
     layout: str = ""
     draft: dict[str, object] = field(default_factory=dict)
     _entries: dict[str, Finding] = field(default_factory=dict)
+    _reasons: dict[str, tuple[Text, Text]] = field(default_factory=dict)
     _warnings: dict[FileWarning, None] = field(default_factory=dict)
 
     @property
@@ -83,31 +131,42 @@ class FileFindings:
         """All warnings, each once."""
         return list(self._warnings)
 
-    def understood(self, subject: str, meaning: str) -> None:
+    def last_ignored(self) -> Message | None:
+        """Return the last item that is ignored with the reason, which may explain why a file has no energy."""
+        ignored = [entry.subject for entry in self.entries if entry.verdict is Treatment.IGNORED]
+        return prefixed(*self._reasons[ignored[-1]]) if ignored else None
+
+    def understood(self, subject: Text, meaning: Text) -> None:
         """Record the meaning of an item."""
-        self._entries[subject] = Finding(subject, Treatment.UNDERSTOOD, meaning)
+        self._record(subject, Treatment.UNDERSTOOD, meaning)
 
-    def ignored(self, subject: str, reason: str) -> None:
+    def ignored(self, subject: Text, reason: Text) -> None:
         """Record why an item is ignored."""
-        self._entries[subject] = Finding(subject, Treatment.IGNORED, reason)
+        name = self._record(subject, Treatment.IGNORED, reason)
+        self._reasons[name] = subject, reason
 
-    def asked(self, subject: str, question: str) -> None:
+    def asked(self, subject: Text, question: Text) -> None:
         """Record a question that the user must answer."""
-        self._entries[subject] = Finding(subject, Treatment.ASKED, question)
+        self._record(subject, Treatment.ASKED, question)
+
+    def _record(self, subject: Text, verdict: Treatment, detail: Text) -> str:
+        name = str(subject)
+        self._entries[name] = Finding(name, verdict, str(detail))
+        return name
 
     def update(self, other: "FileFindings") -> None:
         """Add the entries of later findings about the same file."""
-        self._entries |= {entry.subject: entry for entry in other.entries}
+        self._entries |= other._entries
+        self._reasons |= other._reasons
 
     def warn(
         self,
-        text: str,
+        problem: Text,
         kind: WarningKind = WarningKind.OTHER,
         *,
         home: str = "",
         name: str = "",
-        advice: str = "",
+        advice: Text = "",
     ) -> None:
-        """Add a warning; `text` is a whole sentence that names its home itself, and `advice` is appended."""
-        whole = f"{text}; {advice}" if advice else text
-        self._warnings[FileWarning(whole, home, kind, name, advice)] = None
+        """Add a warning; `problem` is a whole sentence that names its home itself."""
+        self._warnings[FileWarning(problem, home, kind, name, advice)] = None
