@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Text, joined, message_of, prefixed
+from wattloom.messages import Message, Text, joined, message_of, prefixed, system_reason
 
 MAX_FILE_BYTES: Final = 1 << 20
 
@@ -49,7 +49,7 @@ class WrongField(ValueError):
         self.place: Place = (place,) if isinstance(place, str) else place
         self.what = what
         self.other = other
-        super().__init__(prefixed(field_name(self.place), what))
+        super().__init__(prefixed(field_name(self.place) if self.place else Message("the file"), what))
 
     def below(self, outer: Place) -> "WrongField":
         """Return the same error with its field paths prefixed by the enclosing record's path."""
@@ -74,9 +74,11 @@ def read_text(path: Path, *, max_bytes: int = MAX_FILE_BYTES) -> str:
         with path.open("rb") as file:
             data = file.read(max_bytes + 1)
     except OSError as error:
-        raise FieldError(str(path), f"cannot be read: {error.strerror}") from error
+        what = Message("cannot be read: %(reason)s", reason=system_reason(error))
+        raise FieldError(str(path), what) from error
     if len(data) > max_bytes:
-        raise FieldError(str(path), f"is larger than {max_bytes} bytes; check that it is the right file")
+        what = Message("is larger than %(count)s bytes; check that it is the right file", count=max_bytes)
+        raise FieldError(str(path), what)
     return as_text(data)
 
 
@@ -86,16 +88,19 @@ def as_text(data: bytes) -> str:
     Other encodings cannot be told apart, and a wrong guess would put a wrong name on an invoice.
     """
     if data.startswith((b"PK\3\4", b"%PDF", b"{\\rtf", b"\xd0\xcf\x11\xe0")):
-        raise FieldError(WHOLE_FILE, "is a document or a workbook; write it as plain text, in a text editor")
+        what = Message("is a document or a workbook; write it as plain text, in a text editor")
+        raise FieldError(WHOLE_FILE, what)
     encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8"
     try:
         text = re.sub(r"\r\n?", "\n", data.decode(encoding)).removeprefix("\ufeff")
     except UnicodeDecodeError as error:
         line = len((data[: error.start] + b".").splitlines())
-        raise FieldError(WHOLE_FILE, "is not UTF-8; save the file as UTF-8", lines=(line,)) from error
+        raise FieldError(
+            WHOLE_FILE, Message("is not UTF-8; save the file as UTF-8"), lines=(line,)
+        ) from error
     if "\0" in text:
-        raise FieldError(WHOLE_FILE, "is not UTF-8; save the file as UTF-8")
+        raise FieldError(WHOLE_FILE, Message("is not UTF-8; save the file as UTF-8"))
     if fence := re.match(r"\s*```", text):
-        remedy = "take away the lines with ``` around the text"
-        raise FieldError(WHOLE_FILE, f"begins with a code fence; {remedy}", lines=(fence[0].count("\n") + 1,))
+        what = Message("begins with a code fence; take away the lines with ``` around the text")
+        raise FieldError(WHOLE_FILE, what, lines=(fence[0].count("\n") + 1,))
     return text

@@ -6,13 +6,14 @@ from contextlib import suppress
 from datetime import date, datetime, time
 from decimal import Decimal
 from difflib import get_close_matches
-from functools import cache
+from functools import cache, reduce
 from typing import Any, Final, TypeVar
 
 import msgspec
 from msgspec import inspect as kinds
 
 from wattloom.form import Place, WrongField, field_name
+from wattloom.messages import Message, Text, join_messages, joined, message_of
 
 RecordT = TypeVar("RecordT")
 
@@ -27,15 +28,15 @@ _EXACT: Final[dict[type, type]] = {
     kinds.TimeType: time,
     kinds.NoneType: type(None),
 }
-_WORDS: Final[dict[type, str]] = {
-    kinds.BoolType: "true or false",
-    kinds.DateType: "a day as year-month-day, such as 2026-01-31",
-    kinds.DateTimeType: "a time such as 2026-01-31T09:00:00+01:00",
-    kinds.TimeType: 'a time of day such as "07:00"',
-    kinds.DecimalType: "a number such as 15.25, without a unit",
-    kinds.DictType: "a mapping of names to values",
+_WORDS: Final[dict[type, Message]] = {
+    kinds.BoolType: Message("true or false"),
+    kinds.DateType: Message("a day as year-month-day, such as 2026-01-31"),
+    kinds.DateTimeType: Message("a time such as 2026-01-31T09:00:00+01:00"),
+    kinds.TimeType: Message('a time of day such as "07:00"'),
+    kinds.DecimalType: Message("a number such as 15.25, without a unit"),
+    kinds.DictType: Message("a mapping of names to values"),
 }
-_COMMA: Final = "write decimals with a point, not with a comma, and no mark between thousands"
+_COMMA: Final = Message("write decimals with a point, not with a comma, and no mark between thousands")
 
 _kind_of: Callable[[type], kinds.Type] = cache(kinds.type_info)
 
@@ -89,32 +90,49 @@ class _Filler:
         }
         for name, field in fields.items():
             if field.required and not given and not place:
-                raise WrongField(place, f"is empty; write {_wanted(kind)}")
+                raise WrongField(place, Message("is empty; write %(wanted)s", wanted=_wanted(kind)))
             if field.required and name not in given:
-                raise WrongField(place, f"lacks {name}; add it, with {_wanted(field.type)}")
+                what = Message(
+                    "lacks %(name)s; add it, with %(wanted)s", name=name, wanted=_wanted(field.type)
+                )
+                raise WrongField(place, what)
         try:
             return msgspec.convert(values, kind.cls)
         except msgspec.ValidationError as error:
             if isinstance(error.__cause__, WrongField):
                 raise error.__cause__.below(place) from error
-            what, _, path = str(error).partition(" - at `$.")
+            if error.__cause__ is not None:  # the record's own check
+                raise WrongField(place, message_of(error.__cause__)) from error
+            path = str(error).partition(" - at `$.")[2]
             inner = (path.removesuffix("`"),) if path else ()
-            raise WrongField((*place, *inner), what) from error
+            raise WrongField((*place, *inner), Message("is not valid; correct the value")) from error
 
     def _unknown(self, name: object, given: object, known: list[str], place: Place) -> WrongField:
         """Return the error for an unknown field name, which may come from a stray comma in braces."""
         if given is None and re.match(r"[0-9]+\Z", str(name)):
-            return WrongField(place, f"a comma stands before {name}; {_COMMA}")
+            return WrongField(
+                place, join_messages([Message("a comma stands before %(name)s", name=name), _COMMA])
+            )
         if not isinstance(name, str):
-            return WrongField(place, f"each name must be a text, which {name} is not; put it in quotes")
-        remedy = f"write one of {', '.join(known)}{_guess(name, known)}"
+            what = Message("each name must be a text, which %(name)s is not; put it in quotes", name=name)
+            return WrongField(place, what)
+        what = _with_guess(Message("is unknown; write one of %(names)s", names=joined(known)), name, known)
         homes = [home for home, fields in _records(self._whole, ()) if name in fields]
         if given is None and not homes:
-            remedy += ". If it belongs to the text before a comma, put that text in quotes"
+            what = Message(
+                "%(problem)s. If it belongs to the text before a comma, put that text in quotes", problem=what
+            )
         elif homes and not _guess(name, known):
-            where = " or ".join(f"under {field_name(home)}" if home else "at the top level" for home in homes)
-            return WrongField((*place, name), f"is unknown here; write it {where}")
-        return WrongField((*place, name), f"is unknown; {remedy}")
+            what = Message("is unknown here; write it %(where)s", where=reduce(_either, map(_where, homes)))
+        return WrongField((*place, name), what)
+
+
+def _where(place: Place) -> Message:
+    return Message("under %(field)s", field=field_name(place)) if place else Message("at the top level")
+
+
+def _either(first: Message, second: Message) -> Message:
+    return Message("%(first)s or %(second)s", first=first, second=second)
 
 
 def _choices(kind: kinds.Type) -> list[kinds.Type]:
@@ -208,63 +226,105 @@ def _in_range(value: float, kind: kinds.IntType | kinds.FloatType) -> bool:
 
 def _require_length(given: Sized, kind: kinds.CollectionType | kinds.DictType, place: Place) -> None:
     if len(given) < (kind.min_length or 0):
-        raise WrongField(place, f"has {len(given)} entries; write at least {kind.min_length}")
+        what = Message(
+            "has %(count)s entries; write at least %(least)s", count=len(given), least=kind.min_length
+        )
+        raise WrongField(place, what)
     if kind.max_length is not None and len(given) > kind.max_length:
-        raise WrongField(place, f"has {len(given)} entries; write at most {kind.max_length}")
+        what = Message(
+            "has %(count)s entries; write at most %(most)s", count=len(given), most=kind.max_length
+        )
+        raise WrongField(place, what)
 
 
-def _refusal(given: object, declared: kinds.Type) -> str:
+def _refusal(given: object, declared: kinds.Type) -> Text:
     """Return an error message that says what a field contains, and what to write instead."""
     choices = _choices(declared)
     wanted = _wanted(declared)
     if given is None or given == "":
-        return f"is empty; write {wanted}"
-    if isinstance(given, dict | list | tuple):
-        quotes = (
-            "; a text stands in quotes" if any(isinstance(kind, kinds.StrType) for kind in choices) else ""
-        )
-        return f"is a {'mapping' if isinstance(given, dict) else 'list'}; write {wanted}{quotes}"
-    shown = str(given)
-    if isinstance(given, str):
-        shown = repr(given) if len(given) <= 60 else f"{given[:40]!r}… ({len(given)} characters)"
+        return Message("is empty; write %(wanted)s", wanted=wanted)
+    shown = _shown(given)
+    refusal = Message("is %(shown)s; write %(wanted)s", shown=shown, wanted=wanted)
+    is_single = not isinstance(given, dict | list | tuple)
     for kind in choices:
-        if isinstance(kind, kinds.EnumType | kinds.LiteralType):
-            return f"{shown} is unknown; write {wanted}{_guess(str(given), list(map(str, _words(kind))))}"
+        if isinstance(kind, kinds.EnumType | kinds.LiteralType) and is_single:
+            unknown = Message("%(shown)s is unknown; write %(wanted)s", shown=shown, wanted=wanted)
+            return _with_guess(unknown, str(given), list(map(str, _words(kind))))
         if isinstance(kind, kinds.StrType) and not isinstance(given, str):
-            return f"is {shown}; write {wanted}; a text stands in quotes"
-        if isinstance(kind, kinds.DecimalType | kinds.FloatType) and re.search(r"\d,\d", str(given)):
-            return f"is {shown}; {_COMMA}"
-        if isinstance(kind, kinds.DateType) and re.fullmatch(r"\d{4}-\d\d-\d\d", str(given)):
-            return f"is {shown}, which the calendar lacks; write {wanted}"
-    return f"is {shown}; write {wanted}"
+            return join_messages([refusal, Message("a text stands in quotes")])
+        if (
+            isinstance(kind, kinds.DecimalType | kinds.FloatType)
+            and is_single
+            and re.search(r"\d,\d", str(given))
+        ):
+            return join_messages([Message("is %(shown)s", shown=shown), _COMMA])
+        if isinstance(kind, kinds.DateType) and is_single and re.fullmatch(r"\d{4}-\d\d-\d\d", str(given)):
+            return Message(
+                "is %(shown)s, which the calendar lacks; write %(wanted)s", shown=shown, wanted=wanted
+            )
+    return refusal
 
 
-def _wanted(kind: kinds.Type) -> str:
+def _shown(given: object) -> Text:
+    """Quote or describe a field's value."""
+    if isinstance(given, dict):
+        return Message("a mapping")
+    if isinstance(given, list | tuple):
+        return Message("a list")
+    if isinstance(given, str) and len(given) > 60:
+        return Message("%(start)s… (%(count)s characters)", start=repr(given[:40]), count=len(given))
+    return repr(given) if isinstance(given, str) else str(given)
+
+
+def _wanted(kind: kinds.Type) -> Message:
     """Say what a field takes: the `description` of its `Meta`, or else its type in words."""
     if isinstance(kind, kinds.Metadata):
-        told = (kind.extra_json_schema or {}).get("description")
+        told = message_of((kind.extra_json_schema or {}).get("description", ""))
         if told and isinstance(kind.type, kinds.IntType | kinds.FloatType):
-            return f"{_wanted(kind.type)} ({told})"
-        return str(told or _wanted(kind.type))
+            return Message("%(wanted)s (%(description)s)", wanted=_wanted(kind.type), description=told)
+        return told or _wanted(kind.type)
     if isinstance(kind, kinds.UnionType):
-        return ", or ".join(_wanted(each) for each in kind.types if not isinstance(each, kinds.NoneType))
+        choices = [_wanted(each) for each in kind.types if not isinstance(each, kinds.NoneType)]
+        return reduce(
+            lambda first, second: Message("%(first)s, or %(second)s", first=first, second=second), choices
+        )
     if isinstance(kind, kinds.EnumType | kinds.LiteralType):
-        return f"one of {', '.join(sorted(map(str, _words(kind))))}"
+        return Message("one of %(names)s", names=", ".join(sorted(map(str, _words(kind)))))
     if isinstance(kind, kinds.IntType | kinds.FloatType):
-        limits = {">=": kind.ge, ">": kind.gt, "<=": kind.le, "<": kind.lt}
-        within = " and ".join(f"{sign} {limit}" for sign, limit in limits.items() if limit is not None)
-        return f"{'a whole number' if isinstance(kind, kinds.IntType) else 'a number'} {within}".strip()
+        return _wanted_number(kind)
     if isinstance(kind, kinds.StrType):
-        longest = f" of at most {kind.max_length} characters" if kind.max_length else ""
-        return f"a text{longest}" + (f" that matches {kind.pattern}" if kind.pattern else "")
+        text = Message("a text")
+        if kind.max_length:
+            text = Message("a text of at most %(count)s characters", count=kind.max_length)
+        return (
+            Message("%(text)s that matches %(pattern)s", text=text, pattern=kind.pattern)
+            if kind.pattern
+            else text
+        )
     if isinstance(kind, kinds.StructType):
         needed = [field for field in kind.fields if field.required] or kind.fields
-        return f"a mapping of {', '.join(field.encode_name for field in needed)}"
+        return Message("a mapping of %(names)s", names=", ".join(field.encode_name for field in needed))
     if isinstance(kind, _LISTS):
-        return f"a list, in [ ] or with '- ' before each entry; an entry is {_wanted(kind.item_type)}"
-    return _WORDS.get(type(kind), "another value")
+        entry = _wanted(kind.item_type)
+        return Message("a list, in [ ] or with '- ' before each entry; an entry is %(entry)s", entry=entry)
+    return _WORDS.get(type(kind), Message("another value"))
+
+
+def _wanted_number(kind: kinds.IntType | kinds.FloatType) -> Message:
+    number = Message("a whole number") if isinstance(kind, kinds.IntType) else Message("a number")
+    signs = {">=": kind.ge, ">": kind.gt, "<=": kind.le, "<": kind.lt}
+    limits = [f"{sign} {limit}" for sign, limit in signs.items() if limit is not None]
+    if len(limits) == 2:
+        return Message("%(number)s %(lower)s and %(upper)s", number=number, lower=limits[0], upper=limits[1])
+    return joined([number, *limits], " ")
 
 
 def _guess(word: str, known: list[str]) -> str:
-    close = get_close_matches(word[:60].lower(), known, n=1, cutoff=0.8)
-    return f" (did you mean {close[0]}?)" if close else ""
+    return "".join(get_close_matches(word[:60].lower(), known, n=1, cutoff=0.8))
+
+
+def _with_guess(problem: Message, word: str, known: list[str]) -> Message:
+    guess = _guess(word, known)
+    return (
+        Message("%(problem)s (did you mean %(guess)s?)", problem=problem, guess=guess) if guess else problem
+    )

@@ -8,14 +8,19 @@ from typing import Final
 
 from wattloom.form import WHOLE_FILE, FieldError, Place, WrongField, as_text, field_name
 from wattloom.form_fields import RecordT, fill_record
+from wattloom.messages import Message, join_messages
 
 _NAME: Final = r"""([\w.\s"'-]+?)"""
 _REMEDIES: Final = {
-    r"overwrite|twice|Duplicate": "it is written twice; leave one",
-    r"Unescaped|hex value|Unicode": "write / in a path, or put a text with a backslash in 'single quotes'",
-    r"'='|statement|key": "write name = value, with plain spaces, or begin a comment with #",
-    r"table": "write a section's name as [name]",
-    r"": 'put texts and times in "straight quotes"; write numbers without unit, comma or leading zero',
+    r"overwrite|twice|Duplicate": Message("it is written twice; leave one"),
+    r"Unescaped|hex value|Unicode": Message(
+        "write / in a path, or put a text with a backslash in 'single quotes'"
+    ),
+    r"'='|statement|key": Message("write name = value, with plain spaces, or begin a comment with #"),
+    r"table": Message("write a section's name as [name]"),
+    r"": Message(
+        'put texts and times in "straight quotes"; write numbers without unit, comma or leading zero'
+    ),
 }
 """The advice for each TOML parser error; the first pattern that matches the error is used."""
 
@@ -37,9 +42,8 @@ def parse_form(data: bytes, record: type[RecordT], *, ignored: Iterable[tuple[st
     except tomllib.TOMLDecodeError as error:
         raise _explained(str(error), text) from error
     except (RecursionError, ValueError) as error:  # nested a thousand deep; thousands of digits
-        raise FieldError(
-            WHOLE_FILE, "is not a TOML file of settings; check that it is the right file"
-        ) from error
+        what = Message("is not a TOML file of settings; check that it is the right file")
+        raise FieldError(WHOLE_FILE, what) from error
 
 
 def locate(wrong: WrongField, text: str) -> FieldError:
@@ -57,9 +61,9 @@ def _explained(complaint: str, text: str) -> FieldError:
     if re.search(r"=\s*[0-9]+:[0-9]+\s*\Z", written):
         remedy = _REMEDIES[""]
     if "\u00a0" in written:
-        remedy = "it has a no-break space; type the line anew"
+        remedy = Message("it has a no-break space; type the line anew")
     field = field_name(_places(text).get(line, ()))
-    return FieldError(field, f"is not valid TOML ({problem}); {remedy}", lines=(line,))
+    return FieldError(field, join_messages([Message("is not valid TOML"), remedy]), lines=(line,))
 
 
 def _places(text: str) -> dict[int, Place]:

@@ -13,6 +13,7 @@ import yaml
 
 from wattloom.form import MAX_FILE_BYTES, WHOLE_FILE, FieldError, Place, WrongField, as_text, read_text
 from wattloom.form_fields import RecordT, fill_record
+from wattloom.messages import Message, join_messages
 
 __all__ = [
     "MAX_FILE_BYTES",
@@ -32,14 +33,16 @@ _NOT_DECIMAL: Final = re.compile(r"[-+]?0[0-9_]+|.*:.*")
 """Numbers that YAML 1.1 does not read as decimal: it takes 012 for ten, and 1:30 for ninety."""
 
 _REMEDIES: Final = {
-    r"character '\\t'": "write spaces in place of tabs",
-    r"mapping values are not allowed": "indent it like its neighbours; put a text that has ': ' in quotes",
-    r"expected ':'": "write a colon and a space after each name",
-    r"expected ',' or": "close each { and [, write commas between entries, and put texts in quotes",
-    r"block end|block mapping|block collection": "indent it like its neighbours",
-    r"quoted scalar": "close the quotes; write a text that has a backslash in 'single quotes'",
-    r"single document": "take away the line with ---",
-    r"": "put the value in quotes",
+    r"character '\\t'": Message("write spaces in place of tabs"),
+    r"mapping values are not allowed": Message(
+        "indent it like its neighbours; put a text that has ': ' in quotes"
+    ),
+    r"expected ':'": Message("write a colon and a space after each name"),
+    r"expected ',' or": Message("close each { and [, write commas between entries, and put texts in quotes"),
+    r"block end|block mapping|block collection": Message("indent it like its neighbours"),
+    r"quoted scalar": Message("close the quotes; write a text that has a backslash in 'single quotes'"),
+    r"single document": Message("take away the line with ---"),
+    r"": Message("put the value in quotes"),
 }
 """The advice for each YAML parser error; the first pattern that matches the error is used."""
 
@@ -52,7 +55,9 @@ class _StoredLoader(yaml.SafeLoader):
         try:
             return super().construct_object(node, deep)
         except (ValueError, LookupError, AttributeError) as error:
-            raise FieldError(WHOLE_FILE, f"{error}; correct the value", lines=(_line(node),)) from error
+            text = repr(node.value[:40]) if isinstance(node.value, str) else node.tag
+            what = Message("%(text)s is not valid; correct the value", text=text)
+            raise FieldError(WHOLE_FILE, what, lines=(_line(node),)) from error
 
     def compose_mapping_node(self, anchor: Any) -> yaml.MappingNode:  # noqa: ANN401 - YAML
         """Read one mapping, before `<<` merges others into it."""
@@ -60,7 +65,11 @@ class _StoredLoader(yaml.SafeLoader):
         seen: dict[str, int] = {}
         for key, value in node.value:
             if isinstance(key, yaml.ScalarNode) and key.value in seen and not _follows_comma(key, value):
-                what = f"is written twice, on line {seen[key.value]} and line {_line(key)}; leave one"
+                what = Message(
+                    "is written twice, on line %(first)s and line %(second)s; leave one",
+                    first=seen[key.value],
+                    second=_line(key),
+                )
                 raise FieldError(key.value, what)
             if isinstance(key, yaml.ScalarNode):
                 seen[key.value] = _line(key)
@@ -77,7 +86,7 @@ class _Loader(_StoredLoader):
             try:
                 node.value = node.value.encode("utf-16", "surrogatepass").decode("utf-16")
             except UnicodeDecodeError as error:
-                what = "has an escape that is only half of a character; type the line anew"
+                what = Message("has an escape that is only half of a character; type the line anew")
                 raise FieldError(WHOLE_FILE, what, lines=(_line(node),)) from error
         return node
 
@@ -102,8 +111,12 @@ class _TextLoader(_Loader):
         end = node.end_mark
         cut = re.match(r" #[0-9]+", end.buffer[end.pointer : end.pointer + 12])
         if cut and node.style is None and any(map(str.isalpha, node.value)):
-            remedy = "put the whole text in quotes, or write a space after the # of a comment"
-            what = f"'{cut[0].strip()}' after {node.value[-40:]!r} would be lost as a comment; {remedy}"
+            what = Message(
+                "'%(cut)s' after %(text)s would be lost as a comment; put the whole text in quotes, "
+                "or write a space after the # of a comment",
+                cut=cut[0].strip(),
+                text=repr(node.value[-40:]),
+            )
             raise FieldError(WHOLE_FILE, what, lines=(end.line + 1,))
         return super().construct_scalar(node)
 
@@ -179,7 +192,7 @@ def _load(text: str, kind: type[_StoredLoader]) -> tuple[yaml.Node | None, Any]:
         node = loader.get_single_node()
         values, characters = _unfolded(node, {}) if node is not None and "*" in text else (0, 0)
         if max(values - _MAX_REPEATED, characters - _MAX_REPEATED_CHARACTERS) > 2 * len(text):
-            raise FieldError(WHOLE_FILE, "repeats too many values by aliases; write them out")
+            raise FieldError(WHOLE_FILE, Message("repeats too many values by aliases; write them out"))
         return node, None if node is None else loader.construct_document(node)
 
 
@@ -219,13 +232,19 @@ def _explaining(text: str) -> Iterator[None]:
         mark = (error.context_mark if unclosed else None) or error.problem_mark
         line = 0 if mark is None else mark.line
         name = re.match(r"[\s-]*(\w+):", "".join(text.split("\n")[line : line + 1]))
-        what = f"is not valid YAML{f' at {name[1]}' if name else ''} ({error.problem}); {remedy}"
-        raise FieldError(WHOLE_FILE, what, lines=(line + 1,)) from error
+        what = (
+            Message("is not valid YAML at %(name)s", name=name[1]) if name else Message("is not valid YAML")
+        )
+        raise FieldError(WHOLE_FILE, join_messages([what, remedy]), lines=(line + 1,)) from error
     except yaml.reader.ReaderError as error:
-        what = f"is not valid YAML: it has the control character U+{error.character:04X}; type the line anew"
+        what = Message(
+            "is not valid YAML: it has the control character U+%(character)s; type the line anew",
+            character=f"{error.character:04X}",
+        )
         raise FieldError(WHOLE_FILE, what, lines=(text.count("\n", 0, error.position) + 1,)) from error
     except RecursionError as error:
-        raise FieldError(WHOLE_FILE, "is nested too deeply; check that it is the right file") from error
+        what = Message("is nested too deeply; check that it is the right file")
+        raise FieldError(WHOLE_FILE, what) from error
 
 
 def _follows_comma(key: yaml.ScalarNode, value: yaml.Node) -> bool:

@@ -6,25 +6,26 @@ import zlib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
-from xml.etree.ElementTree import Element, TreeBuilder
-from xml.parsers import expat
+from xml.etree.ElementTree import Element
 
 from market.billing.bills.key import BillingError
 from market.data.standards.other_formats import START_BYTES, name_of_text_file
+from market.data.xml_documents import XmlRefused, parse_xml
+from wattloom.messages import Message, Text, join_messages, prefixed, system_reason
 
 MAX_BYTES: Final = 128 << 20
 """Size limit of a file, and of an unpacked archive: 30,000 payments of 4 kB and 130 elements each."""
 
-MAX_FILES, MAX_ELEMENTS, MAX_DEPTH = 2_000, 4_000_000, 40
+MAX_FILES, MAX_ELEMENTS = 2_000, 4_000_000
 
-DOWNLOAD: Final = "download the statement from your bank again, as camt.053, camt.052 or camt.054"
+DOWNLOAD: Final = Message("download the statement from your bank again, as camt.053, camt.052 or camt.054")
 
 
 class StatementError(BillingError):
     """A bank's file cannot be used; nothing of it is booked."""
 
-    def __init__(self, name: str, problem: str, remedy: str = DOWNLOAD) -> None:
-        super().__init__(f"{name}: {problem}; {remedy}")
+    def __init__(self, name: str, problem: Text, remedy: Text = DOWNLOAD) -> None:
+        super().__init__(prefixed(name, join_messages([problem, remedy])))
 
 
 def printable(text: str) -> str:
@@ -42,9 +43,8 @@ def read_file(file: Path) -> bytes:
         with file.open("rb") as content:
             return content.read(MAX_BYTES + 1)
     except OSError as error:
-        raise StatementError(
-            str(file), f"cannot be read: {error.strerror}", "name the bank's file"
-        ) from error
+        problem = Message("cannot be read: %(reason)s", reason=system_reason(error))
+        raise StatementError(str(file), problem, Message("name the bank's file")) from error
 
 
 def documents_in(name: str, data: bytes) -> Iterator[tuple[str, Element]]:
@@ -53,14 +53,17 @@ def documents_in(name: str, data: bytes) -> Iterator[tuple[str, Element]]:
     An archive's other files, such as the statement as PDF, are left out. Raises `StatementError`.
     """
     if len(data) > MAX_BYTES:
-        raise StatementError(name, f"has more than {MAX_BYTES >> 20} MiB", "download fewer days at a time")
+        problem = Message("has more than %(size)s MiB", size=MAX_BYTES >> 20)
+        raise StatementError(name, problem, Message("download fewer days at a time"))
     if not data.startswith(b"PK"):
         yield name, _parse(name, data)
         return
     has_xml, other = False, None
     for inner, content in _unpack(name, data):
         if content.startswith(b"PK") and inner.lower().endswith(".zip"):
-            raise StatementError(inner, "is an archive in an archive", "unpack the outer one")
+            raise StatementError(
+                inner, Message("is an archive in an archive"), Message("unpack the outer one")
+            )
         if inner.lower().endswith(".xml") or content.lstrip(b"\xef\xbb\xbf \t\r\n").startswith(b"<?xml"):
             has_xml = True
             yield inner, _parse(inner, content)
@@ -73,7 +76,7 @@ def documents_in(name: str, data: bytes) -> Iterator[tuple[str, Element]]:
 def _other_format(name: str, data: bytes) -> StatementError | None:
     """Return the error for a file in a known format other than XML, or None for any other file."""
     known = name_of_text_file(data[:START_BYTES])
-    return StatementError(name, f"is {known}, which is not read") if known else None
+    return StatementError(name, Message("is %(name)s, which is not read", name=known)) if known else None
 
 
 def _unpack(name: str, data: bytes) -> Iterator[tuple[str, bytes]]:
@@ -81,54 +84,33 @@ def _unpack(name: str, data: bytes) -> Iterator[tuple[str, bytes]]:
     try:
         with zipfile.ZipFile(io.BytesIO(data)) as archive:
             if len(archive.infolist()) > MAX_FILES:
-                raise StatementError(name, f"has more than {MAX_FILES} files", "download fewer days")
+                problem = Message("has more than %(count)s files", count=MAX_FILES)
+                raise StatementError(name, problem, Message("download fewer days"))
             for member in sorted(archive.infolist(), key=lambda each: each.filename):
                 if member.is_dir() or member.filename.startswith("__MACOSX/"):
                     continue
                 if member.compress_type not in {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}:
                     # zipfile unpacks the other methods without a bound
-                    raise StatementError(name, "is packed by an unusual method", "unpack it first")
+                    raise StatementError(
+                        name, Message("is packed by an unusual method"), Message("unpack it first")
+                    )
                 with archive.open(member) as packed:
                     content = packed.read(left + 1)
                 if (left := left - len(content)) < 0:
-                    problem = f"unpacks to more than {MAX_BYTES >> 20} MiB"
-                    raise StatementError(name, problem, "download fewer days at a time")
+                    problem = Message("unpacks to more than %(size)s MiB", size=MAX_BYTES >> 20)
+                    raise StatementError(name, problem, Message("download fewer days at a time"))
                 yield f"{name}: {printable(member.filename)[-80:]}", content
     except RuntimeError as error:
-        raise StatementError(name, "is encrypted, or cannot be unpacked", "unpack it first") from error
+        raise StatementError(
+            name, Message("is encrypted, or cannot be unpacked"), Message("unpack it first")
+        ) from error
     except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, OSError) as error:
-        raise StatementError(name, "is a damaged ZIP archive") from error
+        raise StatementError(name, Message("is a damaged ZIP archive")) from error
 
 
 def _parse(name: str, data: bytes) -> Element:
-    builder = TreeBuilder()
-    parser = expat.ParserCreate()
-    depth = elements = 0
-
-    def begin(tag: str, attributes: dict[str, str]) -> None:
-        nonlocal depth, elements
-        depth, elements = depth + 1, elements + 1
-        if depth > MAX_DEPTH or elements > MAX_ELEMENTS:
-            raise StatementError(name, f"has more than {MAX_ELEMENTS} elements, or {MAX_DEPTH} levels")
-        builder.start(tag.rpartition(":")[2], attributes)
-
-    def end(tag: str) -> None:
-        nonlocal depth
-        depth -= 1
-        builder.end(tag.rpartition(":")[2])
-
-    def refuse(*_declaration: object) -> None:
-        raise StatementError(name, "declares a document type, which no bank's statement does")
-
-    parser.buffer_text = True
-    parser.StartElementHandler, parser.EndElementHandler = begin, end
-    parser.CharacterDataHandler = builder.data
-    parser.StartDoctypeDeclHandler = refuse  # its entities could read files, or fill the memory
     try:
-        parser.Parse(data.removeprefix(b"\xef\xbb\xbf").lstrip(), True)
-    except expat.ExpatError as error:
-        problem = f"is not valid XML (line {error.lineno}: {expat.errors.messages[error.code]})"
+        return parse_xml(data, max_elements=MAX_ELEMENTS)
+    except XmlRefused as error:
+        problem = prefixed(Message("line %(line)s", line=error.line), error)
         raise _other_format(name, data) or StatementError(name, problem) from error
-    except (LookupError, ValueError) as error:
-        raise StatementError(name, "names an encoding that cannot be read") from error
-    return builder.close()

@@ -31,6 +31,7 @@ from market.data.tables.table import DataError, NoReadings, NotMeasured, Unclear
 from market.data.tables.zones import both_offsets_s, seasons
 from market.local_time import Ints
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 MAX_WARNINGS: Final = 1_000
 BYTES_PER_BUCKET: Final = 2_000_000
@@ -129,7 +130,8 @@ class Summary:
         if question := self.clock.question():
             raise question
         if not self.usable_meters:
-            empty = DataError(file=source, problem="holds no energy", remedy="name a column such as load_kwh")
+            remedy = Message("name a column such as load_kwh")
+            empty = DataError(file=source, problem=Message("holds no energy"), remedy=remedy)
             raise self.first_fault or next(iter(self.skipped_files), empty)
 
     def cover(self, first: Edge, last: Edge) -> None:

@@ -14,6 +14,7 @@ from market.data.tables.large_tables import LargeFile
 from market.data.tables.moments import NotAMoment, is_moment, read_moment
 from market.data.tables.sources import Member, is_left_by_program
 from market.data.tables.table import DataError, reading
+from wattloom.messages import Message
 
 Files = Mapping[Path, Member | None]
 """Files in the order of their paths. A file that was named alone is no member of anything."""
@@ -34,7 +35,9 @@ def list_files(paths: Sequence[Path], *, but: Collection[Path] = ()) -> Files:
                 continue
             files = [file for file in _files_below(path) if file.resolve() not in unwanted]
         if not files:
-            raise DataError(file=path, problem="holds no meter file", remedy="check the path")
+            raise DataError(
+                file=path, problem=Message("holds no meter file"), remedy=Message("check the path")
+            )
         own_name = name if len(paths) > 1 or "=" in name.name else Path()
         for file in files:
             found.setdefault(file.resolve(), (file, (own_name / file.relative_to(path)).as_posix()))

@@ -20,6 +20,7 @@ from market.data.tables.large_tables import LargeFile, require_hadoop_checksums
 from market.data.tables.sources import Member
 from market.data.tables.table import DataError, Opener, Unclear, reading
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 MAX_HOMES: Final = 50_000
 MAX_DAYS: Final = 740
@@ -142,11 +143,13 @@ class SpillingRecording(Recording):
 
     def _require_limits(self, series: Sequence[RawSeries]) -> None:
         if len(self.bucket_of) > MAX_HOMES and self._listed is None:  # a list has its own limit
-            raise self.fail(None, None, f"has more than {MAX_HOMES:,} homes", TOO_MANY_HOMES)
+            problem = Message("has more than %(count)s homes", count=f"{MAX_HOMES:,}")
+            raise self.fail(None, None, problem, TOO_MANY_HOMES)
         for raw in series[:1]:  # a sample, which refuses a long file early
             self._days_seen.update(np.unique(np.asarray(raw.clock_s) // DAY_S).tolist())
         if len(self._days_seen) > MAX_DAYS + 1:  # the file's clock may not be the local one
-            raise self.fail(None, None, f"has more than {MAX_DAYS} days", TOO_MANY_DAYS)
+            problem = Message("has more than %(count)s days", count=MAX_DAYS)
+            raise self.fail(None, None, problem, TOO_MANY_DAYS)
 
 
 def detached(fault: DataError) -> DataError:

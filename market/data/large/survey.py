@@ -76,6 +76,6 @@ def _findings(path: Path, summary: Summary) -> FileFindings:
     for reason in summary.skipped_files:
         findings.warn(f"{reason.file} does not count: {reason.within_file()}", WarningKind.NOT_COUNTED)
     for file, warning in summary.warnings:
-        text = warning.finding if file == path else f"{file}: {warning.finding}"
-        findings.warn(text, warning.kind, home=warning.home, name=warning.name, advice=warning.advice)
+        problem = warning.problem if file == path else warning.about(file).problem
+        findings.warn(problem, warning.kind, home=warning.home, name=warning.name, advice=warning.advice)
     return findings

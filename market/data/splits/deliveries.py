@@ -15,6 +15,7 @@ from market.data.splits.points import STEP_S, EnergyCurve, PointCurves, PointDir
 from market.data.tables.table import DataError
 from market.data.tables.zones import Bools
 from market.local_time import Ints, local_time, time_zone
+from wattloom.messages import Message, Text, day_and_time
 
 MAX_VALUES: Final = 100_000_000
 """Most values in one file, gaps included; a year of 500 metering points has 88 million."""
@@ -26,8 +27,8 @@ MAX_AHEAD_S: Final = 3 * 3_600
 """How far a time of creation may be ahead of our clock; a local time without an offset is read as UTC."""
 MAX_KWH: Final = 250_000
 """Largest accepted energy in a quarter hour, kWh, which corresponds to 1 GW."""
-AGAIN: Final = "ask the grid operator for the file again"
-FEWER_DAYS: Final = "check its dates, or split it into files of fewer days"
+AGAIN: Final = Message("ask the grid operator for the file again")
+FEWER_DAYS: Final = Message("check its dates, or split it into files of fewer days")
 
 
 class MessageRole(IntEnum):
@@ -107,9 +108,9 @@ def _created_s(own: Sequence[SeriesDelivery], start_s: int, end_s: int) -> Ints 
 def require_past(file: Path, created_s: int, now_s: int) -> None:
     """Raise `DataError` for a time of creation in the future: it would outrank every correction."""
     if created_s > now_s + MAX_AHEAD_S:
-        when = f"{local_time(created_s, UTC):%Y-%m-%d %H:%M}"
-        problem = f"was created on {when} UTC, which is in the future"
-        remedy = "check this computer's clock, or ask the grid operator for the file again"
+        when = day_and_time(local_time(created_s, UTC))
+        problem = Message("was created on %(when)s UTC, which is in the future", when=when)
+        remedy = Message("check this computer's clock, or ask the grid operator for the file again")
         raise DataError(file=file, problem=problem, remedy=remedy)
 
 
@@ -138,7 +139,7 @@ class Deliveries:
         self._values = Counter[tuple[str, PointDirection]]()
 
     def fail(
-        self, problem: str, remedy: str = AGAIN, *, line: int | None = None, column: str | None = None
+        self, problem: Text, remedy: Text = AGAIN, *, line: int | None = None, column: str | None = None
     ) -> DataError:
         """Return a `DataError` for the part that is being read."""
         return DataError(
@@ -148,7 +149,7 @@ class Deliveries:
     def require_room(self, values: int) -> None:
         """Raise `DataError` if adding this many values would exceed `MAX_VALUES`."""
         if self._count + values > MAX_VALUES:
-            problem = f"spans more than {MAX_VALUES:,} values"
+            problem = Message("spans more than %(count)s values", count=f"{MAX_VALUES:,}")
             raise self.fail(problem, FEWER_DAYS)
 
     def add(self, delivery: SeriesDelivery, *, listed: int = 0) -> None:
@@ -182,8 +183,12 @@ class Deliveries:
                 self.leave_out(point, fault)
                 continue
             if len(communities := sorted({each.community for each in own} - {""})) > 1:
-                problem = f"has {point} in several communities ({', '.join(communities)})"
-                self.leave_out(point, self.fail(problem, "give the files of one community"))
+                problem = Message(
+                    "has %(point)s in several communities (%(communities)s)",
+                    point=point,
+                    communities=", ".join(communities),
+                )
+                self.leave_out(point, self.fail(problem, Message("give the files of one community")))
                 continue
             cancelled = {
                 at
@@ -215,7 +220,11 @@ class Deliveries:
             )
         for slots, values, point in (*spans, (whole, self._values.total(), None)):
             if slots > max(MAX_UNBACKED, MAX_PER_VALUE * values):
-                problem = f"has values for only {values:,} of the {slots:,} quarter hours that it spans"
+                problem = Message(
+                    "has values for only %(values)s of the %(slots)s quarter hours that it spans",
+                    values=f"{values:,}",
+                    slots=f"{slots:,}",
+                )
                 raise self.fail(problem, FEWER_DAYS, column=point)
 
     def _merged(self, own: Sequence[SeriesDelivery], start_s: int, end_s: int) -> EnergyCurve:
@@ -225,7 +234,11 @@ class Deliveries:
         for delivery in sorted(own, key=lambda each: (each.created_s, each.role), reverse=True):
             if (rivals := found.take(delivery)).any():
                 when = local_time(start_s + int(rivals.argmax()) * STEP_S, time_zone(self.zone))
-                moment = f"{when:%Y-%m-%d %H:%M}"
-                problem = f"has two equally new values of {delivery.point} ({delivery.kind}) for {moment}"
-                raise self.fail(problem, "give only the one that counts")
+                problem = Message(
+                    "has two equally new values of %(point)s (%(kind)s) for %(moment)s",
+                    point=delivery.point,
+                    kind=delivery.kind,
+                    moment=day_and_time(when),
+                )
+                raise self.fail(problem, Message("give only the one that counts"))
         return found.curve

@@ -26,9 +26,10 @@ from market.data.tables.zones import Bools, civil_times
 from market.homes.checks import FloatArray
 from market.local_time import Ints, time_zone
 from wattloom import DAY_S
+from wattloom.messages import Message, message_of
 
 NAME, SHEET, ZONE = "Austrian energy community report", "Energiedaten", "Europe/Vienna"
-POINT, DIRECTION, SERIES = "meteringpointid", "energydirection", "metercode"
+POINT, DIRECTION, SERIES, INTERVAL = "meteringpointid", "energydirection", "metercode", "meteringinterval"
 KINDS: Final = {
     r"teilnahmefaktor": SeriesKind.PARTICIPATING,
     r"^gesamtverbrauch|^gesamte gemeinschaftliche erzeugung": SeriesKind.MEASURED,
@@ -39,7 +40,7 @@ KINDS: Final = {
     r"gemeinschaftsue?berschuss": SeriesKind.SURPLUS,
 }
 """The kind of series for each pattern in the row `Metercode`; the first match wins. It gives no direction."""
-DOWNLOAD: Final = "download the report from the EDA portal again, and do not edit it"
+DOWNLOAD: Final = Message("download the report from the EDA portal again, and do not edit it")
 SERIAL_DAY: Final = re.compile(r"[3-7][0-9]{4}(\.[0-9]+)?")
 """A workbook's number for a time: days since 30 December 1899."""
 SERIAL_1970: Final = 25_569
@@ -84,9 +85,9 @@ def read_eda_report(
             rows = chain([(line, cells)], rows)
             break
         if head.setdefault(_label(first), (line, cells))[0] != line and _label(first) == POINT:
-            raise found.fail("has a second head", DOWNLOAD, line=line)
+            raise found.fail(Message("has a second head"), DOWNLOAD, line=line)
     if lacking := {POINT, DIRECTION, SERIES} - head.keys():
-        raise found.fail(f"has times above its row {min(lacking)}", DOWNLOAD)
+        raise found.fail(Message("has times above its row %(row)s", row=min(lacking)), DOWNLOAD)
     if not (columns := [each for each in _columns(found, head) if each.kind not in found.unwanted]):
         return
     width = len(head[POINT][1]) if not is_sheet else 0
@@ -100,7 +101,9 @@ def read_eda_report(
         moments += [_moment(found, line, clean(cells[0])) for line, cells in some]
         pieces.append(_values(found, some, columns))
     if not pieces:
-        raise found.fail("has no rows below its head", "choose days with values in the EDA portal")
+        raise found.fail(
+            Message("has no rows below its head"), Message("choose days with values in the EDA portal")
+        )
     table = EnergyCurve(*(np.concatenate([each[part] for each in pieces]) for part in (0, 1)))
     pieces.clear()
     _deliver(found, columns, table, _starts_s(found, lines, moments, table), created_s)
@@ -116,7 +119,7 @@ def _rows(blocks: Iterable[Block]) -> Iterator[Line]:
 
 def _columns(found: Deliveries, head: dict[str, Line]) -> Iterator[_ReportColumn]:
     """Yield the columns that hold a known series of a metering point."""
-    labels = (POINT, DIRECTION, SERIES, "name", "meteringinterval")
+    labels = (POINT, DIRECTION, SERIES, "name", INTERVAL)
     rows = (map(clean, head.get(label, (0, []))[1]) for label in labels)
     cells = list(zip_longest(*rows, fillvalue=""))
     for at, (point, direction, title, name, interval) in list(enumerate(cells))[1:]:
@@ -129,30 +132,36 @@ def _columns(found: Deliveries, head: dict[str, Line]) -> Iterator[_ReportColumn
         words = fold(title[:200].lower())
         kind = next((kind for pattern, kind in KINDS.items() if re.search(pattern, words)), None)
         if words.startswith("keine daten"):
-            found.findings.warn(f"{point} has no values", home=point)
+            found.findings.warn(Message("%(point)s has no values", point=point), home=point)
             continue
         if kind is None:
             found.findings.ignored(f"columns {title[:200]}", "unknown")
-            found.findings.warn(f"the series {title[:200]!r} is unknown, and does not count")
+            found.findings.warn(
+                Message("the series %(title)s is unknown, and does not count", title=repr(title[:200]))
+            )
             continue
-        flaws = {
-            (POINT, "names no metering point"): not point,
-            (DIRECTION, f"{direction[:40]!r} is neither CONSUMPTION nor GENERATION"): (
-                direction.upper() not in PointDirection.__members__
-            ),
-            (SERIES, f"{title[:200]!r} is not in kWh"): not words.endswith(" kwh"),
-            ("meteringinterval", f"has intervals of {interval[:40]!r}, not quarter hours"): (
-                interval[:2].upper() not in ("", "QH")
-            ),
-        }
-        if flaw := next(filter(flaws.get, flaws), None):
-            column = point or f"number {at + 1}"
-            found.leave_out(column, found.fail(flaw[1], DOWNLOAD, line=head[flaw[0]][0], column=column))
+        if flaw := _flaw(point, direction, title, interval):
+            label, problem = flaw
+            column = point or f"#{at + 1}"
+            found.leave_out(column, found.fail(problem, DOWNLOAD, line=head[label][0], column=column))
             continue
         has_codes = at + 1 < len(cells) and cells[at + 1][0].upper() == "MM"
         quality_at = at + 1 if has_codes else None
         name = name.removesuffix(" null")[:200]
         yield _ReportColumn(at, quality_at, point, PointDirection[direction.upper()], kind, name)
+
+
+def _flaw(point: str, direction: str, title: str, interval: str) -> tuple[str, Message] | None:
+    """Return the first fault in a column's head, with the label of its row."""
+    if not point:
+        return POINT, Message("names no metering point")
+    if direction.upper() not in PointDirection.__members__:
+        return DIRECTION, Message("%(text)s is neither CONSUMPTION nor GENERATION", text=repr(direction[:40]))
+    if not fold(title[:200].lower()).endswith(" kwh"):
+        return SERIES, Message("%(text)s is not in kWh", text=repr(title[:200]))
+    if interval[:2].upper() not in ("", "QH"):
+        return INTERVAL, Message("has intervals of %(text)s, not quarter hours", text=repr(interval[:40]))
+    return None
 
 
 def _whole_rows(found: Deliveries, rows: Iterator[Line], needed: int, width: int) -> Iterator[Line]:
@@ -161,11 +170,13 @@ def _whole_rows(found: Deliveries, rows: Iterator[Line], needed: int, width: int
         first = clean(cells[0])
         if first[:1].isdigit():
             if width and (len(cells) < needed or any(cells[width:])):
-                problem = f"has {len(cells)} cells where the header has {width}"
-                raise found.fail(problem, "check that it is a whole CSV file", line=line)
+                problem = Message(
+                    "has %(count)s cells where the header has %(width)s", count=len(cells), width=width
+                )
+                raise found.fail(problem, Message("check that it is a whole CSV file"), line=line)
             yield line, cells if len(cells) >= needed else cells + [""] * (needed - len(cells))
         elif any(map(clean, cells[1:needed])) and not re.search("summe|^sum$|total|gesamt", _label(first)):
-            raise found.fail("has values, but no time", DOWNLOAD, line=line)
+            raise found.fail(Message("has values, but no time"), DOWNLOAD, line=line)
 
 
 def _moment(found: Deliveries, line: int, text: str) -> Moment:
@@ -174,7 +185,9 @@ def _moment(found: Deliveries, line: int, text: str) -> Moment:
     try:
         clock_s, offset_s = read_moment(text, DateOrder.DAY_FIRST if "." in text[:6] else None)
     except NotAMoment as failure:
-        raise found.fail(str(failure), "write times such as 01.07.2026 00:15", line=line) from None
+        raise found.fail(
+            message_of(failure), Message("write times such as 01.07.2026 00:15"), line=line
+        ) from None
     return Moment(nearest_minute_s(clock_s), offset_s)
 
 
@@ -182,7 +195,8 @@ def _values(found: Deliveries, rows: Sequence[Line], columns: Sequence[_ReportCo
     """Return the energy and quality of some rows, (rows, columns) each."""
     kwh = _numbers(found, rows, columns).reshape(len(rows), -1)
     for row, place in np.argwhere((kwh < 0) | (kwh > MAX_KWH)).tolist():
-        column, problem = columns[place], f"{kwh[row, place]:g} kWh is negative, or more than 1 GW"
+        column = columns[place]
+        problem = Message("%(kwh)s kWh is negative, or more than 1 GW", kwh=f"{kwh[row, place]:g}")
         found.leave_out(column.point, found.fail(problem, DOWNLOAD, line=rows[row][0], column=column.subject))
         kwh[row, place] = nan
     quality = np.full(kwh.shape, Quality.MEASURED, np.int8)
@@ -225,7 +239,7 @@ def _numbers(found: Deliveries, rows: Sequence[Line], columns: Sequence[_ReportC
             line = rows[at // len(columns)][0]
             column = columns[at % len(columns)]
             found.leave_out(
-                column.point, found.fail(str(failure), DOWNLOAD, line=line, column=column.subject)
+                column.point, found.fail(message_of(failure), DOWNLOAD, line=line, column=column.subject)
             )
     return kwh
 
@@ -236,7 +250,9 @@ def _starts_s(found: Deliveries, lines: Sequence[int], moments: Sequence[Moment]
     starts_s, skipped = civil_times(clock_s, time_zone(found.zone))
     if table.milli_wh[skipped].any():  # as in the reports that eegfaktura wrote in 2023
         starts_s, skipped = civil_times(clock_s, time_zone("+01:00"))
-        found.findings.warn("has energy in the hour that the clock skips, so all its times are read as UTC+1")
+        found.findings.warn(
+            Message("has energy in the hour that the clock skips, so all its times are read as UTC+1")
+        )
     for at, each in enumerate(moments):
         if each.offset_s is not None:
             starts_s[at], skipped[at] = each.clock_s - each.offset_s, False
@@ -245,11 +261,11 @@ def _starts_s(found: Deliveries, lines: Sequence[int], moments: Sequence[Moment]
     earlier = firsts[places]
     differs: Bools = ~skipped & (earlier != np.arange(len(lines)))
     differs[differs] = np.any(table.milli_wh[differs] != table.milli_wh[earlier[differs]], axis=1)
-    flaws = {
-        "has a time at which no quarter of an hour begins": ~skipped & (starts_s % STEP_S != 0),
-        "has the time of an earlier row, and other values": differs,
-    }
-    for problem, rows in flaws.items():
+    flaws = [
+        (Message("has a time at which no quarter of an hour begins"), ~skipped & (starts_s % STEP_S != 0)),
+        (Message("has the time of an earlier row, and other values"), differs),
+    ]
+    for problem, rows in flaws:
         if rows.any():
             raise found.fail(problem, DOWNLOAD, line=lines[int(rows.argmax())])
     return starts_s
@@ -267,7 +283,7 @@ def _deliver(
     for (point, direction), places in by_point.items():
         own = rows[np.flatnonzero(table.quality[:, places][rows].any(axis=1))]
         if not own.size:
-            found.findings.warn(f"{point} has no values", home=point)
+            found.findings.warn(Message("%(point)s has no values", point=point), home=point)
             continue
         start_s = int(starts_s[own].min())
         slots = (starts_s[own] - start_s) // STEP_S

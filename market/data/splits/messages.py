@@ -7,8 +7,7 @@ import re
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Final
-from xml.etree.ElementTree import Element, TreeBuilder
-from xml.parsers import expat
+from xml.etree.ElementTree import Element
 
 import numpy as np
 
@@ -19,8 +18,11 @@ from market.data.splits.points import MILLI_WH_PER_KWH, STEP_S, EnergyCurve, Poi
 from market.data.standards.other_formats import root_of
 from market.data.tables.moments import YEARS
 from market.data.tables.table import DataError, NoReadings
+from market.data.xml_documents import XmlRefused, parse_xml
+from wattloom.messages import Message
 
-SDAT: Final = "Switzerland's SDAT (E66)"
+SDAT_NAME: Final = Message("Switzerland's SDAT (E66)")
+SDAT: Final = str(SDAT_NAME)
 
 CONSUMPTION, GENERATION = PointDirection
 KWH_PER_UNIT: Final = {"KWH": 1, "MWH": 1_000}
@@ -55,43 +57,27 @@ def read_message(found: Deliveries, text: str) -> None:
     NoReadings : it has no quarter hours of a metering point's active energy
     DataError : it is broken, or marked as a test
     """
-    root = _parsed(found, text)
+    try:
+        root = parse_xml(text)
+    except XmlRefused as error:
+        raise found.fail(error.problem, line=error.line) from error
     before = len(found.all)
     if root.tag == "ConsumptionRecord":
-        name = "Austria's ConsumptionRecord (CR_MSG)"
+        name = Message("Austria's ConsumptionRecord (CR_MSG)")
         has_faults = _read_consumption_record(found, root)
     elif root.tag.startswith("Validated"):
-        name = SDAT
+        name = SDAT_NAME
         has_faults = _read_sdat(found, root)
     else:
-        name, has_faults = "Switzerland's SDAT with sums (E31)", False
+        name, has_faults = Message("Switzerland's SDAT with sums (E31)"), False
     if len(found.all) == before and not has_faults:
-        problem = f"is {name}, and has no quarter hours of a metering point's active energy"
-        raise NoReadings(file=found.file, part=found.part, problem=problem, remedy="ask for load curves")
-    found.findings.layout = name
-
-
-def _parsed(found: Deliveries, text: str) -> Element:
-    """Return a document whose elements have no namespace prefixes."""
-
-    def refuse(*_declaration: object) -> None:
-        raise found.fail("declares a document type", "remove it")
-
-    parser = expat.ParserCreate()
-    builder = TreeBuilder()
-    parser.buffer_text = True
-    parser.StartElementHandler, parser.EndElementHandler = builder.start, builder.end
-    parser.CharacterDataHandler = builder.data
-    parser.StartDoctypeDeclHandler = refuse  # XML entities could expand to any size
-    try:
-        parser.Parse(text.lstrip(), True)
-    except expat.ExpatError as failure:
-        problem = f"is broken XML: {expat.errors.messages[failure.code]}"
-        raise found.fail(problem, line=failure.lineno) from None
-    root = builder.close()
-    for element in root.iter():
-        element.tag = element.tag.rpartition(":")[2]
-    return root
+        problem = Message(
+            "is %(name)s, and has no quarter hours of a metering point's active energy", name=name
+        )
+        raise NoReadings(
+            file=found.file, part=found.part, problem=problem, remedy=Message("ask for load curves")
+        )
+    found.findings.layout = str(name)
 
 
 def _text(element: Element, path: str) -> str:
@@ -106,7 +92,7 @@ def _instant_s(found: Deliveries, text: str, name: str, *, needs_offset: bool = 
     except ValueError:
         moment = None
     if moment is None or moment.tzinfo is None or moment.year not in YEARS:
-        raise found.fail(f"{text!r} is no time with an offset from UTC", column=name)
+        raise found.fail(Message("%(text)s is no time with an offset from UTC", text=repr(text)), column=name)
     return int(moment.timestamp())
 
 
@@ -120,17 +106,21 @@ def _curve(
 ) -> EnergyCurve:
     """Build an energy curve from tuples of zero-based position, value text and quality."""
     if unit not in KWH_PER_UNIT:
-        raise found.fail(f"is in {unit[:40]!r}, not in KWH", column=subject)
+        raise found.fail(Message("is in %(unit)s, not in KWH", unit=repr(unit[:40])), column=subject)
     found.require_room(slots)
     curve = EnergyCurve.blank(slots)
     seen = np.zeros(slots, bool)
     for at, text, quality in values:
         if not 0 <= at < slots or seen[at]:
-            raise found.fail(f"has value {at + 1} twice, or outside of its period", column=subject)
+            problem = Message("has value %(number)s twice, or outside of its period", number=at + 1)
+            raise found.fail(problem, column=subject)
         seen[at] = True
         if quality is not Quality.MISSING:
             if not DECIMAL.fullmatch(text) or (kwh := float(text) * KWH_PER_UNIT[unit]) > MAX_KWH:
-                raise found.fail(f"value {at + 1}, {text!r}, is no energy from 0 to 1 GW", column=subject)
+                problem = Message(
+                    "value %(number)s, %(text)s, is no energy from 0 to 1 GW", number=at + 1, text=repr(text)
+                )
+                raise found.fail(problem, column=subject)
             curve.milli_wh[at] = round(kwh * MILLI_WH_PER_KWH)
             curve.quality[at] = quality
     return curve
@@ -139,13 +129,15 @@ def _curve(
 def _read_consumption_record(found: Deliveries, root: Element) -> bool:
     """Add a ConsumptionRecord's series; return whether a fault excluded its metering point."""
     if root.find("MarketParticipantDirectory[@DocumentMode='SIMU']") is not None:
-        raise found.fail("is marked as a test (DocumentMode SIMU)", "ask for the real message")
+        raise found.fail(
+            Message("is marked as a test (DocumentMode SIMU)"), Message("ask for the real message")
+        )
     found.zone, created_s = "Europe/Vienna", _created_s(found, root, "DocumentCreationDateTime")
     point = ungrouped(_text(root, ".//MeteringPoint"))
     community = _text(root, ".//ECID")
     series = [(energy, data) for energy in root.iter("Energy") for data in energy.iterfind("EnergyData[EP]")]
     if series and not point:
-        raise found.fail("names no MeteringPoint")
+        raise found.fail(Message("names no MeteringPoint"))
     for energy, data in series:
         code = data.get("MeterCode", "").strip()[:40]
         known = METER_CODE.fullmatch(code)
@@ -174,7 +166,8 @@ def _positions(found: Deliveries, subject: str, data: Element) -> tuple[int, Ene
     for element in data.iterfind("EP"):
         start_s, end_s = (_instant_s(found, _text(element, name), name) for name in ("DTF", "DTT"))
         if start_s % STEP_S or end_s - start_s != STEP_S:
-            raise found.fail(f"the value from {_text(element, 'DTF')} is of no quarter hour", column=subject)
+            problem = Message("the value from %(time)s is of no quarter hour", time=_text(element, "DTF"))
+            raise found.fail(problem, column=subject)
         values.append(
             (start_s // STEP_S, _text(element, "BQ"), METHODS.get(_text(element, "MM"), Quality.PROVISIONAL))
         )
@@ -189,10 +182,15 @@ def _read_sdat(found: Deliveries, root: Element) -> bool:
     status = _text(root, ".//InstanceDocument/Status") or "9"
     has_faults = False
     if status not in ROLES:
-        raise found.fail(f"has the Status {status!r}, not 9 (original), 5 (replacement) or 1 (cancellation)")
+        raise found.fail(
+            Message(
+                "has the Status %(status)s, not 9 (original), 5 (replacement) or 1 (cancellation)",
+                status=repr(status),
+            )
+        )
     found.zone, created_s, role = "Europe/Zurich", _created_s(found, root, "Creation"), ROLES[status]
     if role is not MessageRole.ORIGINAL and not created_s:
-        raise found.fail("replaces or cancels values, but has no time of Creation")
+        raise found.fail(Message("replaces or cancels values, but has no time of Creation"))
     for data in root.iterfind("MeteringData"):
         name = next((each for each in POINTS if _text(data, each)), None)
         product = _text(data, "Product/ID")
@@ -224,7 +222,15 @@ def _read_sdat(found: Deliveries, root: Element) -> bool:
         )
         if role is MessageRole.CANCELLATION:
             since, until = (_text(data, f"Interval/{each}DateTime") for each in ("Start", "End"))
-            found.findings.warn(f"the values of {point} from {since} to {until} are cancelled", home=point)
+            found.findings.warn(
+                Message(
+                    "the values of %(point)s from %(since)s to %(until)s are cancelled",
+                    point=point,
+                    since=since,
+                    until=until,
+                ),
+                home=point,
+            )
     return has_faults
 
 
@@ -237,11 +243,13 @@ def _observations(
     step = _text(data, "Resolution/Resolution"), _text(data, "Resolution/Unit")
     is_cancelled = role is MessageRole.CANCELLATION
     if start_s % STEP_S or end_s % STEP_S or end_s <= start_s or not (is_cancelled or step == ("15", "MIN")):
-        raise found.fail("has no period of whole quarter hours, at a Resolution of 15 MIN", column=subject)
+        raise found.fail(
+            Message("has no period of whole quarter hours, at a Resolution of 15 MIN"), column=subject
+        )
     values = []
     for observation in () if is_cancelled else data.iterfind("Observation"):
         if not re.fullmatch(r"[0-9]{1,9}", number := _text(observation, "Position")):
-            raise found.fail(f"has the Sequence {number!r}", column=subject)
+            raise found.fail(Message("has the Sequence %(number)s", number=repr(number)), column=subject)
         quality = CONDITIONS.get(_text(observation, "Condition"), Quality.PROVISIONAL)
         values.append((int(number) - 1, _text(observation, "Volume"), quality))
     unit = "KWH" if is_cancelled else _text(data, "Product/MeasureUnit")

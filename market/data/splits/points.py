@@ -13,6 +13,7 @@ import numpy.typing as npt
 
 from market.data.curves.quality import Quality
 from market.local_time import Ints
+from wattloom.messages import Text
 
 STEP_S: Final = 900
 MILLI_WH_PER_KWH: Final = 1_000_000
@@ -138,4 +139,4 @@ class SplitFile:
     layout: str
     created_s: int | None
     points: tuple[PointCurves, ...]
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Text, ...] = ()

@@ -21,10 +21,13 @@ from market.data.standards.other_formats import START_BYTES, name_by_header, nam
 from market.data.tables.sources import FilePart, Intake, parts_of
 from market.data.tables.table import Block, DataError, NoReadings, reading
 from market.data.tables.wide_sheets import Streaming
+from wattloom.messages import Message, Text
 
 CHANNELS: Final = {PointDirection.CONSUMPTION: Channel.LOAD, PointDirection.GENERATION: Channel.PV}
 REPORTS: Final = Streaming(is_eda_report, eda_report.SHEET)
-FORMATS: Final = "give the EDA portal's report with the sheet Energiedaten, a ConsumptionRecord, or SDAT E66"
+FORMATS: Final = Message(
+    "give the EDA portal's report with the sheet Energiedaten, a ConsumptionRecord, or SDAT E66"
+)
 
 
 def read_split_file(file: Path, *, unwanted: Collection[SeriesKind] = ()) -> SplitFile:
@@ -44,26 +47,33 @@ def read_split_file(file: Path, *, unwanted: Collection[SeriesKind] = ()) -> Spl
         for part in parts_of(file, Intake(streaming=REPORTS)):
             try:
                 if read_part(found, part) is not None:
-                    problem = _other_format(part) or "holds no shares of an energy community"
+                    problem = _other_format(part) or Message("holds no shares of an energy community")
                     raise NoReadings(file=file, part=part.name, problem=problem, remedy=FORMATS)
             except NoReadings as reason:
                 reasons.append(reason)
                 if not part.sheet or eda_report.SHEET in part.sheet:
-                    found.findings.warn(f"{part.name} does not count: {reason.problem}")
+                    warning = Message(
+                        "%(name)s does not count: %(problem)s", name=part.name, problem=reason.problem
+                    )
+                    found.findings.warn(warning)
         points = tuple(found.points())
     if not points:
-        empty = NoReadings(file=file, problem="has no values of a metering point", remedy=FORMATS)
+        empty = NoReadings(file=file, problem=Message("has no values of a metering point"), remedy=FORMATS)
         raise reasons[0] if reasons and not found.findings.layout else empty
     has_shares = any(SeriesKind.SHARED in each.series for each in points)
     # In SDAT, the shares may be in other files.
     for point in points if has_shares or found.findings.layout != SDAT else ():
         if lacking := np.count_nonzero(point.measured().quality[point.shared().quality == Quality.MISSING]):
             found.findings.warn(
-                f"{point.point} has no share that can be true in {lacking} measured quarter hours"
+                Message(
+                    "%(point)s has no share that can be true in %(count)s measured quarter hours",
+                    point=point.point,
+                    count=lacking,
+                )
             )
     created_s = max(each.created_s for each in found.all) or None
     return SplitFile(
-        found.findings.layout, created_s, points, tuple(each.text for each in found.findings.warnings)
+        found.findings.layout, created_s, points, tuple(each.message for each in found.findings.warnings)
     )
 
 
@@ -74,14 +84,14 @@ def names_community(file: Path, community: str) -> bool:
         return any(isinstance(each.content, str) and community in each.content for each in parts)
 
 
-def _other_format(part: FilePart) -> str:
+def _other_format(part: FilePart) -> Text:
     """Return an error text that names a part's format, if the format is known but not supported."""
     if part.source is None:
         return ""
     with part.source() as stream:
         start = stream.read(START_BYTES)
     name = name_by_start(start.decode("latin-1")) or name_by_header(start)
-    return name and f"is {name}, which is not read"
+    return name and Message("is %(name)s, which is not read", name=name)
 
 
 def _refuse(_point: str, fault: DataError) -> NoReturn:
@@ -114,8 +124,8 @@ def record_points(recording: Recording, found: Deliveries) -> None:
     points = dict.fromkeys(each.point for each in found.all)
     found.all = [each._replace(community="") for each in found.all if each.kind is SeriesKind.MEASURED]
     for point in points.keys() - {each.point for each in found.all}:
-        problem = f"has shares of {point}, but not its measured energy"
-        recording.leave_out(point, found.fail(problem, "ask for all its series"))
+        problem = Message("has shares of %(point)s, but not its measured energy", point=point)
+        recording.leave_out(point, found.fail(problem, Message("ask for all its series")))
     undated = {each.point for each in found.all if not (each.is_message and each.created_s)}
     for delivery in found.all:
         dated = recording.messages.setdefault(delivery.point, [])

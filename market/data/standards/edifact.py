@@ -14,6 +14,7 @@ from pydifact import Characters, Parser, Tokenizer
 
 from market.data.curves.recording import Recording
 from market.data.tables import table
+from wattloom.messages import Message
 
 START = re.compile(r"\s*(?:UNA(?P<signs>[^\w\s]{2}[.,][^\w\n][ *^]?[^\w\s])|UN[BH]\+)")
 DEFAULT_SIGNS = ":+.? '"
@@ -22,7 +23,7 @@ PADDING = " \t\0\x1a\ufeff\xef\xbb\xbf"
 """Characters ignored between segments: blanks, end-of-file marks, and byte order marks of joined files."""
 MAX_SEGMENT = 10_000
 """Longest segment, in characters."""
-AGAIN = "ask the sender for the file again"
+AGAIN = Message("ask the sender for the file again")
 
 
 class Segment(NamedTuple):
@@ -87,10 +88,12 @@ def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterat
         yield number, texts
         number += len(texts)
         if len(rest) > MAX_SEGMENT:
-            raise recording.fail(number, None, f"has a segment of over {MAX_SEGMENT:,} characters", AGAIN)
+            problem = Message("has a segment of over %(count)s characters", count=f"{MAX_SEGMENT:,}")
+            raise recording.fail(number, None, problem, AGAIN)
         data = stream.read(table.READ_BYTES)
     if rest.strip(PADDING):
-        raise recording.fail(number, None, f"is cut off within the segment {rest[:20]!r}", AGAIN)
+        problem = Message("is cut off within the segment %(text)s", text=repr(rest[:20]))
+        raise recording.fail(number, None, problem, AGAIN)
 
 
 def _rejoined(pieces: list[str], release: str, end: str) -> list[str]:

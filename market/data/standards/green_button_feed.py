@@ -15,6 +15,8 @@ from xml.parsers import expat
 
 from market.data.curves.quality import GREEN_BUTTON, Quality
 from market.data.curves.recording import Recording
+from market.data.xml_documents import MAX_DEPTH, XmlRefused, run_parser
+from wattloom.messages import Message
 
 POINT, METER, TYPE, BLOCK, CLOCK = (
     "UsagePoint", "MeterReading", "ReadingType", "IntervalBlock", "LocalTimeParameters",
@@ -22,8 +24,7 @@ POINT, METER, TYPE, BLOCK, CLOCK = (
 SUMMARIES = ("UsageSummary", "ElectricPowerUsageSummary", "ElectricPowerQualitySummary")
 KINDS = frozenset((POINT, METER, TYPE, BLOCK, CLOCK, *SUMMARIES))
 NUMBER = re.compile(r"[+-]?[0-9]{1,18}(\.[0-9]*)?([eE][+-]?[0-9]{1,2})?")
-MAX_DEPTH = 50
-AGAIN = "download it again"
+AGAIN = Message("download it again")
 
 
 @dataclass(slots=True, eq=False)
@@ -114,22 +115,15 @@ class _Parser:
         self._qualities = list[str]()
         self._line = 0
         self._parser = expat.ParserCreate()
-        self._parser.buffer_text = True
         self._parser.StartElementHandler = self._begin
         self._parser.EndElementHandler = self._end
         self._parser.CharacterDataHandler = self._text.append
-        self._parser.StartDoctypeDeclHandler = self._refuse  # XML entities could expand to any size
 
     def read(self, text: str) -> None:
         try:
-            self._parser.Parse(text.lstrip(), True)
-        except expat.ExpatError as failure:
-            problem = f"is broken XML: {expat.errors.messages[failure.code]}"
-            raise self._recording.fail(failure.lineno, None, problem, AGAIN) from failure
-
-    def _refuse(self, *_declaration: object) -> None:
-        line = self._parser.CurrentLineNumber
-        raise self._recording.fail(line, None, "declares a document type", "remove it")
+            run_parser(self._parser, text)
+        except XmlRefused as error:
+            raise self._recording.fail(error.line, None, error.problem, AGAIN) from error
 
     def _begin(self, name: str, attributes: dict[str, str]) -> None:
         self._text.clear()
@@ -137,10 +131,11 @@ class _Parser:
         line = self._parser.CurrentLineNumber
         self._depth += 1
         if self._depth > MAX_DEPTH:
-            raise self._recording.fail(line, None, f"nests more than {MAX_DEPTH} elements", AGAIN)
+            problem = Message("nests more than %(count)s elements", count=MAX_DEPTH)
+            raise self._recording.fail(line, None, problem, AGAIN)
         if element == "IntervalReading":
             if not self._open or self._open[-1].kind != BLOCK:
-                raise self._recording.fail(line, element, f"stands in no {BLOCK}", AGAIN)
+                raise self._recording.fail(line, element, Message("stands in no IntervalBlock"), AGAIN)
             self._reading, self._qualities, self._line = {}, [], line
         elif element == "entry":
             self._links = {}

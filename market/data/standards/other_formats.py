@@ -3,85 +3,91 @@
 import codecs
 import re
 
+from wattloom.messages import Message, Text
+
 START_BYTES = 4_096
 """Number of bytes at the start of a file that are used to detect its format."""
 
-READABLE = (
+READABLE = Message(
     "ask for the readings as CSV, a workbook, MSCONS, ConsumptionRecord, SDAT, NEM12 or Green Button XML"
 )
 EDIFACT_MESSAGES = {
-    "APERAK": "an acknowledgement",
-    "CONTRL": "a syntax report",
-    "INVOIC": "an invoice",
-    "ORDERS": "an order",
-    "PRICAT": "a price list",
-    "REMADV": "a payment advice",
-    "UTILMD": "master data",
-    "UTILTS": "time series or formulas",
+    "APERAK": Message("an acknowledgement"),
+    "CONTRL": Message("a syntax report"),
+    "INVOIC": Message("an invoice"),
+    "ORDERS": Message("an order"),
+    "PRICAT": Message("a price list"),
+    "REMADV": Message("a payment advice"),
+    "UTILMD": Message("master data"),
+    "UTILTS": Message("time series or formulas"),
 }
-FAULTY_EDIFACT = "EDIFACT with other text or a faulty header before its first message"
-BY_START = {
-    r"%PDF-": "a PDF document",
-    r"\x89PNG|\xff\xd8\xff|GIF8[79]a": "a picture",
-    r"7z\xbc\xaf|Rar!\x1a|BZh[1-9]1AY|\xfd7zXZ|\x28\xb5\x2f\xfd": "an archive other than zip or gzip",
-    r"PAR1\x15": "a Parquet file",
-    r"SQLite format 3": "an SQLite database",
-    r"-----BEGIN (PGP MESSAGE|PKCS7|CMS)": "an encrypted message",
-    r"(?i:(Return-Path|Received|MIME-Version|Delivered-To): )": "an e-mail",
+FAULTY_EDIFACT = Message("EDIFACT with other text or a faulty header before its first message")
+BY_START: dict[str, Text] = {
+    r"%PDF-": Message("a PDF document"),
+    r"\x89PNG|\xff\xd8\xff|GIF8[79]a": Message("a picture"),
+    r"7z\xbc\xaf|Rar!\x1a|BZh[1-9]1AY|\xfd7zXZ|\x28\xb5\x2f\xfd": Message(
+        "an archive other than zip or gzip"
+    ),
+    r"PAR1\x15": Message("a Parquet file"),
+    r"SQLite format 3": Message("an SQLite database"),
+    r"-----BEGIN (PGP MESSAGE|PKCS7|CMS)": Message("an encrypted message"),
+    r"(?i:(Return-Path|Received|MIME-Version|Delivered-To): )": Message("an e-mail"),
     r'\s*(\[\s*)*\{\s*"': "JSON",
     r"ISA\W00\W": "ANSI X12 EDI",
-    r"MEPMD0[12],": "CMEP, the California Metering Exchange Protocol",
-    r"ZHV\|\w*\|D0\d{3}": "a British DTC data flow",
-    r"\s*/[A-Za-z]{3}\d.*\s+\d-\d:\d+\.\d+\.\d+\(": "a meter's P1 telegram (DSMR)",
-    r"(?ms)(?=.*(^|\{4:)\s?:20:).*^:34F:": "an interim bank statement (MT942)",
-    r"(?m)((?s:.*)(^|\{4:))?[ \t]*:20:.*\s+:2[15]:": "a bank statement (MT940)",
+    r"MEPMD0[12],": Message("CMEP, the California Metering Exchange Protocol"),
+    r"ZHV\|\w*\|D0\d{3}": Message("a British DTC data flow"),
+    r"\s*/[A-Za-z]{3}\d.*\s+\d-\d:\d+\.\d+\.\d+\(": Message("a meter's P1 telegram (DSMR)"),
+    r"(?ms)(?=.*(^|\{4:)\s?:20:).*^:34F:": Message("an interim bank statement (MT942)"),
+    r"(?m)((?s:.*)(^|\{4:))?[ \t]*:20:.*\s+:2[15]:": Message("a bank statement (MT940)"),
     r"(?s).*UNH\+\w+\+[A-Z]{6}:\w+:": FAULTY_EDIFACT,
 }
 BY_HEADER = {
-    "a file of the Czech EDC (energy sharing)": (r"\bIN-[0-9]{18}\b", r"\bOUT-[0-9]{18}\b"),
-    "a bank statement (CSV)": (
+    (r"\bIN-[0-9]{18}\b", r"\bOUT-[0-9]{18}\b"): Message("a file of the Czech EDC (energy sharing)"),
+    (
         r"buchung|valuta|wertstellung|verwendungszweck|avisierungstext|booking|value date|payee|counterparty"
         r"|transaction date|started date|date de (valeur|comptabilisation)|data (contabile|valuta)",
         r"betrag|umsatz|gutschrift|belastung|\bsoll\b|amount|\bdebit|\bcredit|montant|importo",
         r"^(?!.*(wh|kw)\b)",
-    ),
+    ): Message("a bank statement (CSV)"),
 }
-"""Patterns by CSV format. A file has the format if one of its lines matches all of the patterns."""
-BY_XML = {
-    r"^ESLBillingData": "Switzerland's ESL",
-    r"www\.strom\.ch": "a message of Switzerland's SDAT other than E66",
-    r"ebutilities\.at": "a message of Austria's ebUtilities",
-    r"urn:no:elhub": "an XML message of Norway's Elhub",
-    r"^\w+_MarketDocument ": "an IEC 62325 market document (ENTSO-E, DataHub)",
+"""CSV formats by their patterns. A file has the format if one of its lines matches all of the patterns."""
+BY_XML: dict[str, Text] = {
+    r"^ESLBillingData": Message("Switzerland's ESL"),
+    r"www\.strom\.ch": Message("a message of Switzerland's SDAT other than E66"),
+    r"ebutilities\.at": Message("a message of Austria's ebUtilities"),
+    r"urn:no:elhub": Message("an XML message of Norway's Elhub"),
+    r"^\w+_MarketDocument ": Message("an IEC 62325 market document (ENTSO-E, DataHub)"),
     r"^MeterReadings ": "IEC 61968-9 MeterReadings",
-    r"^aseXML ": "Australia's aseXML",
-    r"iso:20022": "a bank's file (ISO 20022)",
-    r"office:spreadsheet": "an Excel 2003 XML workbook",
+    r"^aseXML ": Message("Australia's aseXML"),
+    r"iso:20022": Message("a bank's file (ISO 20022)"),
+    r"office:spreadsheet": Message("an Excel 2003 XML workbook"),
 }
 """Format names, by a pattern that matches the XML root element and its attributes."""
 ROOT = re.compile(r"<(?:[\w.-]+:)?([A-Za-z_][\w.-]*)([^<>]*)")
 
 
-def edifact_name(kind: str) -> str:
+def edifact_name(kind: str) -> Text:
     """Return the name of an EDIFACT message type."""
-    return f"EDIFACT {kind}" + (f" ({EDIFACT_MESSAGES[kind]})" if kind in EDIFACT_MESSAGES else "")
+    if kind not in EDIFACT_MESSAGES:
+        return f"EDIFACT {kind}"
+    return Message("EDIFACT %(kind)s (%(meaning)s)", kind=kind, meaning=EDIFACT_MESSAGES[kind])
 
 
-def name_by_start(start: str) -> str:
+def name_by_start(start: str) -> Text:
     """Return the format's name from a file's first bytes, decoded as Latin-1; empty if it is unknown."""
     return next((name for pattern, name in BY_START.items() if re.match(pattern, start)), "")
 
 
-def name_by_header(start: bytes) -> str:
+def name_by_header(start: bytes) -> Text:
     """Return the name of a CSV file's format, detected from its first bytes; empty if it is unknown."""
     rows = [line for line in _decoded(start).splitlines() if len(re.findall("[;,\t]", line)) > 1]
-    for name, patterns in BY_HEADER.items():
+    for patterns, name in BY_HEADER.items():
         if any(all(re.search(each, row, re.IGNORECASE) for each in patterns) for row in rows):
             return name
     return ""
 
 
-def name_of_text_file(start: bytes) -> str:
+def name_of_text_file(start: bytes) -> Text:
     """Return the name of a known text format, or "a CSV file" for any other table.
 
     The result is empty for XML and for all other content.
@@ -90,7 +96,7 @@ def name_of_text_file(start: bytes) -> str:
     if text.lstrip().startswith("<"):
         return ""
     is_table = sum(len(re.findall("[;,\t]", line)) > 1 for line in text.splitlines()) > 1 and "\0" not in text
-    return name_by_start(text) or name_by_header(start) or ("a CSV file" if is_table else "")
+    return name_by_start(text) or name_by_header(start) or (Message("a CSV file") if is_table else "")
 
 
 def _decoded(start: bytes) -> str:
@@ -105,7 +111,7 @@ def root_of(text: str) -> str:
     return "" if root is None else f"{root[1]} {root[2]}"
 
 
-def known_xml(text: str) -> str:
+def known_xml(text: str) -> Text:
     """Return the name of an XML document's format; empty if it is none of these."""
     tag = root_of(text)
     return next((name for pattern, name in BY_XML.items() if re.search(pattern, tag)), "")

@@ -18,6 +18,7 @@ from pyarrow import compute, csv, parquet
 from market.data.tables.coded import Coded, CodedRows
 from market.data.tables.numbers import EITHER
 from market.data.tables.table import BLOCK_CELLS, MAX_KEY, Block, DataError, Opener
+from wattloom.messages import Message
 
 PARQUET_CELLS: Final = 1_000_000
 """Number of a Parquet file's cells that are in memory at one time."""
@@ -67,8 +68,8 @@ def parquet_blocks(file: Path, content: Opener, block_rows: int | None = None) -
                 yield Block(range(before + 1, before + 1 + len(rows)), rows)
                 before += len(rows)
     except pa.ArrowException as failure:
-        remedy = "check that it is a whole Parquet file"
-        raise DataError(file=file, problem=f"cannot be read: {failure}", remedy=remedy) from failure
+        remedy = Message("check that it is a whole Parquet file")
+        raise DataError(file=file, problem=Message("cannot be read"), remedy=remedy) from failure
 
 
 def _open_parquet(file: Path, stream: IO[bytes]) -> tuple[parquet.ParquetFile, list[str]]:
@@ -101,8 +102,8 @@ def _open_parquet(file: Path, stream: IO[bytes]) -> tuple[parquet.ParquetFile, l
 def _require_short_cells(file: Path, source: parquet.ParquetFile, name: str) -> None:
     for batch in source.iter_batches(PROBED_ROWS, columns=[name], use_threads=False):
         if batch.nbytes > 2 * PROBED_ROWS * MAX_KEY:
-            problem = f"has a cell of more than {MAX_KEY:,} characters"
-            raise DataError(file=file, column=name, problem=problem, remedy="correct it")
+            problem = Message("has a cell of more than %(count)s characters", count=f"{MAX_KEY:,}")
+            raise DataError(file=file, column=name, problem=problem, remedy=Message("correct it"))
 
 
 def open_zstandard(stream: IO[bytes]) -> IO[bytes]:

@@ -23,6 +23,7 @@ from market.data.tables.table import (
     read_blocks,
     separator_of,
 )
+from wattloom.messages import Message
 
 PARQUET: Final = b"PAR1"
 ZSTANDARD: Final = b"\x28\xb5\x2f\xfd"
@@ -33,7 +34,7 @@ UNPACKERS: Final[dict[bytes, Callable[[IO[bytes]], object]]] = {
     b"BZh": bz2.open,
     b"\xfd7zXZ": lzma.open,
 }
-INSTALL_PYARROW: Final = "install the extra `assess` of Wattloom, or run `pip install pyarrow`"
+INSTALL_PYARROW: Final = Message("install the extra `assess` of Wattloom, or run `pip install pyarrow`")
 
 GLANCE_BYTES: Final = 1 << 14
 
@@ -65,7 +66,7 @@ class LargeFile:
         self._streams.append(stream)
         start = stream.peek(8)
         if start.startswith(ZSTANDARD):
-            _require_pyarrow(self._file, "is compressed with Zstandard")
+            _require_pyarrow(self._file, Message("is compressed with Zstandard, which needs pyarrow"))
             from market.data.tables.columnar import open_zstandard
 
             return open_zstandard(stream)
@@ -106,13 +107,15 @@ def require_hadoop_checksums(file: Path) -> None:
         chunk_bytes = min(int.from_bytes(sums.read(4)), READ_BYTES) or 1
         chunks = iter(partial(stream.read, chunk_bytes), b"")
         if any(zlib.crc32(chunk).to_bytes(4) != sums.read(4) for chunk in chunks) or sums.read(1):
-            remedy = f"copy it again, or delete {hidden.name} if you have changed the file on purpose"
-            raise DataError(file=file, problem="does not match its checksums", remedy=remedy)
+            remedy = Message(
+                "copy it again, or delete %(name)s if you have changed the file on purpose", name=hidden.name
+            )
+            raise DataError(file=file, problem=Message("does not match its checksums"), remedy=remedy)
 
 
 def read_parquet(file: Path, content: Opener, *, is_glance: bool) -> Iterator[Block]:
     """Yield the rows of a Parquet file as texts; in short blocks for a glance. May raise `DataError`."""
-    _require_pyarrow(file, "is a Parquet file")
+    _require_pyarrow(file, Message("is a Parquet file, which needs pyarrow"))
     from market.data.tables.columnar import parquet_blocks
 
     return parquet_blocks(file, content, LOOK_AT_LINES if is_glance else None)
@@ -151,6 +154,6 @@ def _split(file: Path, some: str, rest: IO[str], sign: str, before: int) -> Iter
             return
 
 
-def _require_pyarrow(file: Path, problem: str) -> None:
+def _require_pyarrow(file: Path, problem: Message) -> None:
     if not has_pyarrow():
-        raise DataError(file=file, problem=f"{problem}, which needs pyarrow", remedy=INSTALL_PYARROW)
+        raise DataError(file=file, problem=problem, remedy=INSTALL_PYARROW)

@@ -14,6 +14,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from market.data.tables.zones import ABBREVIATIONS, offset_of
+from wattloom.messages import Message
 
 
 class DateOrder(StrEnum):
@@ -111,12 +112,12 @@ def read_moment(text: str, order: DateOrder | None) -> Moment:
         return Moment(int(text[:10]), 0)
     found = MOMENT.fullmatch(text)
     if found is None:
-        raise NotAMoment(f"{text!r} is not a date and time")
+        raise NotAMoment(Message("%(text)s is not a date and time", text=repr(text)))
     hour, minute, second = (int(found[name] or 0) for name in ("hour", "minute", "s"))
     if found["half"]:
         hour = hour % 12 + (12 if found["half"] in "pP" else 0) if 1 <= hour <= 12 else 99
     if minute > 59 or second > 59 or hour * 3600 + minute * 60 + second > DAY_S:
-        raise NotAMoment(f"{text!r} has no such time of day")
+        raise NotAMoment(Message("%(text)s has no such time of day", text=repr(text)))
     midnight = datetime.combine(_date(found, text, order), datetime.min.time(), UTC)
     clock_s = int(midnight.timestamp()) + hour * 3600 + minute * 60 + second
     clock_s += second == 59  # 00:14:59 is the end of a quarter hour
@@ -136,28 +137,33 @@ def _date(found: re.Match[str], text: str, order: DateOrder | None) -> date:
         day = int(found["first"])
     else:
         if found["s2"] == "-" and len(found["last"]) == 2:
-            raise NotAMoment(f"{text!r} may begin or end with the year")
+            raise NotAMoment(Message("%(text)s may begin or end with the year", text=repr(text)))
         day = int(found["first"])
         month = int(found["second"])
         year = int(found["last"])
         if found["s2"] != "." and day != month:
             if order is None and max(day, month) <= 12:
-                raise UnknownOrder(f"{text!r} may begin with the day or with the month")
+                raise UnknownOrder(
+                    Message("%(text)s may begin with the day or with the month", text=repr(text))
+                )
             if order is DateOrder.MONTH_FIRST or (order is None and month > 12):
                 day, month = month, day
     year += 2000 if year < 100 else 0
     try:
         result = date(year, month, day)
     except ValueError:
-        raise NotAMoment(f"{text!r} is no day of the calendar") from None
+        raise NotAMoment(Message("%(text)s is no day of the calendar", text=repr(text))) from None
     if year not in YEARS:
-        raise NotAMoment(f"{text!r} is not between {YEARS[0]} and {YEARS[-1]}")
+        problem = Message(
+            "%(text)s is not between %(first)s and %(last)s", text=repr(text), first=YEARS[0], last=YEARS[-1]
+        )
+        raise NotAMoment(problem)
     return result
 
 
 def _named_month(name: str, text: str) -> int:
     if name.lower() not in MONTHS:
-        raise NotAMoment(f"{text!r} has no such month")
+        raise NotAMoment(Message("%(text)s has no such month", text=repr(text)))
     return MONTHS.index(name.lower()) + 1
 
 
@@ -166,7 +172,9 @@ def _offset_s(zone: str | None, clock_s: int, text: str) -> int | None:
         return None
     offset_s = 0 if zone in "Zz" else offset_of(zone, clock_s)
     if offset_s is None:
-        raise NotAMoment(f"{text!r} has a time zone that no clocks go by on that day")
+        raise NotAMoment(
+            Message("%(text)s has a time zone that no clocks go by on that day", text=repr(text))
+        )
     return offset_s
 
 

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable
 from typing import Literal
 
+from wattloom.messages import Message
+
 Mark = Literal[".", ","]
 
 PLAIN = re.compile(r"[+-]?(?:[0-9]+[.,]?[0-9]*|[.,][0-9]+)(?:[eE][+-]?[0-9]+)?")
@@ -42,12 +44,16 @@ class Notation:
         if either and either[1] != self.mark:
             if self.is_stated:
                 return float(text.replace(either[1], ""))
-            raise NotANumber(f"{text!r} may be {text.replace(',', '.')} or {re.sub('[.,]', '', text)}")
+            small = text.replace(",", ".")
+            large = re.sub("[.,]", "", text)
+            raise NotANumber(
+                Message("%(text)s may be %(small)s or %(large)s", text=repr(text), small=small, large=large)
+            )
         if PLAIN.fullmatch(text):
             return float(text.replace(",", "."))
         if grouped := GROUPED.fullmatch(text):
             return float(re.sub(r"[^0-9+-]", "", grouped["whole"]) + "." + (grouped["part"] or "0"))
-        raise NotANumber(f"{text!r} is not a number")
+        raise NotANumber(Message("%(text)s is not a number", text=repr(text)))
 
 
 def shown_mark(cells: Iterable[str]) -> Mark | None:

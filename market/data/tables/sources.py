@@ -24,6 +24,7 @@ from market.data.tables.table import (
 )
 from market.data.tables.wide_sheets import Streaming, streamed_book
 from market.data.tables.workbooks import sheets_of
+from wattloom.messages import Message
 
 ZIP, OLD_WORKBOOK = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 WORKBOOK_HAS = {"xl/workbook.xml", "xl/workbook.bin", "content.xml"}
@@ -136,10 +137,8 @@ def _parts(
             if intake.streaming and (book := streamed_book(archive, intake.streaming)):
                 for sheet, blocks in book.sheets.items():
                     path = f"{name}/{sheet}" if name else sheet
-                    problem, remedy = (
-                        "stands beside the sheet with the readings",
-                        "give it as a file of its own",
-                    )
+                    problem = Message("stands beside the sheet with the readings")
+                    remedy = Message("give it as a file of its own")
                     content_of = blocks or NoReadings(file=file, part=path, problem=problem, remedy=remedy)
                     yield FilePart(path, home, content_of, sheet, created_s=book.created_s)
                 return
@@ -152,9 +151,8 @@ def _parts(
                     _verify_checksum(partial(_open, file, archive, member))
                 yield from _sheets(file, content, name, home, as_shown=intake.as_shown)
             elif is_in_zip:
-                raise DataError(
-                    file=file, part=name, problem="is a zip file in a zip file", remedy="unpack it"
-                )
+                problem = Message("is a zip file in a zip file")
+                raise DataError(file=file, part=name, problem=problem, remedy=Message("unpack it"))
             else:
                 yield from _members(file, archive, intake)
     elif start == PARQUET and intake.large:
@@ -184,8 +182,8 @@ def _text(file: Path, content: Opener, name: str, home: str, intake: Intake) -> 
         head = list(islice(iter(partial(text.readline, most_bytes + 1), ""), 5))
         start_text = "".join(head)
         if re.match(r"\s*<(!doctype )?html", start_text, re.IGNORECASE):
-            remedy = "download the readings as CSV or as a workbook"
-            yield part(NoReadings(file=file, part=name, problem="is a web page", remedy=remedy))
+            remedy = Message("download the readings as CSV or as a workbook")
+            yield part(NoReadings(file=file, part=name, problem=Message("is a web page"), remedy=remedy))
         elif start_text.lstrip().startswith("<") or (intake.json and JSON.match(start_text)):
             whole = start_text + "".join(
                 islice(iter(partial(text.read, 1 << 20), ""), (most_bytes >> 20) + 1)
@@ -205,7 +203,8 @@ def _members(file: Path, archive: zipfile.ZipFile, intake: Intake) -> Iterator[F
         (each for each in archive.infolist() if not each.is_dir()), key=lambda each: each.filename
     )
     if len(members) > MAX_MEMBERS:
-        raise DataError(file=file, problem=f"holds more than {MAX_MEMBERS:,} files", remedy="split it")
+        problem = Message("holds more than %(count)s files", count=f"{MAX_MEMBERS:,}")
+        raise DataError(file=file, problem=problem, remedy=Message("split it"))
     pairs = paired([member.filename for member in members])
     for member in members:
         path = PurePosixPath(member.filename.replace("\\", "/"))
@@ -219,7 +218,8 @@ def _open(file: Path, archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> IO[b
     try:
         return archive.open(member)
     except RuntimeError:  # also an unknown method of compression
-        problem, remedy = "needs a password or another program", "unpack it, and give its files"
+        problem = Message("needs a password or another program")
+        remedy = Message("unpack it, and give its files")
         raise DataError(file=file, part=member.filename, problem=problem, remedy=remedy) from None
 
 

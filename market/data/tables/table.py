@@ -29,7 +29,16 @@ from typing import IO, Final, NamedTuple, Self, cast
 
 from market.data.findings import FileFindings
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Text, join_messages, joined, message_of, prefixed
+from wattloom.messages import (
+    Message,
+    Text,
+    join_messages,
+    joined,
+    message_of,
+    prefixed,
+    raised_message,
+    system_reason,
+)
 
 MAX_SENTENCE_CHARACTERS: Final = 4_000
 
@@ -154,6 +163,8 @@ READ_BYTES = 1 << 20
 DAMAGED_ARCHIVE = (EOFError, zlib.error, lzma.LZMAError, zipfile.BadZipFile, NotImplementedError)
 """Exceptions that indicate a damaged archive; a zip file of an unknown version raises the last one."""
 
+SPLIT: Final = Message("split it into files of fewer homes or days")
+
 Line = tuple[int, list[str]]
 """A line's number and its cells."""
 Opener = Callable[[], IO[bytes]]
@@ -212,36 +223,42 @@ def reading(file: Path) -> Iterator[None]:
     try:
         yield
     except FileNotFoundError:
-        raise DataError(file=file, problem="does not exist", remedy="check the path") from None
+        problem = Message("does not exist")
+        raise DataError(file=file, problem=problem, remedy=Message("check the path")) from None
     except IsADirectoryError:
-        raise DataError(file=file, problem="is a folder", remedy="name a file in it") from None
+        problem = Message("is a folder")
+        raise DataError(file=file, problem=problem, remedy=Message("name a file in it")) from None
     except (*DAMAGED_ARCHIVE, OSError, UnicodeError) as failure:
-        remedy = "check that it is a whole file that may be read"
-        # The libraries' own words for a damaged archive are English, and tell a user nothing more.
-        problem = (
-            "is a damaged ZIP archive"
-            if isinstance(failure, zipfile.BadZipFile)
-            else f"cannot be read: {failure}"
-        )
-        raise DataError(file=file, problem=problem, remedy=remedy) from failure
+        remedy = Message("check that it is a whole file that may be read")
+        raise DataError(file=file, problem=_unreadable(failure), remedy=remedy) from failure
     except MemoryError:
-        remedy = "split it into files of fewer homes or days"
-        raise DataError(file=file, problem="needs more memory than there is", remedy=remedy) from None
+        raise DataError(file=file, problem=Message("needs more memory than there is"), remedy=SPLIT) from None
+
+
+def _unreadable(failure: Exception) -> Message:
+    """Say why a file cannot be read. A library's own words are English, and tell a user nothing more."""
+    if isinstance(failure, zipfile.BadZipFile):
+        return Message("is a damaged ZIP archive")
+    if isinstance(failure, UnicodeError):
+        reason = Message("it has bytes that are no text")
+    elif isinstance(failure, OSError) and failure.errno:
+        reason = system_reason(failure)
+    else:
+        reason = raised_message(failure) or Message("it is damaged or cut off")
+    return Message("cannot be read: %(reason)s", reason=reason)
 
 
 def too_long(file: Path, most_bytes: int) -> DataError:
     """Return the error for a file that is longer than `most_bytes`."""
-    problem = f"is longer than {most_bytes:,} bytes"
-    return TooLarge(file=file, problem=problem, remedy="split it into files of fewer homes or days")
+    problem = Message("is longer than %(count)s bytes", count=f"{most_bytes:,}")
+    return TooLarge(file=file, problem=problem, remedy=SPLIT)
 
 
 def require_few_columns(file: Path, line: int, columns: int) -> None:
     """Raise `DataError` if a row has more than `MAX_COLUMNS` cells."""
     if columns > MAX_COLUMNS:
-        problem = f"has more than {MAX_COLUMNS:,} columns"
-        raise DataError(
-            file=file, line=line, problem=problem, remedy="split it into files of fewer homes or days"
-        )
+        problem = Message("has more than %(count)s columns", count=f"{MAX_COLUMNS:,}")
+        raise DataError(file=file, line=line, problem=problem, remedy=SPLIT)
 
 
 def opener(file: Path) -> Opener:
@@ -278,9 +295,11 @@ def open_text(file: Path, content: Opener, *, most_bytes: int | None = None) -> 
                 raise too_long(file, most_bytes)
             if unbroken > MAX_LINE or (b"\0" in data and not wide):
                 problem = (
-                    "has a line without end" if unbroken > MAX_LINE else "is not text: it holds NUL bytes"
+                    Message("has a line without end")
+                    if unbroken > MAX_LINE
+                    else Message("is not text: it holds NUL bytes")
                 )
-                raise NoReadings(file=file, problem=problem, remedy="save it as CSV in UTF-8")
+                raise NoReadings(file=file, problem=problem, remedy=Message("save it as CSV in UTF-8"))
             try:
                 decoder.decode(data if is_utf8 else b"")
             except UnicodeDecodeError:
@@ -347,10 +366,9 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
             if reader.line_num >= least:
                 break
     except csv.Error as failure:
-        line, remedy = before + reader.line_num, "check that it is a whole CSV file"
-        raise DataError(
-            file=file, line=line, problem=f"cannot be read: {failure}", remedy=remedy
-        ) from failure
+        problem = Message("cannot be read: a quote is not closed, or a cell is too long")
+        remedy = Message("check that it is a whole CSV file")
+        raise DataError(file=file, line=before + reader.line_num, problem=problem, remedy=remedy) from failure
     return Block(numbers, rows)
 
 

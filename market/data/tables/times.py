@@ -23,6 +23,7 @@ from market.data.tables.moments import (
 from market.data.tables.zones import ZONE_KEY, StatedZone, offset_of, zone_in, zone_in_name
 from market.local_time import day_start_s, local_time
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 TIME = re.compile(
     r"time|stamp|unix|epoch|zeit|^ts\b|dat(e|um|a|o)\b|^date|\b(day|tag|jour|giorno|fecha|hour|start|begin|end|von"
@@ -230,7 +231,7 @@ class TimeCells:
         at_s = day_start_s(today, self._zone) + before * self._columns.numbered_s
         shown = local_time(at_s, self._zone)
         if shown.date() != today:
-            raise NotAMoment(f"{number!r} is no interval of that day")
+            raise NotAMoment(Message("%(number)s is no interval of that day", number=repr(number)))
         offset_s = int((shown.utcoffset() or timedelta()).total_seconds())
         return Moment(at_s + offset_s, offset_s)
 

@@ -21,6 +21,7 @@ import numpy as np
 import numpy.typing as npt
 
 from market.data.tables.table import BLOCK_CELLS, HEADER_WITHIN_LINES, READ_BYTES, Block
+from wattloom.messages import Message
 
 MAX_SHEET_BYTES, MAX_OTHER_BYTES, MAX_ROW_BYTES = 8 << 30, 32 << 20, 8 << 20
 """Size limits after unpacking: for a sheet, for the shared strings and sheet lists, and for a row."""
@@ -75,7 +76,7 @@ def streamed_book(archive: zipfile.ZipFile, streaming: Streaming) -> StreamedBoo
 
 def _small(archive: zipfile.ZipFile, name: str) -> str:
     if archive.getinfo(name).file_size > MAX_OTHER_BYTES:
-        raise DamagedSheet(f"{name} is too large")
+        raise DamagedSheet(Message("%(name)s is too large", name=name))
     return re.sub(r"<(/?)\w+:", r"<\1", _opened(archive, name).read())
 
 
@@ -115,11 +116,11 @@ def _blocks(rows: Iterator[tuple[int, list[str]]]) -> Iterator[Block]:
 def _row_texts(archive: zipfile.ZipFile, name: str) -> Iterator[str]:
     """Yield the XML of each row of a sheet, without the leading `<row`."""
     if archive.getinfo(name).file_size > MAX_SHEET_BYTES:
-        raise DamagedSheet(f"a sheet has more than {MAX_SHEET_BYTES:,} bytes")
+        raise DamagedSheet(Message("a sheet has more than %(count)s bytes", count=f"{MAX_SHEET_BYTES:,}"))
     with _opened(archive, name) as stream:
         text = stream.read(READ_BYTES)
         if (start := re.search(r"<(\w+:)?sheetData\s*(/?)>", text)) is None:
-            raise DamagedSheet("a sheet has no data")
+            raise DamagedSheet(Message("a sheet has no data"))
         prefix = start[1]
         text = text[start.end() :]
         is_whole = bool(start[2])
@@ -131,7 +132,7 @@ def _row_texts(archive: zipfile.ZipFile, name: str) -> Iterator[str]:
             text = "" if is_whole else "<row" * (len(rows) > 1) + rows.pop()
             yield from rows[1:]
             if not is_whole and (len(text) > MAX_ROW_BYTES or not (more := stream.read(READ_BYTES))):
-                raise DamagedSheet("a sheet is cut off, or has a row without end")
+                raise DamagedSheet(Message("a sheet is cut off, or has a row without end"))
             text += "" if is_whole else more
         while stream.read(READ_BYTES):  # `zipfile` compares the CRC only at the end
             pass
@@ -160,7 +161,7 @@ def _rows(archive: zipfile.ZipFile, name: str, strings: dict[str, str]) -> Itera
                 texts[first] = "".join(texts[first : first + count])
             yield line, texts[places.of_columns].tolist()
         except (KeyError, IndexError):
-            raise DamagedSheet(f"row {line} of a sheet is damaged") from None
+            raise DamagedSheet(Message("row %(line)s of a sheet is damaged", line=line)) from None
 
 
 class _TextPlaces(NamedTuple):
@@ -180,7 +181,7 @@ def _places(markup: str) -> _TextPlaces:
         stated, is_shared, count = _cell(cell) if len(cell) < 100 else _cell.__wrapped__(cell)
         column = column + 1 if stated is None else stated
         if column >= MAX_COLUMNS:
-            raise DamagedSheet(f"a sheet has more than {MAX_COLUMNS:,} columns")
+            raise DamagedSheet(Message("a sheet has more than %(count)s columns", count=f"{MAX_COLUMNS:,}"))
         if count:
             of_columns[column] = at
             if is_shared:

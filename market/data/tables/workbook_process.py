@@ -2,7 +2,7 @@
 
 A file of a few bytes can name two distant cells, and calamine then aborts its process for lack of memory.
 This file imports nothing of Wattloom, so that it starts fast. It reads the workbook from standard input, and
-writes pickles: the names of the sheets, then pairs of a name and some rows. A refusal goes to standard error.
+writes pickles: the names of the sheets, then pairs of a name and some rows.
 """
 
 import io
@@ -187,7 +187,6 @@ def main(memory_bytes: int, cpu_s: int, output_bytes: int, most_cells: int, as_s
         book = CalamineWorkbook.from_filelike(io.BytesIO(data))
         sheets = {name: book.get_sheet_by_name(name) for name in book.sheet_names}
     except CalamineError as failure:
-        sys.stderr.write(str(failure))
         return TOO_MANY_CELLS if "Cell limit" in str(failure) else REFUSED
     if any(each.height * each.width > most_cells for each in sheets.values()):
         return TOO_MANY_CELLS

@@ -14,6 +14,7 @@ from typing import IO, Any, NamedTuple
 from market.data.tables import table, workbook_process
 from market.data.tables.numbers import EITHER
 from market.data.tables.table import Block, DataError
+from wattloom.messages import Message
 
 MEGABYTE = 1 << 20
 LEAST_MEMORY_BYTES, MAX_MEMORY_BYTES = 512 * MEGABYTE, 4_096 * MEGABYTE
@@ -55,13 +56,13 @@ def sheets_of(file: Path, part: str, data: bytes, *, most_cells: int, as_shown: 
     # Use a pipe. With a temporary file, a full disk would be reported as a damaged workbook.
     ended = subprocess.run(command, input=data, capture_output=True, check=False)  # noqa: S603
     if ended.returncode:
-        remedy = "delete stray cells far from the table, or save the sheet as CSV"
-        problem = "is a workbook that is damaged, or needs too much memory or time for its size"
+        remedy = Message("delete stray cells far from the table, or save the sheet as CSV")
+        problem = Message("is a workbook that is damaged, or needs too much memory or time for its size")
         if ended.returncode == workbook_process.TOO_MANY_CELLS:
-            problem = f"has a sheet of more than {most_cells:,} cells"
+            problem = Message("has a sheet of more than %(count)s cells", count=f"{most_cells:,}")
         elif ended.returncode == workbook_process.REFUSED:
-            problem = f"is a workbook that cannot be read: {ended.stderr.decode(errors='replace')[:200]}"
-            remedy = "save it as xlsx without a password, or as CSV"
+            problem = Message("is a workbook that cannot be read")
+            remedy = Message("save it as xlsx without a password, or as CSV")
         raise DataError(file=file, part=part, problem=problem, remedy=remedy)
     records = _records(io.BytesIO(ended.stdout))
     names = next(records)
