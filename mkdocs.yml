@@ -124,32 +124,31 @@ nav:
           - readings: reference/commands/readings.md
           - simulate: reference/commands/simulate.md
           - tariff: reference/commands/tariff.md
+      - Interfaces:
+          - reference/interfaces/python.md
+          - reference/interfaces/contract-api.md
+          - reference/interfaces/client-api.md
+          - Gateway API: reference/interfaces/gateway-api.md
+          - Identity API: reference/interfaces/identity-api.md
+          - reference/interfaces/portal-api.md
       - Running a market:
           - reference/market/settings.md
           - reference/market/market-service.md
           - reference/market/customers.md
           - reference/market/readings.md
           - reference/market/invoices.md
+          - reference/market/customer-accounts.md
           - reference/market/bank.md
           - reference/market/communities.md
           - reference/market/console.md
           - reference/market/portal-access.md
           - reference/market/health-checks.md
           - reference/market/recovery.md
-      - reference/files/meter-files.md
-      - reference/market/customer-accounts.md
-      - reference/files/tariffs.md
-      - reference/files/tariff-fields.md
-      - reference/homes/devices.md
-      - reference/homes/device-profiles.md
-      - reference/homes/profile-fields.md
-      - reference/files/stored-formats.md
-      - reference/interfaces/python.md
-      - reference/interfaces/contract-api.md
-      - reference/interfaces/client-api.md
-      - Gateway API: reference/interfaces/gateway-api.md
-      - Identity API: reference/interfaces/identity-api.md
-      - reference/interfaces/portal-api.md
+      - Files:
+          - reference/files/meter-files.md
+          - reference/files/tariffs.md
+          - reference/files/tariff-fields.md
+          - reference/files/stored-formats.md
       - Contracts:
           - Functions and records:
               - reference/contracts.md
@@ -180,6 +179,9 @@ nav:
           - reference/homes/family-pages.md
           - reference/homes/agent-at-home.md
           - reference/homes/home-settings.md
+          - reference/homes/devices.md
+          - reference/homes/device-profiles.md
+          - reference/homes/profile-fields.md
           - reference/homes/bill-proofs.md
           - reference/homes/private-trades.md
       - Protocols and security:
@@ -188,9 +190,10 @@ nav:
           - reference/protocols/meter-receipts.md
           - reference/protocols/privacy.md
           - reference/protocols/threats.md
-      - reference/models/energy-models.md
-      - reference/models/model-quantities.md
-      - reference/models/performance.md
+      - Models and figures:
+          - reference/models/energy-models.md
+          - reference/models/model-quantities.md
+          - reference/models/performance.md
   - Research:
       - tutorials/market-day.md
       - tutorials/auction.md
