@@ -48,6 +48,7 @@ from market.data.tables.table import (
     reading,
 )
 from wattloom import DAY_S
+from wattloom.messages import Message, Text, prefixed
 
 
 class _Readers(NamedTuple):
@@ -161,19 +162,19 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     names = list[str]()
     reasons = list[NoReadings]()
     clocks = dict[object, str]()
-    unwanted = list[str]()
+    unwanted = list[Message]()
     is_in_folder = False
     for part in join_tables(recording, parts, partial(_name_of_table, recording)):
         names.append(part.name)
         is_in_folder = part.file is not None
         named = _named(recording, part)
         if chosen is not None and chosen not in _names(part):
-            findings.ignored(f"part {part.name}", "not chosen")
+            findings.ignored(Message("part %(part)s", part=part.name), Message("not chosen"))
         elif why := _unwanted(recording, part, named.described):
-            findings.ignored(f"part {part.name}", why)
-            unwanted.append(f"{part.name}: {why}")
+            findings.ignored(Message("part %(part)s", part=part.name), why)
+            unwanted.append(prefixed(part.name, why))
         elif (reason := _record_alone(recording, part, named, readers)) is not None:
-            findings.ignored(f"part {part.name}", reason.problem[:100])
+            findings.ignored(Message("part %(part)s", part=part.name), reason.problem)
             reasons.append(reason)
         elif part.name:
             for name in [each.name for each in recording.joined.get(part.name, ())] or [part.name]:
@@ -181,7 +182,9 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
             _doubt_device(recording, part, named)
             clocks.setdefault((recording.zone, recording.label, recording.sums_repeated_hour), part.name)
             if len(clocks) > 1:
-                problem = f"has another layout of times than {next(iter(clocks.values()))}"
+                problem = Message(
+                    "has another layout of times than %(part)s", part=next(iter(clocks.values()))
+                )
                 raise recording.ask(None, None, problem, "--part NAME")
     recording.part = ""
     for reader in readers.nem12:
@@ -189,27 +192,28 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     readers.mscons.finish()
     record_points(recording, readers.splits)
     if unwanted and not clocks:
-        problem, remedy = f"holds no electric energy ({unwanted[0]})", "ask for readings of electricity"
+        problem = Message("holds no electric energy (%(reason)s)", reason=unwanted[0])
+        remedy = Message("ask for readings of electricity")
         raise NoReadings(file=recording.file, problem=problem, remedy=remedy)
     if reasons and not clocks:
         raise reasons[0]
     if not names or (chosen is not None and not clocks):
         remedy = (
-            f"name one of {', '.join(names[:20])}"
+            Message("name one of %(names)s", names=", ".join(names[:20]))
             if any(names)
-            else "give a workbook or zip file with readings"
+            else Message("give a workbook or zip file with readings")
         )
         error = NoReadings if is_in_folder else DataError  # another file of the folder may be that part
-        raise error(
-            file=recording.file, problem=f"has no part {chosen}" if names else "is empty", remedy=remedy
-        )
+        problem = Message("has no part %(part)s", part=chosen) if names else Message("is empty")
+        raise error(file=recording.file, problem=problem, remedy=remedy)
     for reason in reasons:
         if (
             reason.part.lower().endswith((".csv", ".xml", ".gz", ".json"))
             or isinstance(reason, UnreadEdifact)
             or REPORTS.named in reason.part
         ):
-            findings.warn(f"{reason.part} does not count: {reason.problem}", WarningKind.NOT_COUNTED)
+            problem = Message("%(part)s does not count: %(reason)s", part=reason.part, reason=reason.problem)
+            findings.warn(problem, WarningKind.NOT_COUNTED)
 
 
 def _names(part: FilePart) -> tuple[str, ...]:
@@ -243,23 +247,26 @@ def _named(recording: Recording, part: FilePart) -> PartName:
     return named
 
 
-def _unwanted(recording: Recording, part: FilePart, said: Meaning | None) -> str:
+def _unwanted(recording: Recording, part: FilePart, said: Meaning | None) -> Text:
     """Return the reason for skipping a part, or an empty string."""
     if said is not None:
-        return (said.remark or "as described") * (said.role is ColumnRole.IGNORE)
+        return said.reason_to_ignore if said.role is ColumnRole.IGNORE else ""
     medium, is_sure = other_medium(part.name)
     if medium and not is_sure:
-        remedy = f"if it is electricity, give {read_options(part.name, 'energy')[0]}"
-        text = f"{part.name} does not count, because its name says {medium}"
+        remedy = Message("if it is electricity, give %(option)s", option=read_options(part.name, "energy")[0])
+        text = Message(
+            "%(part)s does not count, because its name says %(medium)s", part=part.name, medium=medium
+        )
         recording.findings.warn(text, WarningKind.NOT_COUNTED, advice=remedy)
-    return NOT_ELECTRICITY * bool(medium)
+    return NOT_ELECTRICITY if medium else ""
 
 
 def _doubt_device(recording: Recording, part: FilePart, named: PartName) -> None:
     """Ask about a part that is named after an appliance and whose rows name no home."""
     if named.device and any(each.home == named.home and each.name for each in recording.series.values()):
         options = read_options(part.name, "ignore", "use", "use, home NAME")
-        recording.findings.asked(f"part {part.name}", problem := "may be of one appliance")
+        problem = Message("may be of one appliance")
+        recording.findings.asked(Message("part %(part)s", part=part.name), problem)
         recording.questions = recording.questions or [recording.ask(None, None, problem, options)]
 
 
@@ -299,7 +306,7 @@ def _record_part(recording: Recording, part: FilePart, named: PartName, readers:
         # If the user has described the layout, any table may be read.
         is_described = recording.meanings or recording.given.layouts
         if name := name_by_start(text) or ("" if is_described else name_by_header(start)):
-            problem = f"is {name}, which is not read"
+            problem = Message("is %(format)s, which is not read", format=name)
             error = UnreadEdifact if name == FAULTY_EDIFACT else NoReadings
             raise error(file=recording.file, part=part.name, problem=problem, remedy=READABLE)
     if isinstance(part.content, NoReadings):

@@ -113,12 +113,13 @@ class FileFindings:
     ----------
     layout : name of the publisher or layout file that was recognised, empty if none
     draft : the file's layout as far as it is known, in the form of a layout file; empty unless it is a table
+    reasons : the subject and the reason of each ignored entry, before they became English text
     """
 
     layout: str = ""
     draft: dict[str, object] = field(default_factory=dict)
     _entries: dict[str, Finding] = field(default_factory=dict)
-    _reasons: dict[str, tuple[Text, Text]] = field(default_factory=dict)
+    reasons: dict[str, tuple[Text, Text]] = field(default_factory=dict)
     _warnings: dict[FileWarning, None] = field(default_factory=dict)
 
     @property
@@ -132,9 +133,9 @@ class FileFindings:
         return list(self._warnings)
 
     def last_ignored(self) -> Message | None:
-        """Return the last item that is ignored with the reason, which may explain why a file has no energy."""
+        """Return the last ignored item with its reason, which may explain why a file has no energy."""
         ignored = [entry.subject for entry in self.entries if entry.verdict is Treatment.IGNORED]
-        return prefixed(*self._reasons[ignored[-1]]) if ignored else None
+        return prefixed(*self.reasons[ignored[-1]]) if ignored else None
 
     def understood(self, subject: Text, meaning: Text) -> None:
         """Record the meaning of an item."""
@@ -143,7 +144,7 @@ class FileFindings:
     def ignored(self, subject: Text, reason: Text) -> None:
         """Record why an item is ignored."""
         name = self._record(subject, Treatment.IGNORED, reason)
-        self._reasons[name] = subject, reason
+        self.reasons[name] = subject, reason
 
     def asked(self, subject: Text, question: Text) -> None:
         """Record a question that the user must answer."""
@@ -156,8 +157,8 @@ class FileFindings:
 
     def update(self, other: "FileFindings") -> None:
         """Add the entries of later findings about the same file."""
-        self._entries |= other._entries
-        self._reasons |= other._reasons
+        self._entries |= {entry.subject: entry for entry in other.entries}
+        self.reasons |= other.reasons
 
     def warn(
         self,

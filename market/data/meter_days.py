@@ -21,6 +21,7 @@ from market.data.tables.table import DataError, Unclear
 from market.homes.checks import FloatArray
 from market.local_time import Ints, day_start_s, local_time
 from market.units import WH_PER_KWH
+from wattloom.messages import Message
 
 
 class MeterDay(NamedTuple):
@@ -158,10 +159,15 @@ def require_fit(file: Path, series: TimeSeries, start_s: int, slot_s: int) -> No
     """Raise `DataError` unless the intervals of a series fit into slots that begin at `start_s`."""
     require_whole_minute(file, series.start_s, series.raw.column)
     if slot_s % series.step_s or (start_s - series.start_s) % series.step_s:
-        problem = f"home {series.raw.home} has intervals of {series.step_s // 60} minutes"
-        remedy = (
-            f"ask for quarter hours: the market counts in slots of {slot_s // 60} minutes from midnight on "
-            "(slot_minutes in its settings)"
+        problem = Message(
+            "home %(home)s has intervals of %(minutes)s minutes",
+            home=series.raw.home,
+            minutes=series.step_s // 60,
+        )
+        remedy = Message(
+            "ask for quarter hours: the market counts in slots of %(minutes)s minutes from midnight on "
+            "(slot_minutes in its settings)",
+            minutes=slot_s // 60,
         )
         raise DataError(file=file, column=series.raw.column, problem=problem, remedy=remedy)
 

@@ -18,15 +18,18 @@ from market.data.curves.recording import Answers, RawSeries, Recording
 from market.data.curves.registers import add_registers
 from market.data.curves.series import TimeSeries, place_in_time
 from market.data.file_formats import record_file
-from market.data.findings import FileFindings, Treatment, WarningKind
+from market.data.findings import FileFindings, WarningKind
 from market.data.splits.deliveries import SeriesDelivery
 from market.data.tables.table import DataError, NoReadings, NotMeasured, reading
+from wattloom.messages import Message, join_messages
 
 NO_ANSWERS = Answers()
-NO_REGISTERS = (
-    "use and generation are netted, because they may be measured behind the meter; if they are its "
-    "registers, name them import and export, or give the export the meaning `generation, register`"
+NETTED = Message("use and generation are netted, because they may be measured behind the meter")
+NAME_REGISTERS = Message(
+    "if they are its registers, name them import and export, or give the export the meaning `generation, "
+    "register`"
 )
+NO_REGISTERS = join_messages([NETTED, NAME_REGISTERS])
 BEHIND_METER = ["load_kwh", "pv_kwh"]
 LENGTHS = {3600: "hourly", 1800: "half-hourly", 900: "quarter-hourly", 60: "every minute"}
 
@@ -156,7 +159,9 @@ def read_meter_file(
     if not homes and recording.faults:
         raise clock_question or next(iter(recording.faults.values()))
     if not homes:
-        raise DataError(file=file, problem="holds no energy", remedy="name a column such as load_kwh")
+        raise DataError(
+            file=file, problem=Message("holds no energy"), remedy=Message("name a column such as load_kwh")
+        )
     understood = _understood(recording, zone, homes, every)
     faults = recording.faults or {}
     return MeterFile(
@@ -177,17 +182,15 @@ def require_series(recording: Recording, day: date | None) -> None:
     file = recording.file
     if not recording.series and recording.faults:
         raise next(iter(recording.faults.values()))
-    ignored = [each for each in recording.findings.entries if each.verdict is Treatment.IGNORED]
-    if not recording.series and ignored and day is None:
-        reasons = f"{ignored[-1].subject}: {ignored[-1].detail}"
+    if not recording.series and day is None and (reason := recording.findings.last_ignored()):
         raise NoReadings(
             file=file,
-            problem=f"holds no electric energy ({reasons})",
-            remedy="ask for readings of electricity",
+            problem=Message("holds no electric energy (%(reason)s)", reason=reason),
+            remedy=Message("ask for readings of electricity"),
         )
     if not recording.series:
-        problem = "has no rows" if day is None else f"has no rows of {day}"
-        raise NotMeasured(file=file, problem=problem, remedy="choose days that it covers")
+        problem = Message("has no rows") if day is None else Message("has no rows of %(day)s", day=day)
+        raise NotMeasured(file=file, problem=problem, remedy=Message("choose days that it covers"))
 
 
 def energy_of(recording: Recording) -> dict[str, list[RawSeries]]:
@@ -246,7 +249,7 @@ def format_in_words(recording: Recording, zone: tzinfo, every: Sequence[TimeSeri
     """Return the intervals, the time zone and the units of some series."""
     raw: list[RawSeries] = [each.raw for each in every]
     lengths = sorted({each.step_s for each in every}, reverse=True)
-    kinds = dict.fromkeys(form_in_words(each, each.unit) for each in raw)
+    kinds = dict.fromkeys(str(form_in_words(each, each.unit)) for each in raw)
     parts = [
         " and ".join(LENGTHS.get(length_s, f"every {length_s // 60} minutes") for length_s in lengths),
         str(zone),

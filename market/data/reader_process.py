@@ -24,6 +24,7 @@ from typing import IO, Any, Final, NamedTuple, TypeVar
 
 from market.data.tables.table import DataError
 from wattloom.errors import WattloomError
+from wattloom.messages import Message
 from wattloom.processes import check_stop
 
 Result = TypeVar("Result")
@@ -64,8 +65,9 @@ class ReaderAway(WattloomError, OSError):
     exit_code = 1
 
     def __init__(self) -> None:
-        problem = "the process that reads files did not start, or was stopped; try again"
-        OSError.__init__(self, ECHILD, problem)
+        problem = Message("the process that reads files did not start, or was stopped; try again")
+        OSError.__init__(self, ECHILD, str(problem))
+        self.args = (problem,)
 
     def __str__(self) -> str:
         """Return the message without the error number."""
@@ -105,14 +107,15 @@ def read_apart(
         return value  # type: ignore[return-value]
     if isinstance(value, WattloomError):
         raise value
-    if isinstance(value, tuple):
+    if outcome == "failed":
         from wattloom.logs import log  # imported late, so that a reader process starts faster
 
-        log.error("a reader of files fails", file=file.name, traceback=value[1])
-        problem, remedy = f"cannot be read: {value[0]}", "keep the file, and report this"
+        log.error("a reader of files fails", file=file.name, traceback=value)
+        problem = Message("cannot be read because of an unexpected error")
+        remedy = Message("keep the file, and report this")
     else:
-        problem = "is damaged, or needs too much memory or time for its size"
-        remedy = "unpack it, split it, or save it as CSV"
+        problem = Message("is damaged, or needs too much memory or time for its size")
+        remedy = Message("unpack it, split it, or save it as CSV")
     raise DataError(file=file, problem=problem, remedy=remedy)
 
 
@@ -257,8 +260,8 @@ def _answer(read: Callable[[], object]) -> bytes:
             return _pickled("refused", refusal)
     except MemoryError:
         os._exit(1)
-    except Exception as failure:  # noqa: BLE001 - the parent logs it
-        return _pickled("failed", (type(failure).__name__, traceback.format_exc()[-4_000:]))
+    except Exception:  # noqa: BLE001 - the parent logs it
+        return _pickled("failed", traceback.format_exc()[-4_000:])
 
 
 def _limit(kind: int, most: int) -> None:

@@ -7,13 +7,14 @@ from itertools import combinations
 
 import numpy as np
 
-from market.data.columns import Channel
+from market.data.columns import Channel, FlowDirection
 from market.data.curves.double_counts import is_repeat, warn_of_double_counts
 from market.data.curves.meter_sides import Sides, sides_of, warn_of_mixed_sides
 from market.data.curves.misreads import doubt_directions
-from market.data.curves.recording import HOME_COLUMNS, RawSeries, Recording, read_options
+from market.data.curves.recording import HOME_COLUMNS, RawSeries, Recording, read_options, typed
 from market.data.findings import Treatment, WarningKind
-from market.data.meter_table.words import Name
+from market.data.meter_table.words import DIRECTION_WORDS, Name
+from wattloom.messages import Message, Text, joined
 
 SAME_SUM = 0.02
 """Relative tolerance for rounding when the sum of the registers is compared with a total column."""
@@ -35,8 +36,9 @@ def choose_series(recording: Recording, *, across_homes: bool = True) -> None:
         if raw.name is not None:
             homes[raw.home].append(raw)
     if any(len(series) > MAX_SERIES for series in homes.values()):
-        problem = f"has more than {MAX_SERIES} columns or kinds of rows for one home"
-        raise recording.fail(None, None, problem, "if each column is a home, give --home-columns")
+        problem = Message("has more than %(limit)s columns or kinds of rows for one home", limit=MAX_SERIES)
+        remedy = Message("if each column is a home, give %(option)s", option="--home-columns")
+        raise recording.fail(None, None, problem, remedy)
     chosen = [_Home(recording, series).chosen() for series in homes.values()]
     doubt_directions(recording, [series for series in chosen if series])
     kept = [each for series in chosen for each in series]
@@ -44,7 +46,7 @@ def choose_series(recording: Recording, *, across_homes: bool = True) -> None:
     asked = {each.subject for each in recording.findings.entries if each.verdict is Treatment.ASKED}
     meanings = defaultdict[str, dict[str, str]](dict)
     for candidate in kept:
-        meanings[candidate.subject].setdefault(_in_words(candidate), candidate.part)
+        meanings[str(candidate.subject)].setdefault(str(_in_words(candidate)), candidate.part)
     for subject, parts in meanings.items():
         differs = len(set(parts.values())) > 1
         if subject not in asked:
@@ -63,30 +65,33 @@ def choose_series(recording: Recording, *, across_homes: bool = True) -> None:
         key: each for key, each in recording.series.items() if each.name is None or id(each) in counted
     }
     for home in homes.keys() - used if not recording.questions else ():
-        recording.findings.warn(f"{home} has no values, and is left out", WarningKind.NOT_COUNTED, home=home)
+        warning = Message("%(home)s has no values, and is left out", home=home)
+        recording.findings.warn(warning, WarningKind.NOT_COUNTED, home=home)
 
 
 def _name(raw: RawSeries) -> Name:
     return raw.name or Name()
 
 
-def _in_words(raw: RawSeries) -> str:
+def _in_words(raw: RawSeries) -> Message:
     name = _name(raw)
     if name.net:
-        direction = "use less generation"
+        direction = Message("use less generation")
     elif raw.channel is Channel.LOAD:
-        direction = "use"
+        direction = DIRECTION_WORDS[FlowDirection.USE]
     else:
-        direction = "generation"
-    form = form_in_words(raw, raw.unit or "an unknown unit")
-    return f"{direction}{' by the layout' * name.assumed}, {form}"
+        direction = DIRECTION_WORDS[FlowDirection.GENERATION]
+    form = form_in_words(raw, raw.unit or Message("an unknown unit"))
+    if name.assumed:
+        return Message("%(direction)s by the layout, %(form)s", direction=direction, form=form)
+    return joined([direction, form])
 
 
-def form_in_words(raw: RawSeries, unit: object) -> str:
+def form_in_words(raw: RawSeries, unit: object) -> Message:
     """Say whether a series holds running totals, mean power or the energy of each interval."""
     if raw.counter:
-        return f"running total in {unit}"
-    return f"mean {unit}" if _form(raw) else f"{unit} per interval"
+        return Message("running total in %(unit)s", unit=unit)
+    return Message("mean %(unit)s", unit=unit) if _form(raw) else Message("%(unit)s per interval", unit=unit)
 
 
 def _form(raw: RawSeries) -> int:
@@ -122,11 +127,11 @@ class _Home:
     def chosen(self) -> list[RawSeries]:
         """Return the series to use."""
         blank = [each for each in self._series if each.fault is None and np.isnan(each.values).all()]
-        self._drop("has no values", lambda each: any(each is other for other in blank))
-        self._drop_beside("a residual; the full energy has its own column", _is_rest_of)
-        self._drop_beside("netted; the meter's own values count", _is_netted_from)
+        self._drop(Message("has no values"), lambda each: any(each is other for other in blank))
+        self._drop_beside(Message("a residual; the full energy has its own column"), _is_rest_of)
+        self._drop_beside(Message("netted; the meter's own values count"), _is_netted_from)
         self._compare_power_with_energy()
-        self._drop_beside("a counter or power beside more exact values", _is_less_exact)
+        self._drop_beside(Message("a counter or power beside more exact values"), _is_less_exact)
         self._drop_values_behind_meter()
         for channel in (Channel.LOAD, Channel.PV):
             self._choose([each for each in self._series if each.channel is channel])
@@ -138,14 +143,15 @@ class _Home:
             each.channel is Channel.LOAD and not _name(each).register for each in self._series
         ):
             for candidate in (each for each in blank if each.channel is Channel.LOAD and not each.counter):
-                self._recording.findings.warn(
-                    f"{candidate.home}: {candidate.subject} has no values", home=candidate.home
+                warning = Message(
+                    "%(home)s: %(subject)s has no values", home=candidate.home, subject=candidate.subject
                 )
+                self._recording.findings.warn(warning, home=candidate.home)
         return self._series
 
     def _drop_values_behind_meter(self) -> None:
         """Keep only import and export, if their names or the balance of the four series identify them."""
-        reason = "behind the meter; import and export count"
+        reason = Message("behind the meter; import and export count")
         named = [each for each in self._series if _name(each).grid and not _name(each).unknown]
         if len({each.channel for each in named}) == 2:
             self._drop_beside(
@@ -162,7 +168,7 @@ class _Home:
                 for raw in sides.registers:
                     raw.name = replace(_name(raw), grid=True, inferred=False, unknown=frozenset())
         for raw in (each for each in self._series if _name(each).inferred):
-            problem = "does not say whether it is use, generation or neither"
+            problem = Message("does not say whether it is use, generation or neither")
             options = read_options(raw.column, "use", "generation", "ignore")
             self._recording.part = raw.part
             self._recording.question(
@@ -187,19 +193,24 @@ class _Home:
             power_kwh = _sum_kilo([power]) * float(np.median(steps_s)) / 3600
             energy_kwh = _sum_kilo(energies)
             if abs(power_kwh - energy_kwh) > SAME_ENERGY * max(abs(power_kwh), abs(energy_kwh)):
-                self._recording.findings.warn(
-                    f"{power.home}: {power.subject} adds up to {power_kwh:.1f} kWh, but {energies[0].subject}"
-                    f" is read instead, with {energy_kwh:.1f} kWh; check which of them is the home's meter",
+                warning = Message(
+                    "%(home)s: %(subject)s adds up to %(power_kwh)s kWh, but %(other)s is read instead, "
+                    "with %(energy_kwh)s kWh; check which of them is the home's meter",
                     home=power.home,
+                    subject=power.subject,
+                    power_kwh=f"{power_kwh:.1f}",
+                    other=energies[0].subject,
+                    energy_kwh=f"{energy_kwh:.1f}",
                 )
+                self._recording.findings.warn(warning, home=power.home)
 
-    def _drop(self, reason: str, is_dropped: Callable[[RawSeries], bool]) -> None:
+    def _drop(self, reason: Message, is_dropped: Callable[[RawSeries], bool]) -> None:
         dropped = [each for each in self._series if is_dropped(each)]
         for candidate in dropped:
             self._recording.findings.ignored(candidate.subject, reason)
         self._series = [each for each in self._series if not any(each is other for other in dropped)]
 
-    def _drop_beside(self, reason: str, is_worse: Callable[[RawSeries, RawSeries], bool]) -> None:
+    def _drop_beside(self, reason: Message, is_worse: Callable[[RawSeries, RawSeries], bool]) -> None:
         """Drop each series whose timestamps are over 90 % covered by better series of the same direction."""
         self._drop(
             reason,
@@ -218,7 +229,7 @@ class _Home:
         if len({each.register for each in rivals}) < 2 or any(each.fault for each in rivals):
             return
         if len({_name(each).unknown for each in rivals}) > 1 or any(_name(each).device for each in rivals):
-            self._ask(rivals, "may be a part, a register or a home of its own")
+            self._ask(rivals, Message("may be a part, a register or a home of its own"))
             return
         wholes, parts = (
             [each for each in rivals if bool(_name(each).register) is wanted] for wanted in (False, True)
@@ -228,16 +239,22 @@ class _Home:
             parts_kwh = _sum_kilo(parts)
             is_total = all(_name(each).total for each in wholes) and parts_kwh <= whole_kwh
             if not is_total and abs(whole_kwh - parts_kwh) > SAME_SUM * whole_kwh:
-                self._ask(rivals, "may be included in the total column, or additional to it")
+                self._ask(rivals, Message("may be included in the total column, or additional to it"))
                 return
-            self._drop("a register that the total includes", lambda each: any(each is part for part in parts))
+            self._drop(
+                Message("a register that the total includes"),
+                lambda each: any(each is part for part in parts),
+            )
             rivals = wholes
         for one, other in combinations(rivals, 2):
             first = _name(one).register
             second = _name(other).register
             add_up = first != second and dict(first).keys() == dict(second).keys()
             if not add_up and one.register != other.register and _overlap(one, other) > 0:
-                self._ask([one, other], f"has the same direction and times as {one.subject}")
+                self._ask(
+                    [one, other],
+                    Message("has the same direction and times as %(subject)s", subject=one.subject),
+                )
                 return
 
     def _doubt(self, raw: RawSeries) -> None:
@@ -245,17 +262,24 @@ class _Home:
         name = _name(raw)
         findings = self._recording.findings
         if name.device and len(self._series) > 1:
-            self._ask([raw], "may be of one appliance")
+            self._ask([raw], Message("may be of one appliance"))
         elif name.rest:
-            findings.warn(f"{raw.subject} may lack the energy that a community supplied or took")
+            warning = Message(
+                "%(subject)s may lack the energy that a community supplied or took", subject=raw.subject
+            )
+            findings.warn(warning)
         elif name.unknown and (
             name.device or any(_name(each).unknown != name.unknown for each in self._series)
         ):
-            findings.warn(
-                f"{raw.subject} is read as {_in_words(raw)}; unknown words: {', '.join(sorted(name.unknown))}"
+            warning = Message(
+                "%(subject)s is read as %(meaning)s; unknown words: %(words)s",
+                subject=raw.subject,
+                meaning=_in_words(raw),
+                words=", ".join(sorted(name.unknown)),
             )
+            findings.warn(warning)
 
-    def _ask(self, rivals: Sequence[RawSeries], problem: str) -> None:
+    def _ask(self, rivals: Sequence[RawSeries], problem: Message) -> None:
         """Ask the user what each of the competing series means, starting with the least clear one.
 
         All that the user marks as use are summed.
@@ -276,10 +300,11 @@ class _Home:
             text = texts[id(candidate)]
             options = _answers_for(candidate, text, names)
             if is_stated_twice:
-                problem = "has nearly the same values as another series, so only one may count"
+                problem = Message("has nearly the same values as another series, so only one may count")
                 options = [read_options(name, "ignore")[0] for name in names]
             if self._sides and len(rivals) > 1:  # to ignore one series alone would mix the two sides
-                options = [*self._sides.answers(), *(each for each in options if "=ignore" not in each)]
+                others = [each for each in options if "=ignore" not in typed(each)]
+                options = [*self._sides.answers(), *others]
             if may_be_homes and self._recording.may_have_home_columns:
                 options = [HOME_COLUMNS, *options]
             self._recording.part = candidate.part
@@ -287,18 +312,21 @@ class _Home:
                 candidate.subject,
                 candidate.lines[0],
                 candidate.column,
-                f"{candidate.kind} {problem}".strip(),
+                joined([candidate.kind, problem], " ") if candidate.kind else problem,
                 options,
                 ("rows" if text == candidate.kind else "columns", text),
             )
 
 
-def _answers_for(raw: RawSeries, text: str, names: Sequence[str]) -> list[str]:
+def _answers_for(raw: RawSeries, text: str, names: Sequence[str]) -> list[Text]:
     """Return the answers for the column or kind of row `text`, which is one of several `names`."""
     role, opposite = ("use", "generation") if raw.channel is Channel.LOAD else ("generation", "use")
     added = " ".join(read_options(name, role)[0] for name in names)
     ignored = read_options(text, "ignore")[0]
-    options = [added + " to add them up" * (len(names) > 1), f"{ignored} if it is within another"]
+    options: list[Text] = [
+        Message("%(option)s to add them up", option=added) if len(names) > 1 else added,
+        Message("%(option)s if it is within another", option=ignored),
+    ]
     if raw.kind in ("", text) and not raw.is_answered:  # otherwise the rows or the user gave the direction
         options += read_options(text, opposite)
     if not raw.kind:

@@ -19,6 +19,7 @@ from market.data.curves.recording import NO_OFFSET, RawSeries, Recording
 from market.data.tables.table import Unclear
 from market.data.tables.zones import both_offsets_s, seasons
 from market.local_time import local_time, time_zone
+from wattloom.messages import Message, Text, day_and_time
 
 HOUR_S: Final = 3_600
 YEAR_S: Final = 31_556_952
@@ -156,13 +157,20 @@ def _has_changed(raw: RawSeries, change: ClockChange) -> bool | None:
 
 
 def _ask(recording: Recording, change: ClockChange, zone: tzinfo, *, has_changed: bool) -> Unclear:
-    when = f"{local_time(change.clock_s, UTC):%Y-%m-%d %H:%M}"
+    when = day_and_time(local_time(change.clock_s, UTC))
     recording.part = ""
     if has_changed:
-        problem = f"the meters' times change on {when} as the clocks of {zone} do, unlike their stated zone"
+        problem = Message(
+            "the meters' times change on %(when)s as the clocks of %(zone)s do, unlike their stated zone",
+            when=when,
+            zone=zone,
+        )
         return recording.ask(None, None, problem, [f"{zone_option(zone)} --clock local", "--clock stated"])
-    problem = f"the meters' times do not change on {when} as the clocks of {zone} do"
-    options = steady_zone_options(zone)
+    problem = Message(
+        "the meters' times do not change on %(when)s as the clocks of %(zone)s do", when=when, zone=zone
+    )
+    options = list[Text](steady_zone_options(zone))
     if not change.is_skip:
-        options.append(f"{zone_option(zone)} --clock stated if the repeated hour is missing")
+        option = f"{zone_option(zone)} --clock stated"
+        options.append(Message("%(option)s if the repeated hour is missing", option=option))
     return recording.ask(None, None, problem, options)

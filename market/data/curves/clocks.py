@@ -14,6 +14,7 @@ from market.data.tables.table import Unclear
 from market.data.tables.zones import Times, both_offsets_s, civil_times, is_shuffled, seasons
 from market.local_time import Ints, fixed_offset, time_zone
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 ZONES = (
     "Europe/Berlin", "Europe/London", "Europe/Helsinki", "America/New_York", "America/Chicago",
@@ -50,7 +51,7 @@ def zone_of(recording: Recording, every: Iterable[RawSeries] | None = None) -> t
         offsets -= {0}
     if len(offsets) > 1:
         hours = ", ".join(str(fixed_offset(offset)) for offset in sorted(offsets))
-        raise recording.ask(None, None, f"its times are in {hours}", ZONE_OPTION)
+        raise recording.ask(None, None, Message("its times are in %(offsets)s", offsets=hours), ZONE_OPTION)
     return fixed_offset(offsets.pop())
 
 
@@ -59,7 +60,7 @@ def ask_for_zone(recording: Recording, line: int) -> Unclear:
     options = [zone_option(recording.expected_zone) if recording.expected_zone else ZONE_OPTION]
     if recording.is_one_of_several and UTC_OPTION not in options:
         options.append(UTC_OPTION)
-    return recording.ask(line, None, "the time has no offset from UTC", options)
+    return recording.ask(line, None, Message("the time has no offset from UTC"), options)
 
 
 def zone_option(zone: tzinfo) -> str:
@@ -93,7 +94,8 @@ def _zone_like(recording: Recording, series: RawSeries) -> ZoneInfo:
             for at_s, off_s in around
         ):
             return zone
-    raise recording.ask(series.lines[0], None, "its offsets from UTC change as in no time zone", ZONE_OPTION)
+    problem = Message("its offsets from UTC change as in no time zone")
+    raise recording.ask(series.lines[0], None, problem, ZONE_OPTION)
 
 
 def instants(raw: RawSeries, zone: tzinfo, label: Label | None) -> Times:
@@ -127,12 +129,12 @@ def doubt_repeated_hour(recording: Recording, raw: RawSeries, at_s: Ints) -> Non
         values = raw.values[first], raw.values[second]
         is_same = values[0] == values[1] or all(map(math.isnan, values))
         if not (has_offsets or is_same or _are_in_order(clock_s, first, second)):
-            recording.findings.warn(
+            warning = Message(
                 "the clock repeats an hour in autumn, and the order of the rows does not show which is "
                 "earlier; the values of these two hours may be swapped; export the rows in the order of "
-                "time, or with offsets from UTC",
-                WarningKind.CLOCK,
+                "time, or with offsets from UTC"
             )
+            recording.findings.warn(warning, WarningKind.CLOCK)
             return
 
 

@@ -9,6 +9,7 @@ import numpy as np
 from market.data.curves.recording import RawSeries, Recording
 from market.data.findings import WarningKind
 from market.homes.checks import FloatArray
+from wattloom.messages import Message
 
 MAX_COMPARED = 12
 """Number of series that are compared in pairs, for each home and across homes."""
@@ -39,11 +40,14 @@ def warn_of_double_counts(recording: Recording, series: Sequence[RawSeries]) -> 
         is_one_home = one.home == other.home or one.is_answered != other.is_answered
         are_added = is_one_home and one.channel is other.channel
         if is_repeat(one, other) or (are_added and _may_include(one, other)):
-            problem = f"{one.subject} and {other.subject} both count, but may hold the same energy"
-            remedy = "if one includes the other, ignore one of them"
-            recording.findings.warn(
-                f"{one.home}: {problem}; {remedy}", WarningKind.DOUBLE_COUNT, home=one.home
+            problem = Message(
+                "%(home)s: %(one)s and %(other)s both count, but may hold the same energy; if one "
+                "includes the other, ignore one of them",
+                home=one.home,
+                one=one.subject,
+                other=other.subject,
             )
+            recording.findings.warn(problem, WarningKind.DOUBLE_COUNT, home=one.home)
 
 
 def _may_include(one: RawSeries, other: RawSeries) -> bool:

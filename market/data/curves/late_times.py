@@ -8,11 +8,14 @@ import numpy as np
 from market.data.curves.recording import RawSeries, Recording
 from market.data.tables.table import DataError
 from market.local_time import Ints
+from wattloom.messages import Message
 
 MAX_OFF_S: Final = 29
 """Largest distance of a timestamp from the whole minute that it stands for."""
 
-TOO_FAR: Final = f"correct the times, since only up to {MAX_OFF_S} seconds are rounded"
+TOO_FAR: Final = Message(
+    "correct the times, since only up to %(seconds)s seconds are rounded", seconds=MAX_OFF_S
+)
 
 _Seconds = TypeVar("_Seconds", int, Ints)
 
@@ -25,7 +28,7 @@ def nearest_minute_s(clock_s: _Seconds) -> _Seconds:
 def require_whole_minute(file: Path, start_s: int, column: str | None) -> None:
     """Raise `DataError` if a series starts too far from a whole minute for `on_time` to round it."""
     if start_s % 60:
-        problem = f"its times are {start_s % 60} seconds after the minute"
+        problem = Message("its times are %(seconds)s seconds after the minute", seconds=start_s % 60)
         raise DataError(file=file, column=column, problem=problem, remedy=TOO_FAR)
 
 
@@ -52,7 +55,11 @@ def on_time(recording: Recording, raw: RawSeries, steps_s: tuple[int, ...]) -> R
         if not (gaps_s % grid_s).any():  # the times are evenly spaced, but not aligned to the clock
             return raw
         at = int(too_far.argmax())
-        problem = f"the time is {abs(off_s[at])} seconds off its interval of {step_s // 60} minutes"
+        problem = Message(
+            "the time is %(seconds)s seconds off its interval of %(minutes)s minutes",
+            seconds=abs(off_s[at]),
+            minutes=step_s // 60,
+        )
         raise recording.fail(raw.lines[at], None, problem, TOO_FAR)
     recording.findings.understood("times with seconds", "rounded to the minute")
     moved = raw.emptied()

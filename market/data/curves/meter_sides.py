@@ -14,6 +14,7 @@ from market.data.curves.double_counts import TOLERANCE, at_same_times
 from market.data.curves.recording import RawSeries, Recording, read_options
 from market.data.meter_table.words import Name, read_name
 from market.homes.checks import FloatArray
+from wattloom.messages import Message, join_messages
 
 IDLE_SHARE: Final = 0.1
 """Import has stopped if it is below this share of its mean."""
@@ -40,17 +41,20 @@ class Sides(NamedTuple):
         difference_kwh = np.abs(reduce(np.add, nets_kwh[:count]) - reduce(np.add, nets_kwh[count:])).sum()
         return bool(difference_kwh < TOLERANCE * sum(kwh.sum() for kwh in energies_kwh[:count]))
 
-    def answers(self) -> list[str]:
+    def answers(self) -> list[Message]:
         """Return an answer for each side that has both directions, which ignores the whole other side."""
         found = []
-        for kept, ignored, purpose in (
-            (self.registers, self.behind, "to read import and export"),
-            (self.behind, self.registers, "to read consumption and generation"),
-        ):
-            if len(kept) == 2:
-                options = [read_options(raw.label, "ignore")[0] for raw in ignored]
-                found.append(" ".join([*options, purpose]))
+        if len(self.registers) == 2:
+            found.append(Message("%(option)s to read import and export", option=_ignoring(self.behind)))
+        if len(self.behind) == 2:
+            found.append(
+                Message("%(option)s to read consumption and generation", option=_ignoring(self.registers))
+            )
         return found
+
+
+def _ignoring(series: Sequence[RawSeries]) -> str:
+    return " ".join(read_options(raw.label, "ignore")[0] for raw in series)
 
 
 def is_register(raw: RawSeries) -> bool:
@@ -112,15 +116,23 @@ def warn_of_mixed_sides(recording: Recording, series: Sequence[RawSeries]) -> No
         return
     if not is_mixed:
         return
-    problem = f"{register.subject} is a grid register, but {behind.subject} seems to be behind the meter"
-    effect = "the solar energy that the home uses itself would be counted wrongly"
-    remedy = "use a file with import and export, or with consumption and generation"
+    problem = Message(
+        "%(home)s: %(register)s is a grid register, but %(other)s seems to be behind the meter; the solar "
+        "energy that the home uses itself would be counted wrongly",
+        home=use.home,
+        register=register.subject,
+        other=behind.subject,
+    )
+    remedy = Message("use a file with import and export, or with consumption and generation")
     if ignored:
         replaced = register if read_name(ignored).channel is register.channel else behind
-        remedy = f"read {ignored} in place of {replaced.label}"
+        remedy = Message(
+            "read %(ignored)s in place of %(replaced)s", ignored=ignored, replaced=replaced.label
+        )
     option = read_options(behind.label, f"{role}, register")[0]
-    text = f"{use.home}: {problem}; {effect}; {remedy}"
-    recording.findings.warn(text, home=use.home, advice=f"if both are registers, give {option}")
+    text = join_messages([problem, remedy])
+    advice = Message("if both are registers, give %(option)s", option=option)
+    recording.findings.warn(text, home=use.home, advice=advice)
 
 
 def _is_import_beside_generation(use: RawSeries, generation: RawSeries, *, has_other_side: bool) -> bool:

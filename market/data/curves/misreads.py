@@ -15,8 +15,7 @@ from market.data.curves.sunlight import (
 from market.data.findings import WarningKind
 from market.data.meter_table.part_names import other_medium, suggested
 from market.data.meter_table.words import read_name
-
-NONE_AT_NIGHT = "has energy by day and none at night"
+from wattloom.messages import Message, Text
 
 
 def doubt_directions(recording: Recording, homes: Sequence[Sequence[RawSeries]]) -> None:
@@ -58,15 +57,19 @@ def _doubt_use(recording: Recording, series: Sequence[RawSeries]) -> RawSeries |
     return None
 
 
-def _solar_sign(profile: DayProfile, night_share: float, *, may_omit_night: bool = False) -> str:
-    """Return what makes a day's energy look like solar output; empty if nothing does."""
+def _solar_sign(profile: DayProfile, night_share: float, *, may_omit_night: bool = False) -> Message | None:
+    """Return what makes a day's energy look like solar output; None if nothing does."""
     if not profile.has_quiet_hours():  # as most homes, which saves the time for the other tests
-        return ""
+        return None
     if profile.is_dark_at_night(DARK_SHARE, may_omit_night=may_omit_night) or profile.has_only_daylight():
-        return NONE_AT_NIGHT
+        return Message("has energy by day and none at night")
     if profile.is_dark_at_night(night_share, may_omit_night=may_omit_night):
-        return "has energy by day and hardly any at night"
-    return "rises and falls each day as solar power does" if profile.follows_the_sun(DIM_SHARE) else ""
+        return Message("has energy by day and hardly any at night")
+    return (
+        Message("rises and falls each day as solar power does")
+        if profile.follows_the_sun(DIM_SHARE)
+        else None
+    )
 
 
 def _ask_about_producers(recording: Recording, producers: Sequence[RawSeries], *, are_all: bool) -> None:
@@ -77,10 +80,10 @@ def _ask_about_producers(recording: Recording, producers: Sequence[RawSeries], *
     as_generation, as_use = (
         " ".join(read_options(name, role)[0] for name in names) for role in ("generation", "use")
     )
-    problem = f"{NONE_AT_NIGHT}, but is named as use"
+    problem = Message("has energy by day and none at night, but is named as use")
     options = [as_generation, as_use]
     if first.name and first.name.assumed:
-        problem = f"{NONE_AT_NIGHT}, but does not say that it is generation"
+        problem = Message("has energy by day and none at night, but does not say that it is generation")
         names_homes = first.home_answer in names
         options = [as_generation] if names_homes or not is_whole_file else []
         options += ["--direction generation"] if is_whole_file else []
@@ -110,19 +113,29 @@ def _doubt_given_direction(recording: Recording, raw: RawSeries, series: Sequenc
         sums = day_profile([raw], recording.zone).sums
         if 2 * sums[NIGHT_HOURS].sum() > sums[NOON_HOURS].sum() > 0 and recording.zone:
             as_use, as_generation = read_options(raw.home_answer, "use", "generation")
-            problem = f"{raw.subject} is read as generation by the layout, but has much energy at night"
-            advice = f"say which is true: {as_use}, or {as_generation}"
-            recording.findings.warn(
-                f"{raw.home}: {problem}", WarningKind.DIRECTION, home=raw.home, advice=advice
+            problem = Message(
+                "%(home)s: %(subject)s is read as generation by the layout, but has much energy at night",
+                home=raw.home,
+                subject=raw.subject,
             )
+            advice = Message(
+                "say which is true: %(option)s, or %(other_option)s",
+                option=as_use,
+                other_option=as_generation,
+            )
+            recording.findings.warn(problem, WarningKind.DIRECTION, home=raw.home, advice=advice)
 
 
 def _doubt_sign(recording: Recording, raw: RawSeries) -> None:
     """Warn if the positive part of net energy looks like solar output."""
     if raw.channel is Channel.LOAD and _solar_sign(day_profile([raw], recording.zone), DARK_SHARE):
-        problem = f"the positive values of {raw.subject} are read as use, but look like solar power"
-        remedy = "if they are feed-in, reverse the signs in the file"
-        recording.findings.warn(f"{raw.home}: {problem}; {remedy}", WarningKind.DIRECTION, home=raw.home)
+        problem = Message(
+            "%(home)s: the positive values of %(subject)s are read as use, but look like solar power; if "
+            "they are feed-in, reverse the signs in the file",
+            home=raw.home,
+            subject=raw.subject,
+        )
+        recording.findings.warn(problem, WarningKind.DIRECTION, home=raw.home)
 
 
 def _doubt_answered_use(recording: Recording, raw: RawSeries, series: Sequence[RawSeries]) -> None:
@@ -132,7 +145,7 @@ def _doubt_answered_use(recording: Recording, raw: RawSeries, series: Sequence[R
     if own_name.channel is Channel.LOAD and (own_name.register or is_only_use):
         return
     if own_name.channel is Channel.PV:
-        _warn_of_use(recording, raw, "is named as generation", is_whole_home=False)
+        _warn_of_use(recording, raw, Message("is named as generation"), is_whole_home=False)
         return
     # Rows of feed-in may be left out at night.
     if problem := _solar_sign(day_profile([raw], recording.zone), DIM_SHARE, may_omit_night=bool(raw.kind)):
@@ -141,14 +154,16 @@ def _doubt_answered_use(recording: Recording, raw: RawSeries, series: Sequence[R
             recording.add_to_draft("rows", raw.home_answer, "use")
 
 
-def _warn_of_use(recording: Recording, raw: RawSeries, problem: str, *, is_whole_home: bool) -> None:
+def _warn_of_use(recording: Recording, raw: RawSeries, problem: Message, *, is_whole_home: bool) -> None:
     name = raw.label
     if is_whole_home:
         name = _answer_name(recording, raw, is_alone=not recording.is_one_of_several)
-    text = f"{raw.home}: {raw.subject} is read as use, but {problem}"
-    advice = f"if it is generation, give {read_options(name, 'generation')[0]}"
+    text = Message(
+        "%(home)s: %(subject)s is read as use, but %(sign)s", home=raw.home, subject=raw.subject, sign=problem
+    )
+    advice: Text = Message("if it is generation, give %(option)s", option=read_options(name, "generation")[0])
     if any(other.label == name and other.home != raw.home for other in recording.series.values()):
-        text += "; if it is generation, correct this home's rows"
+        text = Message("%(problem)s; if it is generation, correct this home's rows", problem=text)
         advice = ""  # the option would change the other homes
     recording.findings.warn(text, WarningKind.SOLAR_AS_USE, home=raw.home, advice=advice)
 
@@ -157,7 +172,7 @@ def doubt_file(recording: Recording) -> None:
     """Warn about options without effect, and about a file name that contradicts the content."""
     for name in recording.meanings:
         if name not in recording.used_meanings:
-            text = f"--read {name}: no column, kind of row or part has this name"
+            text = Message("--read %(name)s: no column, kind of row or part has this name", name=name)
             recording.findings.warn(text, WarningKind.UNUSED_MEANING, name=name)
     series = [each for each in recording.series.values() if each.channel in (Channel.LOAD, Channel.PV)]
     if not series:
@@ -176,8 +191,14 @@ def _check_direction_option(recording: Recording, series: Sequence[RawSeries]) -
     other = next((each for each in series if each.channel is not wanted), None)
     if other is None:
         return
-    warning = f"--direction {direction} has no effect, because the file states its directions"
-    advice = f"to overrule it, give {read_options(other.label, direction)[0]}" if other.name else ""
+    warning = Message(
+        "--direction %(direction)s has no effect, because the file states its directions", direction=direction
+    )
+    advice = (
+        Message("to overrule it, give %(option)s", option=read_options(other.label, direction)[0])
+        if other.name
+        else ""
+    )
     recording.findings.warn(warning, WarningKind.UNUSED_OPTION, advice=advice)
 
 
@@ -186,9 +207,12 @@ def _check_unit_option(recording: Recording, series: Sequence[RawSeries]) -> Non
     if not unit or any(each.unit is unit for each in series):
         return
     first = series[0]
-    warning = f"--unit {unit} has no effect, because the file states {first.unit}"
+    warning = Message(
+        "--unit %(unit)s has no effect, because the file states %(stated)s", unit=unit, stated=first.unit
+    )
     role = "use" if first.channel is Channel.LOAD else "generation"
-    advice = f"to overrule it, give {read_options(first.column, f'{role}, {unit}')[0]}" if first.name else ""
+    option = read_options(first.column, f"{role}, {unit}")[0]
+    advice = Message("to overrule it, give %(option)s", option=option) if first.name else ""
     recording.findings.warn(warning, WarningKind.UNUSED_OPTION, advice=advice)
 
 
@@ -196,7 +220,9 @@ def _check_counter_options(recording: Recording, series: Sequence[RawSeries]) ->
     counters = {each.column for each in series if each.counter}
     for column in recording.given.counter:
         if column not in counters:
-            text = f"--counter {column} has no effect: no column that counts has this name"
+            text = Message(
+                "--counter %(column)s has no effect: no column that counts has this name", column=column
+            )
             recording.findings.warn(text, WarningKind.UNUSED_OPTION)
 
 
@@ -209,8 +235,13 @@ def _check_file_name(recording: Recording, series: Sequence[RawSeries]) -> None:
     name = recording.file.name
     channels = {each.channel for each in series}
     if medium := other_medium(name)[0]:
-        warn(f"the file's name says {medium}, but it is read as electricity; if it is that, rename it")
+        warning = Message(
+            "the file's name says %(medium)s, but it is read as electricity; if it is that, rename it",
+            medium=medium,
+        )
+        warn(warning)
     elif suggested(name) == {Channel.PV} and channels == {Channel.LOAD} and not recording.given.direction:
         option = read_options(first.label, "generation")[0]
-        text = "the file's name speaks of generation, but it is read as use"
-        warn(text, WarningKind.DIRECTION, advice=f"if it is generation, give {option}")
+        text = Message("the file's name speaks of generation, but it is read as use")
+        advice = Message("if it is generation, give %(option)s", option=option)
+        warn(text, WarningKind.DIRECTION, advice=advice)

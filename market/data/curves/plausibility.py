@@ -18,6 +18,7 @@ from market.data.curves.series import TimeSeries
 from market.data.findings import WarningKind
 from market.local_time import Ints, day_start_s, local_time
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, join_messages
 
 OVER_CONNECTION = 2.0
 """Readings may exceed the connection limit by this factor; no fuse carries more for a whole interval."""
@@ -53,7 +54,9 @@ def parse_connections(given: Iterable[str]) -> dict[str, float]:
         except ValueError:
             home = ""
         if not home or not 0 < found[home] <= IMPOSSIBLE_KW:
-            raise NotAConnection(f"--connection-kw {text}: write the home and its kW, such as school=80")
+            raise NotAConnection(
+                Message("--connection-kw %(text)s: write the home and its kW, such as school=80", text=text)
+            )
     return found
 
 
@@ -71,42 +74,56 @@ def check_power(
         return
     if (negative := series.values < 0).any():
         place = int(negative.argmax())
-        remedy = "give use and generation in columns of their own"
+        remedy = Message("give use and generation in columns of their own")
         if option := _net_option(series.raw):
-            remedy = f"if negative values are feed-in, give {option}"
-        problem = f"{series.values[place]:g} kWh is negative"
+            remedy = Message("if negative values are feed-in, give %(option)s", option=option)
+        problem = Message("%(kwh)s kWh is negative", kwh=f"{series.values[place]:g}")
         raise recording.fail(int(series.lines[place]) or None, column, problem, remedy)
     place = int(np.nanargmax(series.values))
     line = int(series.lines[place]) or None
     peak_kw = series.values[place] * 3600 / series.step_s
-    peak = f"{series.values[place]:g} kWh in {series.step_s // 60} minutes"
-    by_unit = "name the column by its unit, such as load_wh or load_kw"
+    peak = {"kwh": f"{series.values[place]:g}", "minutes": series.step_s // 60}
     if pv_kw is not None and peak_kw > pv_kw * PV_OVER_RATING:
-        raise recording.fail(
-            line, column, f"{peak} is more than {pv_kw * PV_OVER_RATING:g} kW gives", by_unit
+        problem = Message(
+            "%(kwh)s kWh in %(minutes)s minutes is more than %(kw)s kW gives",
+            kw=f"{pv_kw * PV_OVER_RATING:g}",
+            **peak,
         )
-    has = f"{home} has {peak}, which is {peak_kw:.4g} kW"
+        remedy = Message("name the column by its unit, such as load_wh or load_kw")
+        raise recording.fail(line, column, problem, remedy)
+    has = Message(
+        "%(home)s has %(kwh)s kWh in %(minutes)s minutes, which is %(kw)s kW",
+        home=home,
+        kw=f"{peak_kw:.4g}",
+        **peak,
+    )
     if peak_kw > IMPOSSIBLE_KW:
-        raise recording.fail(
-            line, column, f"{has}: more than any connection carries", "correct the value or its unit"
-        )
+        problem = Message("%(peak)s: more than any connection carries", peak=has)
+        raise recording.fail(line, column, problem, Message("correct the value or its unit"))
     if connection_kw is not None:
-        beyond = f"{has}, with a connection of {connection_kw:g} kW"
+        beyond = Message("%(peak)s, with a connection of %(kw)s kW", peak=has, kw=f"{connection_kw:g}")
         if peak_kw > OVER_CONNECTION * connection_kw:
             if recording.keeps_high_power:
                 return
-            remedy = "correct the value or its unit, or the home's connection with --connection-kw"
+            remedy = Message("correct the value or its unit, or the home's connection with --connection-kw")
             raise recording.fail(line, column, beyond, remedy)
         if peak_kw > connection_kw:
-            text = f"{recording.line_name(line)}: {beyond}; check the value and the connection"
+            text = Message(
+                "%(place)s: %(peak)s; check the value and the connection",
+                place=recording.line_name(line),
+                peak=beyond,
+            )
             recording.findings.warn(text, WarningKind.HIGH_POWER, home=home)
     elif peak_kw > max(HOUSE_KW, (pv_kw or 0.0) * PV_OVER_RATING):
-        say_it = f"if it is right, give the home's connection: --connection-kw {home}=KW"
+        say_it = Message("if it is right, give the home's connection: --connection-kw %(home)s=KW", home=home)
         usual_kw = float(np.median(series.values[series.values > 0])) * 3600 / series.step_s
         most_kw = min(LARGEST_CONNECTION_KW, max(SPIKE_KW, SPIKE_OVER_USUAL * usual_kw))
         if peak_kw > most_kw and home not in recording.specified:
-            raise recording.fail(line, column, has, f"correct the value, or {by_unit}; {say_it}")
-        text = f"{recording.line_name(line)}: {has}, more than a house has"
+            remedy = Message("correct the value, or name the column by its unit, such as load_wh or load_kw")
+            raise recording.fail(line, column, has, join_messages([remedy, say_it]))
+        text = Message(
+            "%(place)s: %(peak)s, more than a house has", place=recording.line_name(line), peak=has
+        )
         recording.findings.warn(text, WarningKind.HIGH_POWER, home=home, advice=say_it)
 
 
@@ -138,7 +155,9 @@ def check_meaning(
     rises = np.add.reduceat(changes > 0, firsts, dtype=np.int64)
     if (grows := (np.minimum.reduceat(changes, firsts) >= 0) & (rises >= COUNTED)).any():
         line = int(series.lines[known[firsts[grows.argmax()]]])
-        problem = f"{raw.home} never falls all day: a running total, not energy per interval"
+        problem = Message(
+            "%(home)s never falls all day: a running total, not energy per interval", home=raw.home
+        )
         question = recording.ask(line, raw.column, problem, f"--counter {shlex.quote(raw.column)}")
         question.concerns_one_day = True
         raise question
@@ -150,8 +169,14 @@ def check_meaning(
         day = int(whole.argmax())
         line = int(series.lines[known[firsts[day]]])
         day_kwh = np.add.reduceat(values, firsts)[day]
-        problem = f"{raw.home} has {day_kwh:.0f} kWh a day in whole numbers, as if in Wh"
-        remedy = f"name the column load_wh if it is Wh, else give --connection-kw {raw.home}=KW"
+        problem = Message(
+            "%(home)s has %(kwh)s kWh a day in whole numbers, as if in Wh",
+            home=raw.home,
+            kwh=f"{day_kwh:.0f}",
+        )
+        remedy = Message(
+            "name the column load_wh if it is Wh, else give --connection-kw %(home)s=KW", home=raw.home
+        )
         raise recording.fail(line, raw.column, problem, remedy)
 
 
@@ -167,7 +192,8 @@ def stated_connection_kw(recording: Recording, home: str) -> float | None:
     """Return a home's connection limit if the file states it; raise `DataError` if it is out of range."""
     raw = recording.series.get((home, Channel.CONNECTION, "", 0))
     if raw is not None and not 0 < raw.values[0] <= IMPOSSIBLE_KW:
-        problem, remedy = f"{raw.values[0]:g} is no connection", "write its kW, or leave it blank"
+        problem = Message("%(number)s is no connection", number=f"{raw.values[0]:g}")
+        remedy = Message("write its kW, or leave it blank")
         raise recording.fail(raw.lines[0], raw.column, problem, remedy)
     return None if raw is None else raw.values[0]
 
@@ -182,6 +208,7 @@ def rating_of(
     peak_kw = 0.0 if pv is None else float(np.nanmax(pv.values, initial=0.0)) * 3600 / pv.step_s
     highest_kw = max(HIGHEST_RATING_KW, OVER_CONNECTION * (connection_kw or 0.0), 50 * peak_kw)
     if not 0.0 <= rating_kw <= highest_kw:
-        problem, remedy = f"{rating_kw:g} is no rating of a home", "rated power is kW: convert from W"
+        problem = Message("%(number)s is no rating of a home", number=f"{rating_kw:g}")
+        remedy = Message("rated power is kW: convert from W")
         raise recording.fail(raw.lines[0], raw.column, problem, remedy)
     return rating_kw

@@ -17,14 +17,15 @@ import numpy.typing as npt
 
 from market.data.columns import Channel, Clock, FlowDirection, Label, Unit, Value
 from market.data.curves.quality import Quality
-from market.data.findings import FileFindings
-from market.data.meter_table.layouts import OPEN, Layout, read_meaning
+from market.data.findings import FileFindings, options_in
+from market.data.meter_table.layouts import OPEN, Layout, UnknownMeaning, read_meaning
 from market.data.meter_table.words import Name
 from market.data.splits.deliveries import SeriesDelivery
 from market.data.tables.moments import DateOrder, Moment, NotAMoment, UnknownOrder, read_moment
 from market.data.tables.numbers import GAPS, NotANumber, Notation
 from market.data.tables.table import DataError, TooLarge, Unclear
 from wattloom import DAY_S
+from wattloom.messages import Message, Text, joined, message_of
 
 ErrorT = TypeVar("ErrorT", bound=DataError)
 
@@ -34,7 +35,7 @@ MAX_VALUES = 25_000_000
 """Most values that are read from one file; each takes about 30 bytes."""
 ROWS_PER_SERIES = 120
 """A table's rows are buffered until there are about this many per home, so that appending them is cheap."""
-HOME_COLUMNS = "--home-columns if the columns are named after meters or homes"
+HOME_COLUMNS = Message("%(option)s if the columns are named after meters or homes", option="--home-columns")
 NET_DIRECTION = "--direction net"
 
 
@@ -118,7 +119,7 @@ class RawSeries:
     alternates: bool = False
     name: Name | None = None
     kind: str = ""
-    subject: str = ""
+    subject: Text = ""
     home_answer: str = ""
     fault: DataError | None = None
     clock_s: "array[int]" = field(default_factory=lambda: array("q"))
@@ -248,9 +249,10 @@ class Recording:
         name, _, said = given.rpartition("=")
         try:
             read_meaning(said if name else "")
-        except ValueError as failure:
-            remedy = str(failure) if name else "write NAME=MEANING, such as Feed=generation"
-            raise self.fail(None, None, f"--read {given} cannot be used", remedy) from None
+        except UnknownMeaning as failure:
+            remedy = message_of(failure) if name else Message("write NAME=MEANING, such as Feed=generation")
+            problem = Message("--read %(meaning)s cannot be used", meaning=given)
+            raise self.fail(None, None, problem, remedy) from None
         return name, said
 
     def follow(self, layout: Layout) -> None:
@@ -285,30 +287,35 @@ class Recording:
         later = bisect_left(parts, line or 0, key=lambda part: part.lines_before)
         return parts[later - 1] if later > 1 else JoinedPart(0, self.file, self.part)
 
-    def line_name(self, line: int | None) -> str:
+    def line_name(self, line: int | None) -> Message:
         """Return words such as `line 5`, with the name of its part if that is not the table's first."""
         lines_before, _, name = self.part_of(line)
-        return f"line {line - lines_before} of {name}" if line and lines_before else f"line {line}"
+        if line and lines_before:
+            return Message("line %(line)s of %(part)s", line=line - lines_before, part=name)
+        return Message("line %(line)s", line=line)
 
-    def fail(self, line: int | None, column: str | None, problem: str, remedy: str) -> DataError:
+    def fail(self, line: int | None, column: str | None, problem: Text, remedy: Text) -> DataError:
         """Return a `DataError` for a cell of this file."""
         return self.error(DataError, line, column, problem, remedy)
 
     def error(
-        self, kind: type[ErrorT], line: int | None, column: str | None, problem: str, remedy: str
+        self, kind: type[ErrorT], line: int | None, column: str | None, problem: Text, remedy: Text
     ) -> ErrorT:
         """Return an error of some kind for a cell of this file."""
         lines_before, file, part = self.part_of(line)
         own_line = line and line - lines_before
         return kind(file=file, part=part, line=own_line, column=column, problem=problem, remedy=remedy)
 
-    def ask(self, line: int | None, column: str | None, problem: str, option: str | Sequence[str]) -> Unclear:
+    def ask(
+        self, line: int | None, column: str | None, problem: Text, option: str | Sequence[Text]
+    ) -> Unclear:
         """Return an `Unclear` error that names the option with which the user can answer it.
 
         With several alternative options, no complete command is offered: people would copy the guess.
         """
-        options = [option] if isinstance(option, str) else list(option)
-        question = self._unclear(line, column, problem, options)
+        answers = [option] if isinstance(option, str) else option
+        question = self._unclear(line, column, problem, answers)
+        options = [typed(answer) for answer in answers]
         name, _, said = options[0].removeprefix("--").partition(" ")
         if any(each.startswith("--direction") for each in options):
             name = "direction"
@@ -318,31 +325,38 @@ class Recording:
             self.add_to_draft("columns", shlex.split(said)[0], "energy, counter")
         return question
 
-    def _unclear(self, line: int | None, column: str | None, problem: str, options: Sequence[str]) -> Unclear:
+    def _unclear(
+        self, line: int | None, column: str | None, problem: Text, options: Sequence[Text]
+    ) -> Unclear:
         # An earlier answer stays in the command unless every alternative replaces it.
         kept = [
-            given for given in self.given.options() if not all(_is_replaced(given, each) for each in options)
+            given
+            for given in self.given.options()
+            if not all(_is_replaced(given, typed(each)) for each in options)
         ]
         command = f"wattloom readings check {shlex.join([str(self.file), *kept])}"
+        answers = _alternatives(options)
         if self.is_one_of_several and len(options) > 1:
-            remedy = f"say which is true: {', or '.join(options)}; add it to your command"
+            remedy = Message("say which is true: %(answers)s; add it to your command", answers=answers)
         elif self.is_one_of_several:
-            remedy = f"add this to your command: {options[0]}"
+            remedy = Message("add this to your command: %(answer)s", answer=answers)
         elif len(options) > 1:
-            remedy = f"say which is true: {', or '.join(options)}; add it to {command}"
+            remedy = Message(
+                "say which is true: %(answers)s; add it to %(command)s", answers=answers, command=command
+            )
         else:
-            remedy = f"say it: {command} {options[0]}"
+            remedy = Message("say it: %(command)s %(answer)s", command=command, answer=answers)
         question = self.error(Unclear, line, column, problem, remedy)
         question.findings = self.findings
         return question
 
     def question(
         self,
-        subject: str,
+        subject: Text,
         line: int,
         column: str,
-        problem: str,
-        options: Sequence[str],
+        problem: Text,
+        options: Sequence[Text],
         place: tuple[str, str] | None = None,
     ) -> None:
         """Record a question and keep reading; `place` is the question's entry in a layout file."""
@@ -351,7 +365,10 @@ class Recording:
             question = self.ask(line, column, problem, options)
         else:
             if self.given.layouts:
-                options = [*options, f"the same as NAME: MEANING under `{place[0]}` in the layout file"]
+                options = [
+                    *options,
+                    Message("the same as NAME: MEANING under `%(key)s` in the layout file", key=place[0]),
+                ]
             question = self._unclear(line, column, problem, options)
             self.add_to_draft(*place, OPEN)
         self.questions = self.questions or [question]
@@ -366,10 +383,14 @@ class Recording:
         try:
             return read_moment(text, self.answers.dates)
         except UnknownOrder as failure:
-            raise self.ask(line, column, str(failure), ("--dates day-first", "--dates month-first")) from None
+            raise self.ask(
+                line, column, message_of(failure), ("--dates day-first", "--dates month-first")
+            ) from None
         except NotAMoment as failure:
-            remedy = "write a date and time such as 2012-11-05 13:30"
-            raise self.fail(line, column, str(failure) if text else "is blank", remedy) from None
+            remedy = Message("write a date and time such as 2012-11-05 13:30")
+            raise self.fail(
+                line, column, message_of(failure) if text else Message("is blank"), remedy
+            ) from None
 
     def number(self, line: int, column: str, cell: str) -> float:
         """Return a cell's number, or NaN for a gap. May raise `DataError`."""
@@ -378,7 +399,8 @@ class Recording:
         except NotANumber as failure:
             if cell.lower() in GAPS:
                 return float("nan")
-            raise self.fail(line, column, str(failure), "write a plain decimal such as 0.25") from None
+            remedy = Message("write a plain decimal such as 0.25")
+            raise self.fail(line, column, message_of(failure), remedy) from None
 
     def leave_out(self, home: str, fault: DataError) -> None:
         """Skip a faulty home, or raise its error if faulty homes may not be skipped."""
@@ -454,8 +476,12 @@ class Recording:
             series = RawSeries(home, channel, register, value.name, unit, counter, length_s, self.part)
             self.series[home, channel, register, length_s] = series
         elif unit is not series.unit:
-            problem = f"is in {unit} where the rows before are in {series.unit}"
-            raise self.fail(line, value.name, problem, "give each home's values in one unit")
+            problem = Message(
+                "is in %(unit)s where the rows before are in %(earlier_unit)s",
+                unit=unit,
+                earlier_unit=series.unit,
+            )
+            raise self.fail(line, value.name, problem, Message("give each home's values in one unit"))
         return series
 
     def forget_count(self) -> None:
@@ -466,9 +492,22 @@ class Recording:
         """Add to the count of values held in memory; raise `DataError` beyond `MAX_VALUES`."""
         self._count += values
         if self._count > MAX_VALUES:
-            problem = f"has more than {MAX_VALUES:,} values"
-            remedy = "split it into files of fewer homes or days"
+            problem = Message("has more than %(limit)s values", limit=f"{MAX_VALUES:,}")
+            remedy = Message("split it into files of fewer homes or days")
             raise TooLarge(file=self.file, part=self.part, problem=problem, remedy=remedy)
+
+
+def typed(answer: Text) -> str:
+    """Return what the user types for an answer. An answer that is a message also explains its option."""
+    return answer if isinstance(answer, str) else " ".join(options_in(answer))
+
+
+def _alternatives(answers: Sequence[Text]) -> Message:
+    """Join the answers to a question with "or"."""
+    first, *others = (
+        Message("%(option)s", option=each) if isinstance(each, str) else each for each in answers
+    )
+    return joined([first, *(Message("or %(answer)s", answer=answer) for answer in others)])
 
 
 def _is_replaced(given: str, offered: str) -> bool:

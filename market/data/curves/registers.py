@@ -10,6 +10,7 @@ from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
 from market.data.curves.series import TimeSeries
 from market.data.tables.zones import Bools
+from wattloom.messages import Message
 
 MAX_SHARED = 0.25
 """Tariff registers count as alternating if at most this share of intervals has values in several."""
@@ -51,7 +52,12 @@ def add_registers(recording: Recording, registers: Sequence[TimeSeries]) -> Time
             if not (is_due | is_covered).all():
                 home = each.raw.home
                 name = each.raw.register or each.raw.column
-                text = f"{home}: register {name} covers only a part of the time; the others count alone there"
+                text = Message(
+                    "%(home)s: register %(register)s covers only a part of the time; the others count "
+                    "alone there",
+                    home=home,
+                    register=name,
+                )
                 recording.findings.warn(text, home=home)
     longest = max(registers, key=lambda each: each.step_s)
     return in_steps(_sum(parts, missing), longest.step_s, like_s=longest.start_s)
@@ -95,8 +101,8 @@ def _joined(recording: Recording, pieces: Sequence[TimeSeries]) -> TimeSeries:
     if (counts > 1).any():
         line = max(int(each.lines[counts.argmax()]) for each in parts)
         raw = pieces[0].raw
-        problem = f"{raw.home} has this time twice, in intervals of different length"
-        raise recording.fail(line, raw.column, problem, "keep the rows of one length")
+        problem = Message("%(home)s has this time twice, in intervals of different length", home=raw.home)
+        raise recording.fail(line, raw.column, problem, Message("keep the rows of one length"))
     return _sum(parts, counts == 0)
 
 

@@ -16,6 +16,7 @@ from market.data.curves.recording import RawSeries, Recording, read_options
 from market.data.tables.zones import Bools
 from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
+from wattloom.messages import Message, day_and_time
 
 STEPS_S = (60, 300, 600, 900, 1800, 3600)
 """Accepted interval lengths, s."""
@@ -127,13 +128,15 @@ def place_in_time(recording: Recording, raw: RawSeries, zone: tzinfo) -> TimeSer
     places, off_s = np.divmod(at_s - at_s[0], step_s)
     if off_s.any():
         line = int(lines[np.flatnonzero(off_s)[0]])
-        problem = f"is not a multiple of {step_s // 60} minutes after the rows before"
-        raise recording.fail(line, None, problem, "give times of equal distance")
+        problem = Message(
+            "is not a multiple of %(minutes)s minutes after the rows before", minutes=step_s // 60
+        )
+        raise recording.fail(line, None, problem, Message("give times of equal distance"))
     size = int(places[-1]) + 1
     if size > max(MAX_SPARSE * places.size, 100_000):
         line = int(lines[np.diff(places).argmax() + 1])
-        problem = "is far away from the rows before"
-        raise recording.fail(line, None, problem, "correct the date")
+        problem = Message("is far away from the rows before")
+        raise recording.fail(line, None, problem, Message("correct the date"))
     recording.count(size - places.size)
     grid = np.full(size, np.nan)
     sources = np.zeros(size, dtype=np.int32)
@@ -173,17 +176,26 @@ def _once(recording: Recording, raw: RawSeries, rows: _Rows, zone: tzinfo) -> In
         line = int(rows.lines[place])
         other = int(rows.lines[place - 1])
         if is_skipped:
-            problem = f"the clock of {zone} skipped this time; the meter's own may never change"
+            problem = Message(
+                "the clock of %(zone)s skipped this time; the meter's own may never change", zone=zone
+            )
             raise recording.ask(line, raw.column, problem, steady_zone_options(zone))
-        when = f"{local_time(int(rows.at_s[place]), zone):%Y-%m-%d %H:%M}"
-        problem = (
-            f"repeats {when} of {raw.home} with another value than {recording.line_name(min(line, other))}"
+        when = day_and_time(local_time(int(rows.at_s[place]), zone))
+        problem = Message(
+            "repeats %(when)s of %(home)s with another value than %(place)s",
+            when=when,
+            home=raw.home,
+            place=recording.line_name(min(line, other)),
         )
-        remedy = "remove the wrong row, or name each row's home"
+        remedy = Message("remove the wrong row, or name each row's home")
         if raw.name is not None:
             kind, home = read_options(next(iter(recording.possible_kinds), "COLUMN"), "kind", "home")
-            remedy = f"if a column tells the two rows apart, give {kind} for directions or {home} for meters"
-            remedy += "; otherwise remove the wrong row"
+            remedy = Message(
+                "if a column tells the two rows apart, give %(option)s for directions or %(other_option)s "
+                "for meters; otherwise remove the wrong row",
+                option=kind,
+                other_option=home,
+            )
         raise recording.fail(max(line, other), raw.column, problem, remedy)
     return np.delete(np.arange(rows.at_s.size), again)
 
@@ -192,22 +204,30 @@ def _step_s(recording: Recording, raw: RawSeries, at_s: Ints, lines: Ints) -> in
     """Infer a series' interval length in seconds; raise `DataError` if it is unsupported or changes."""
     steps = np.diff(at_s)
     if not steps.size:
-        problem = f"{raw.home} has one time only"
-        raise recording.fail(int(lines[0]), raw.column, problem, "give at least a day of measurements")
+        problem = Message("%(home)s has one time only", home=raw.home)
+        remedy = Message("give at least a day of measurements")
+        raise recording.fail(int(lines[0]), raw.column, problem, remedy)
     if steps[0] in STEPS_S and (steps == steps[0]).all():
         return int(steps[0])
     lengths, counts = np.unique(steps, return_counts=True)
     step_s = int(lengths[counts.argmax()])
     if step_s not in STEPS_S:
-        problem = f"{raw.home} has a value every {step_s / 60:g} minutes"
-        remedy = "ask for intervals of an hour, half an hour or a quarter"
+        problem = Message(
+            "%(home)s has a value every %(minutes)s minutes", home=raw.home, minutes=f"{step_s / 60:g}"
+        )
+        remedy = Message("ask for intervals of an hour, half an hour or a quarter")
         raise recording.fail(int(lines[0]), raw.column, problem, remedy)
     other = np.isin(steps, STEPS_S) & (steps != step_s)
     for place in np.flatnonzero(other).tolist():
         run = steps[place : place + CHANGED_STEPS]
         if run.size == CHANGED_STEPS and (run == run[0]).all():
-            problem = f"{raw.home} changes between intervals of {step_s // 60} and {run[0] // 60} minutes"
-            remedy = "split the file here, and read each part"
+            problem = Message(
+                "%(home)s changes between intervals of %(minutes)s and %(other_minutes)s minutes",
+                home=raw.home,
+                minutes=step_s // 60,
+                other_minutes=run[0] // 60,
+            )
+            remedy = Message("split the file here, and read each part")
             raise recording.fail(int(lines[place + 1]), raw.column, problem, remedy)
     return step_s
 
@@ -230,7 +250,11 @@ def _label(recording: Recording, step_s: int, zone: tzinfo) -> Label:
             *(each.hour * 3600 + each.minute * 60 for each in (first, last)), step_s=step_s
         )
         if recording.label is None:
-            problem = f"times from {first:%H:%M} to {last:%H:%M} may name beginnings or ends of intervals"
+            problem = Message(
+                "times from %(first)s to %(last)s may name beginnings or ends of intervals",
+                first=f"{first:%H:%M}",
+                last=f"{last:%H:%M}",
+            )
             raise recording.ask(None, None, problem, ("--label start", "--label end"))
     return recording.label
 
@@ -241,7 +265,7 @@ def _as_energy(recording: Recording, series: TimeSeries) -> TimeSeries:
     if raw.unit is None:
         line = int(series.lines[0])
         options = [f"--unit {unit}" for unit in ("kWh", "Wh", "kW", "W")]
-        raise recording.ask(line, raw.column, "does not say whether it is Wh, kWh or kW", options)
+        raise recording.ask(line, raw.column, Message("does not say whether it is Wh, kWh or kW"), options)
     values = series.values * raw.unit.per_kilo
     if raw.name and raw.channel is Channel.PV and (values < 0).any() and not (values > 0).any():
         recording.findings.understood(raw.subject, f"generation, written as negative {raw.unit}")
@@ -257,8 +281,8 @@ def _of_counter(recording: Recording, series: TimeSeries) -> TimeSeries:
     grown = np.diff(readings)
     if (back := np.flatnonzero(grown < 0)).size:
         line = int(series.lines[back[0] + 1])
-        problem = f"the counter of {series.raw.home} runs backwards"
-        remedy = "split the file where the meter was changed, and read each part"
+        problem = Message("the counter of %(home)s runs backwards", home=series.raw.home)
+        remedy = Message("split the file where the meter was changed, and read each part")
         raise recording.fail(line or None, series.raw.column, problem, remedy)
     qualities = np.minimum(series.qualities[:-1], series.qualities[1:])
     return replace(series, values=grown, lines=series.lines[:-1], qualities=qualities)

@@ -19,6 +19,7 @@ from market.data.tables.table import DataError, clean
 from market.data.tables.times import Samples
 from market.homes.checks import FloatArray
 from market.local_time import Ints
+from wattloom.messages import Message
 
 ZERO = 4
 """A quality code in addition to those of `Quality`, which means that a blank cell is a measured zero."""
@@ -107,7 +108,9 @@ class Cells:
                 role = "energy"
             options = read_options(column.label, f"{role}, decimal point", f"{role}, decimal comma")
             return self._recording.ask(line, column.label, fault.problem, options)
-        return self._recording.fail(line, self._header.names[at], f"{cell!r} is too large", "correct it")
+        problem = Message("%(cell)s is too large", cell=repr(cell))
+        remedy = Message("correct it")
+        return self._recording.fail(line, self._header.names[at], problem, remedy)
 
     def _number(self, cell: str) -> float:
         text = clean(cell)

@@ -11,6 +11,7 @@ from market.data.meter_table.words import fold
 from market.data.tables.times import TimeColumns, named_zone
 from market.data.tables.zones import StatedZone, seasons, zone_in, zone_titles
 from market.local_time import time_zone
+from wattloom.messages import Message
 
 FACTOR = re.compile(
     r"fa[ck]t(or|eur)|fattore|m[uo]ltipli|[ck]onstante|\bconstant\b|wandler|(ü|ue|u)bersetzung|co[eë]ffici"
@@ -33,19 +34,23 @@ def names_factor(text: str) -> bool:
     return bool(FACTOR.search(text)) and not OTHER_FACTOR.search(fold(text))
 
 
-def warn_of_factors(findings: FileFindings, place: str, name: str, values: Sequence[str]) -> bool:
+def warn_of_factors(findings: FileFindings, place: Message, name: str, values: Sequence[str]) -> bool:
     """Warn if a stated factor is not 1; return whether a warning was given."""
     numbers = (found[0] for value in values if (found := NUMBER.search(value)))
     if factor := next((number for number in numbers if not ONE.fullmatch(number)), ""):
-        findings.warn(
-            f"{place} states a factor of {factor} ({name[:40]}), which is not applied; "
-            "unless the values include it, multiply them by it first"
+        warning = Message(
+            "%(place)s states a factor of %(factor)s (%(name)s), which is not applied; unless the values "
+            "include it, multiply them by it first",
+            place=place,
+            factor=factor,
+            name=name[:40],
         )
+        findings.warn(warning)
     return bool(factor)
 
 
 def check_factors(
-    findings: FileFindings, place: str, cells: Sequence[str], below: Sequence[str] = ()
+    findings: FileFindings, place: Message, cells: Sequence[str], below: Sequence[str] = ()
 ) -> bool:
     """Warn about scaling factors other than 1 in a line or the line below; return whether any was found."""
     found = False
@@ -73,25 +78,35 @@ def follow_stated_zone(recording: Recording, header: Header, columns: TimeColumn
         assumed, given = recording.zone, recording.given.time_zone
         if found is None:
             if assumed and not LOCAL.search(fold(text)):
-                recording.findings.warn(
-                    f"line {line}: time zone {text!r} is unknown; times are read in {assumed}",
-                    WarningKind.CLOCK,
+                warning = Message(
+                    "line %(line)s: time zone %(zone)s is unknown; times are read in %(assumed)s",
+                    line=line,
+                    zone=repr(text),
+                    assumed=assumed,
                 )
+                recording.findings.warn(warning, WarningKind.CLOCK)
             continue
         name, is_whole = found
         stated = seasons(time_zone(name))
         offsets = seasons(time_zone(assumed)) if assumed else stated
         if not (offsets == stated if is_whole else min(offsets) == min(stated)):
             if given or not is_whole:
-                problem = f"states the time zone {text}, which is not {assumed}"
+                problem = Message(
+                    "states the time zone %(zone)s, which is not %(assumed)s", zone=text, assumed=assumed
+                )
                 remedy = (
-                    "leave out --time-zone, or correct this line" if is_whole else "give it with --time-zone"
+                    Message("leave out --time-zone, or correct this line")
+                    if is_whole
+                    else Message("give it with --time-zone")
                 )
                 raise recording.fail(line, None, problem, remedy)
-            recording.findings.warn(
-                f"line {line}: times are read in {name} as stated, not in the layout's {assumed}",
-                WarningKind.CLOCK,
+            warning = Message(
+                "line %(line)s: times are read in %(zone)s as stated, not in the layout's %(assumed)s",
+                line=line,
+                zone=name,
+                assumed=assumed,
             )
+            recording.findings.warn(warning, WarningKind.CLOCK)
             assumed = None
         if is_whole:
             recording.zone = assumed or name
@@ -110,11 +125,14 @@ def _follow_column(recording: Recording, line: int, text: str, stated: StatedZon
         return
     said, assumed = (set(seasons(time_zone(name))) for name in (stated.name, recording.zone))
     if not (said <= assumed or (not stated.is_whole and assumed <= said)):
-        problem = f"states another time zone than {recording.zone}"
-        raise recording.fail(line, text, problem, "give that one with --time-zone, or correct the name")
+        problem = Message("states another time zone than %(zone)s", zone=recording.zone)
+        remedy = Message("give that one with --time-zone, or correct the name")
+        raise recording.fail(line, text, problem, remedy)
     if stated.is_fixed and said != assumed:
-        recording.findings.warn(
-            f"column {text}: times are read in {recording.zone}, with summer time",
-            WarningKind.CLOCK,
-            advice=f"if they have none, give --time-zone={stated.name}",
+        warning = Message(
+            "column %(column)s: times are read in %(zone)s, with summer time",
+            column=text,
+            zone=recording.zone,
         )
+        advice = Message("if they have none, give --time-zone=%(zone)s", zone=stated.name)
+        recording.findings.warn(warning, WarningKind.CLOCK, advice=advice)

@@ -15,6 +15,7 @@ from market.data.meter_table.words import fold, read_name
 from market.data.tables.moments import is_clock, is_day_number, is_moment, is_unix_time
 from market.data.tables.table import HEADER_WITHIN_LINES, Line, NoReadings
 from market.data.tables.times import TIME
+from wattloom.messages import Message
 
 DATED_TITLES = 4
 """Maximum number of title lines with a date in the date column."""
@@ -97,12 +98,17 @@ def _first_row(recording: Recording, head: Sequence[Line]) -> tuple[int, list[in
     first = next((at for at in dated if at > last and at > 0), 0)
     if not dated or not 0 < first <= HEADER_WITHIN_LINES:
         line, cells = max(head[:HEADER_WITHIN_LINES], key=lambda each: len(each[1]))
-        problem = f"no header names a time and energy; this line has {', '.join(cells)[:200]}"
-        remedy = "give a table with dates and times, such as the columns slot_start, home_id and load_kwh"
+        problem = Message(
+            "no header names a time and energy; this line has %(cells)s", cells=", ".join(cells)[:200]
+        )
+        remedy = Message(
+            "give a table with dates and times, such as the columns slot_start, home_id and load_kwh"
+        )
         raise NoReadings(file=recording.file, part=recording.part, line=line, problem=problem, remedy=remedy)
     texts = [at for at in range(first) if _is_text(head[at][1])]
     if not texts:
-        problem, remedy = "has no header above its rows", "add a line such as slot_start,load_kwh"
+        problem = Message("has no header above its rows")
+        remedy = Message("add a line such as slot_start,load_kwh")
         raise NoReadings(
             file=recording.file, part=recording.part, line=head[0][0], problem=problem, remedy=remedy
         )
@@ -143,5 +149,5 @@ def _is_text(cells: Sequence[str]) -> bool:
 
 
 def _no_rows(recording: Recording) -> NoReadings:
-    remedy = "give a table with a header and measurements"
-    return NoReadings(file=recording.file, part=recording.part, problem="has no rows", remedy=remedy)
+    remedy = Message("give a table with a header and measurements")
+    return NoReadings(file=recording.file, part=recording.part, problem=Message("has no rows"), remedy=remedy)

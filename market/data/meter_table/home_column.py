@@ -9,6 +9,7 @@ from market.data.meter_table.roles import Roles
 from market.data.meter_table.row_times import RowTimes
 from market.data.tables.moments import is_moment
 from market.data.tables.table import Block
+from wattloom.messages import Message
 
 FEWEST_CONFLICTS: Final = 3
 MANY_CONFLICTS: Final = 120
@@ -78,10 +79,15 @@ class HomeColumnFinder:
             if not is_row_number and 10 * self._conflicts(columns, [*self._keys, at], candidates) < conflicts:
                 label = self._header.labels[at]
                 meanings = ["home", "kind"] if label in self._roles.possible_kinds else ["home"]
-                problem = "tells apart rows with the same time; it may name their meters"
+                problem = Message("tells apart rows with the same time; it may name their meters")
                 options = read_options(label, *meanings)
                 self._recording.question(
-                    f"column {label}", self._header.line, label, problem, options, ("columns", label)
+                    Message("column %(column)s", column=label),
+                    self._header.line,
+                    label,
+                    problem,
+                    options,
+                    ("columns", label),
                 )
                 return True
         return False

@@ -22,6 +22,7 @@ from market.data.tables.moments import DateOrder
 from market.data.tables.numbers import Mark
 from market.data.tables.table import DataError, Unclear, read_text
 from market.local_time import UnknownTimeZone, time_zone
+from wattloom.messages import Message, Text, join_messages
 
 OPEN = "?"
 """Marks an open question in a draft layout."""
@@ -57,17 +58,32 @@ class Meaning(NamedTuple):
     unit: Unit | None = None
     counter: bool = False
     home: str = ""
-    remark: str = ""
+    remark: Text = ""
     mark: Mark | None = None
     is_answer: bool = False
     at_meter: bool = False
 
+    @property
+    def reason_to_ignore(self) -> Text:
+        """Why a column, a kind of row or a part with this meaning is ignored."""
+        return self.remark or Message("as described")
+
+
+class UnknownMeaning(ValueError):
+    """A text such as `use, Wh` has an unknown word."""
+
+    def __init__(self, problem: Message, remedy: Message) -> None:
+        super().__init__(join_messages([problem, remedy]))
+        self.problem = problem
+        self.remedy = remedy
+
 
 def read_meaning(text: str) -> Meaning:
-    """Return the meaning that a text gives; raise `ValueError` with the remedy."""
+    """Return the meaning that a text gives. May raise `UnknownMeaning`."""
     role, *details = (word.strip() for word in text.split(","))
     if role.lower() not in tuple(ColumnRole):
-        raise ValueError(f"{role!r} is no meaning; write one of {', '.join(ColumnRole)}")
+        remedy = Message("write one of %(choices)s", choices=", ".join(ColumnRole))
+        raise UnknownMeaning(Message("%(word)s is no meaning", word=repr(role)), remedy)
     meaning = Meaning(ColumnRole(role.lower()))
     if meaning.role is ColumnRole.IGNORE or (
         meaning.role is ColumnRole.QUALITY and details == ["generation"]
@@ -85,8 +101,8 @@ def read_meaning(text: str) -> Meaning:
         elif detail.startswith("home "):
             meaning = meaning._replace(home=detail.removeprefix("home ").strip())
         else:
-            remedy = "write a unit such as kWh, counter, decimal comma, register, or home NAME"
-            raise ValueError(f"{detail!r} is unknown; {remedy}")
+            remedy = Message("write a unit such as kWh, counter, decimal comma, register, or home NAME")
+            raise UnknownMeaning(Message("%(word)s is unknown", word=repr(detail)), remedy)
     return meaning
 
 
@@ -156,11 +172,15 @@ def described_in(places: Sequence[Path]) -> Iterator[Described]:
             tree = _parsed(file)
             names = tree.get("header") or tree.get("columns") if isinstance(tree, dict) else None
             if not isinstance(names, list | dict) or not all(isinstance(name, str) for name in names):
-                remedy = (
+                remedy = Message(
                     "list the file's column names under `header`, or draft it with `readings check --draft`"
                 )
-                raise DataError(file=file, problem="is no layout", remedy=remedy)
+                raise DataError(file=file, problem=Message("is no layout"), remedy=remedy)
             yield file, {"name": file.stem} | tree
+
+
+class _RepeatedKey(yaml.MarkedYAMLError):
+    """A mapping has the key `problem` twice."""
 
 
 class _Loader(getattr(yaml, "CBaseLoader", yaml.BaseLoader)):  # type: ignore[misc]
@@ -171,9 +191,7 @@ class _Loader(getattr(yaml, "CBaseLoader", yaml.BaseLoader)):  # type: ignore[mi
         names = [str(key.value) for key, _ in node.value]
         for place, (key, _) in enumerate(node.value):
             if names[place] in names[:place]:
-                raise yaml.MarkedYAMLError(
-                    problem=f"{key.value} is written twice", problem_mark=key.start_mark
-                )
+                raise _RepeatedKey(problem=key.value, problem_mark=key.start_mark)
         return dict(super().construct_mapping(node, deep))
 
 
@@ -182,8 +200,10 @@ def _parsed(file: Path) -> Any:  # noqa: ANN401 - YAML
         return yaml.load(read_text(file, most_bytes=MAX_LAYOUT_BYTES), Loader=_Loader)  # noqa: S506 - text only
     except (yaml.YAMLError, RecursionError) as failure:
         mark = getattr(failure, "problem_mark", None)
-        problem = f"is not valid YAML: {getattr(failure, 'problem', None) or type(failure).__name__}"
-        remedy = "correct it, and put names that hold * or : in quotes"
+        problem = Message("is not valid YAML")
+        if isinstance(failure, _RepeatedKey):
+            problem = Message("is not valid YAML: %(key)s is written twice", key=failure.problem)
+        remedy = Message("correct it, and put names that hold * or : in quotes")
         raise DataError(file=file, line=mark and mark.line + 1, problem=problem, remedy=remedy) from failure
 
 
@@ -206,8 +226,10 @@ def recognise(layouts: Sequence[Described], header: Sequence[str], titles: Seque
     count, file, tree = max(found, key=lambda each: each[0])
     for other_count, other_file, other in found:
         if other_count == count and other_file != file and other | {"name": ""} != tree | {"name": ""}:
-            remedy = "remove one, or tell them apart by `titles`"
-            raise DataError(file=file, problem=f"fits the same files as {other_file}", remedy=remedy)
+            remedy = Message("remove one, or tell them apart by `titles`")
+            raise DataError(
+                file=file, problem=Message("fits the same files as %(file)s", file=other_file), remedy=remedy
+            )
     return _checked(file, tree)
 
 
@@ -219,22 +241,22 @@ def _occurs(pattern: str, cells: Mapping[str, str]) -> bool:
 
 
 def _checked(file: Path, tree: Mapping[str, Any]) -> Layout:
-    def fault(key: str, problem: str, remedy: str, kind: type[DataError] = DataError) -> DataError:
+    def fault(key: str, problem: Message, remedy: Message, kind: type[DataError] = DataError) -> DataError:
         lines = enumerate(read_text(file).splitlines(), 1)
         line = next(
             (number for number, text in lines if re.match(rf"\W*{re.escape(key)}['\"]?:", text)), None
         )
-        return kind(file=file, line=line, problem=f"{key} {problem}", remedy=remedy)
+        return kind(file=file, line=line, problem=problem, remedy=remedy)
 
     layout = Layout()
     for key, value in tree.items():
         if key not in Layout.__dataclass_fields__:
-            raise fault(
-                key, "is no field of a layout", f"write one of {', '.join(Layout.__dataclass_fields__)}"
-            )
+            remedy = Message("write one of %(choices)s", choices=", ".join(Layout.__dataclass_fields__))
+            raise fault(key, Message("%(key)s is no field of a layout", key=key), remedy)
         for name, said in value.items() if isinstance(value, dict) else [(key, value)]:
             if said == OPEN:
-                raise fault(name, "is not answered yet", "replace the question mark", Unclear)
+                problem = Message("%(key)s is not answered yet", key=name)
+                raise fault(name, problem, Message("replace the question mark"), Unclear)
         try:
             layout = replace(
                 layout, **{key: getattr(msgspec.convert({key: value}, Layout, strict=False), key)}
@@ -242,29 +264,34 @@ def _checked(file: Path, tree: Mapping[str, Any]) -> Layout:
             if key == "time_zone":
                 time_zone(value)
         except (msgspec.ValidationError, UnknownTimeZone):
+            remedy = Message("write it as the manual shows")
+            if key in EXAMPLES:
+                remedy = Message("write %(choices)s", choices=EXAMPLES[key])
             raise fault(
-                key, f"cannot be {value!r}", f"write {EXAMPLES.get(key, 'it as the manual shows')}"
+                key, Message("%(key)s cannot be %(text)s", key=key, text=repr(value)), remedy
             ) from None
     for name, said in (*(layout.columns or {}).items(), *(layout.rows or {}).items()):
         try:
             read_meaning(said)
-        except ValueError as failure:
-            problem, _, remedy = str(failure).rpartition("; ")
-            raise fault(name, f"cannot be read: {problem}", remedy) from None
+        except UnknownMeaning as failure:
+            problem = Message("%(name)s cannot be read: %(reason)s", name=name, reason=failure.problem)
+            raise fault(name, problem, failure.remedy) from None
     return layout
 
 
 EXAMPLES = {
-    "time_zone": "a time zone such as Europe/Berlin, or an offset such as +05:30",
-    "clock": "local or stated",
-    "label": "start or end",
-    "unit": "Wh, kWh, MWh, W or kW",
-    "dates": "day-first or month-first",
-    "direction": "use, generation or net",
-    "columns": "use, generation, net or ignore after each name; use and generation may be followed by a unit",
-    "rows": "use, generation, net or ignore after each name",
-    "quality": "measured, provisional, estimated, missing or zero after each code",
-    "home_columns": "true or false",
+    "time_zone": Message("a time zone such as Europe/Berlin, or an offset such as +05:30"),
+    "clock": Message("local or stated"),
+    "label": Message("start or end"),
+    "unit": Message("Wh, kWh, MWh, W or kW"),
+    "dates": Message("day-first or month-first"),
+    "direction": Message("use, generation or net"),
+    "columns": Message(
+        "use, generation, net or ignore after each name; use and generation may be followed by a unit"
+    ),
+    "rows": Message("use, generation, net or ignore after each name"),
+    "quality": Message("measured, provisional, estimated, missing or zero after each code"),
+    "home_columns": Message("true or false"),
 }
 
 

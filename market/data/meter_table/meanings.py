@@ -14,7 +14,16 @@ from market.data.meter_table.header import Header
 from market.data.meter_table.layouts import ColumnRole, Meaning, key_for, read_meaning
 from market.data.meter_table.roles import Roles, ValueColumn, described_name
 from market.data.meter_table.titles import Titles
-from market.data.meter_table.words import GENERATION, NOT_ELECTRICITY, USE, Name, fold, read_name
+from market.data.meter_table.words import (
+    DIRECTION_WORDS,
+    GENERATION,
+    NOT_ELECTRICITY,
+    USE,
+    Name,
+    fold,
+    read_name,
+)
+from wattloom.messages import Message, Text
 
 DIRECTIONS = {FlowDirection.USE: USE, FlowDirection.GENERATION: GENERATION, FlowDirection.NET: USE}
 UNIT_SUFFIX = re.compile(r"[\s_,(\[]+[km]?wh?[)\]]?$", re.IGNORECASE)
@@ -30,6 +39,7 @@ class ValueSource(NamedTuple):
 
     name: Name
     column: ValueColumn
+    subject: Message
     kind: str = ""
     register: str = ""
     follows_home: bool = False
@@ -109,7 +119,7 @@ class Meanings:
         """Tell whether a column is to be read, judging by the header alone."""
         name, findings = column.name, self._recording.findings
         if self._has_home_columns and not column.home and (_is_energy(name) or not self._named):
-            self._ask(column, "names no home, as the other columns do")
+            self._ask(column, Message("names no home, as the other columns do"))
             return False
         if column.described or len(self._energy) == 1:
             return True
@@ -117,26 +127,31 @@ class Meanings:
             return True
         if name.net or (name.total and not name.directions and self._named):
             if len(self._named) == 2:
-                findings.ignored(
-                    column.subject, "calculated from use and generation, which have their columns"
-                )
+                reason = Message("calculated from use and generation, which have their columns")
+                findings.ignored(column.subject, reason)
                 self._warn_if_of_another_home(column)
             else:
-                self._ask(column, "may be use, or use less generation")
+                self._ask(column, Message("may be use, or use less generation"))
             return False
         if name.directions or not self._plain:
             return True
         if not (_is_energy(name) or column.home):
             if len(self._named) < 2 and not self._has_units:
-                self._ask(column, "holds numbers of unknown meaning")
+                self._ask(column, Message("holds numbers of unknown meaning"))
                 return False
-            findings.ignored(column.subject, "numbers without a unit of energy")
-            warning = f"column {column.label} holds numbers of unknown meaning, which do not count"
-            advice = f"give {HOME_COLUMNS}" if self._recording.may_have_home_columns else ""
+            findings.ignored(column.subject, Message("numbers without a unit of energy"))
+            warning = Message(
+                "column %(column)s holds numbers of unknown meaning, which do not count", column=column.label
+            )
+            advice = (
+                Message("give %(answer)s", answer=HOME_COLUMNS)
+                if self._recording.may_have_home_columns
+                else ""
+            )
             findings.warn(warning, WarningKind.NOT_COUNTED, advice=advice)
             return False
         if self._has_energy and _is_derived(name) and not name.unknown:
-            findings.ignored(column.subject, "a counter or power beside the energy of each interval")
+            findings.ignored(column.subject, Message("a counter or power beside the energy of each interval"))
             return False
         return True
 
@@ -145,14 +160,15 @@ class Meanings:
         others = {each.name.unknown for each in self._energy if each.name.channel and not each.name.net}
         is_named_apart = column.name.unknown and all(others) and column.name.unknown not in others
         if is_named_apart and self._recording.may_have_home_columns:
-            text = f"column {column.label} does not count"
-            self._recording.findings.warn(text, WarningKind.NOT_COUNTED, advice=f"give {HOME_COLUMNS}")
+            text = Message("column %(column)s does not count", column=column.label)
+            advice = Message("give %(answer)s", answer=HOME_COLUMNS)
+            self._recording.findings.warn(text, WarningKind.NOT_COUNTED, advice=advice)
 
     def _source(
         self, column: ValueColumn, kinds: tuple[str, ...], unit: str, line: int, home: str
     ) -> ValueSource | None:
         if column.fixed is not None:
-            return ValueSource(column.name, column)
+            return ValueSource(column.name, column, column.subject)
         findings = self._recording.findings
         kind = ", ".join(filter(None, kinds))
         rows = self._kind(kinds)
@@ -161,18 +177,21 @@ class Meanings:
         if other := rows.other or stated.other or (whole.other if not column.described else ""):
             subject = column.subject
             if rows.other:
-                subject = f"rows {kind}"
+                subject = Message("rows %(kind)s", kind=kind)
             elif stated.other:
-                subject = f"rows in {unit}"
+                subject = Message("rows in %(unit)s", unit=unit)
             findings.ignored(subject, other)
             return None
         if unit and (
             stated.unit is None or stated.unknown or stated.unit is not (column.name.unit or stated.unit)
         ):
-            problem = f"rows are in {unit!r}" + (f", its name says {column.name.unit}" if stated.unit else "")
-            raise self._recording.fail(
-                line, column.label, problem, "give energy in Wh, kWh or MWh, or power in W or kW"
-            )
+            problem = Message("rows are in %(unit)s", unit=repr(unit))
+            if stated.unit:
+                problem = Message(
+                    "rows are in %(unit)s, its name says %(named)s", unit=repr(unit), named=column.name.unit
+                )
+            remedy = Message("give energy in Wh, kWh or MWh, or power in W or kW")
+            raise self._recording.fail(line, column.label, problem, remedy)
         name = self._with_rows(column, rows, kinds, line)
         if name is None:
             return None
@@ -192,7 +211,8 @@ class Meanings:
         )
         if self._titles.described:  # parts that a person calls use are added up
             register = f"{register} in {self._recording.part}"
-        return ValueSource(name, column, kind, register, follows_home)
+        subject = Message("rows %(kind)s", kind=register) if kind else column.subject
+        return ValueSource(name, column, subject, kind, register, follows_home)
 
     def _kind(self, kinds: Sequence[str]) -> Name:
         """Return the combined meaning of the cells that give a row's kind."""
@@ -203,7 +223,8 @@ class Meanings:
                 is_gas = any(
                     each.other == NOT_ELECTRICITY and not each.unknown for each in map(read_name, kinds)
                 )
-                return described_name(meaning, ", ".join(kinds)) | Name(other=NOT_ELECTRICITY * is_gas)
+                medium = Name(other=NOT_ELECTRICITY if is_gas else "")
+                return described_name(meaning, ", ".join(kinds)) | medium
         for at, cell in zip(self._roles.kinds, kinds, strict=True):
             said = replace(read_name(cell), meter_id="")
             if at in self._roles.tariffs and said.unknown:
@@ -220,14 +241,16 @@ class Meanings:
         is_described = any(family == "described" for family, _ in rows.register)
         differs = rows.channel and name.channel and rows.channel is not name.channel
         if (rows.unknown and not rows.channel) or len(rows.directions) > 1 or (rows.net and not is_described):
-            problem = f"rows of the kind {kind!r} may be use, generation or neither"
+            problem = Message("rows of the kind %(kind)s may be use, generation or neither", kind=repr(kind))
         elif differs and (name.grid or name.channel is Channel.PV) and not is_described:
-            problem = f"rows of the kind {kind!r} have another direction than their column"
+            problem = Message(
+                "rows of the kind %(kind)s have another direction than their column", kind=repr(kind)
+            )
         else:
             return rows | replace(name, directions=rows.directions or name.directions)
         place = self._header.names[self._roles.kinds[0]]
         self._recording.question(
-            f"rows {kind}",
+            Message("rows %(kind)s", kind=kind),
             line,
             place,
             problem,
@@ -254,24 +277,28 @@ class Meanings:
             return None
         self._recording.used_direction |= bool(said and not name.channel and not title)
         if titles.unclear and not (said or column.described or by_rows or len(self._named) == 2):
-            self._ask_direction(column, f"the title {titles.unclear!r} may mean use or generation")
+            self._ask_direction(
+                column, Message("the title %(title)s may mean use or generation", title=repr(titles.unclear))
+            )
             return None
         return name if name.channel else self._with_direction(column, name, title)
 
-    def _contradiction(self, column: ValueColumn, name: Name, title: Channel | None, *, is_open: bool) -> str:
+    def _contradiction(
+        self, column: ValueColumn, name: Name, title: Channel | None, *, is_open: bool
+    ) -> Message | None:
         """Return what contradicts a column's own direction, if anything. A described column only warns."""
         if len(name.directions) > 1:
-            return "is named as use and as generation"
+            return Message("is named as use and as generation")
         if name.channel and title not in (None, name.channel):
             if not column.described:
-                return "has another direction than the title above it, or the name of its part"
-            self._recording.findings.warn(
-                f"column {column.label} is read as described, against the title above it",
-                WarningKind.DIRECTION,
+                return Message("has another direction than the title above it, or the name of its part")
+            warning = Message(
+                "column %(column)s is read as described, against the title above it", column=column.label
             )
+            self._recording.findings.warn(warning, WarningKind.DIRECTION)
         if is_open and not column.described and (other := self._against(name)):
-            return f"has another direction than {other}"
-        return ""
+            return Message("has another direction than %(title)s", title=other)
+        return None
 
     def _with_direction(self, column: ValueColumn, name: Name, title: Channel | None) -> Name | None:
         """Give a direction to a column whose name has none, or ask for one and return None."""
@@ -280,21 +307,27 @@ class Meanings:
         if self._inferred is not None and self._inferred[0] is column:
             return replace(name, directions=self._inferred[1], inferred=True)
         if self._named and not said:
-            self._ask(column, "does not say whether it is use, generation or neither")
+            self._ask(column, Message("does not say whether it is use, generation or neither"))
             return None
         if title:
             return replace(name, directions=self._titles.whole.directions)
         if said:
             if other := self._against(Name(directions=DIRECTIONS[said])):
-                text = f"column {column.label} is read as {said}, against {other}"
+                text = Message(
+                    "column %(column)s is read as %(direction)s, against %(title)s",
+                    column=column.label,
+                    direction=DIRECTION_WORDS[said],
+                    title=other,
+                )
                 self._recording.findings.warn(text, WarningKind.DIRECTION)
             is_assumed = self._recording.given.direction is None and not layout.home_columns
             for label in self._roles.possible_kinds[:MAX_OFFERED]:
                 option = read_options(label, ColumnRole.KIND)[0]
-                advice = f"if column {label} names their direction, give {option}"
-                self._recording.findings.warn(
-                    f"all rows are read as {said}", WarningKind.DIRECTION, advice=advice
+                advice = Message(
+                    "if column %(column)s names their direction, give %(option)s", column=label, option=option
                 )
+                text = Message("all rows are read as %(direction)s", direction=DIRECTION_WORDS[said])
+                self._recording.findings.warn(text, WarningKind.DIRECTION, advice=advice)
             is_answer = self._recording.given.direction is not None or self._recording.has_own_layout
             is_net = name.net or said is FlowDirection.NET
             return replace(
@@ -302,39 +335,49 @@ class Meanings:
             )
         if layout.usual_direction and not self._titles.hint_generation:
             return replace(name, directions=DIRECTIONS[layout.usual_direction], assumed=True)
-        self._ask_direction(column, "does not say whether the home used or generated it")
+        self._ask_direction(column, Message("does not say whether the home used or generated it"))
         return None
 
-    def _against(self, name: Name) -> str:
+    def _against(self, name: Name) -> Message | None:
         """Return the title that names only the opposite direction, if any; `consumption` may mean both."""
         hints = self._titles.hints
         if not name.channel or name.channel in hints or not hints:
-            return ""
-        [text] = hints.values()
-        return text if name.channel is Channel.LOAD or not name.grid or read_name(text).grid else ""
+            return None
+        [title] = hints.values()
+        if name.channel is Channel.PV and name.grid and not read_name(title).grid:
+            return None
+        return (
+            Message("the title %(title)s", title=repr(title))
+            if title
+            else Message("the name of its sheet or file")
+        )
 
-    def _ask(self, column: ValueColumn, problem: str) -> None:
+    def _ask(self, column: ValueColumn, problem: Message) -> None:
         self._recording.findings.asked(column.subject, problem)
         self._questions.append(partial(self._ask_about_column, column, problem))
 
-    def _ask_direction(self, column: ValueColumn, problem: str) -> None:
+    def _ask_direction(self, column: ValueColumn, problem: Message) -> None:
         self._recording.findings.asked(column.subject, problem)
         self._questions.append(partial(self._ask_about_table, column, problem))
 
-    def _ask_about_column(self, column: ValueColumn, problem: str) -> None:
+    def _ask_about_column(self, column: ValueColumn, problem: Message) -> None:
         text = column.label
-        options = [HOME_COLUMNS] if self._recording.may_have_home_columns else []
+        options: list[Text] = [HOME_COLUMNS] if self._recording.may_have_home_columns else []
         if column.home and not column.name.directions and not self._recording.answers.direction:
             directions = self._directions() if self._undirected > 1 else []
-            options += [f"{option} for all columns that name no direction" for option in directions[:1]]
+            options += [
+                Message("%(option)s for all columns that name no direction", option=option)
+                for option in directions[:1]
+            ]
         options += self._column_answers(column)
         if self._has_home_columns and not column.home:
             role = ColumnRole.GENERATION if column.name.channel is Channel.PV else ColumnRole.USE
-            options.append(f"{read_options(text, f'{role}, home NAME')[0]} if it is not a meter of its own")
+            option = read_options(text, f"{role}, home NAME")[0]
+            options.append(Message("%(option)s if it is not a meter of its own", option=option))
         self._recording.question(column.subject, self._header.line, text, problem, options, ("columns", text))
 
-    def _ask_about_table(self, column: ValueColumn, problem: str) -> None:
-        options = [
+    def _ask_about_table(self, column: ValueColumn, problem: Message) -> None:
+        options: list[Text] = [
             read_options(label, ColumnRole.KIND)[0] for label in self._roles.possible_kinds[:MAX_OFFERED]
         ]
         options += [option + " --home-columns" * self._may_be_homes for option in self._directions()]
@@ -342,7 +385,7 @@ class Meanings:
             options += self._column_answers(column)
         if part := self._recording.part:
             alone = read_options(part, ColumnRole.USE, ColumnRole.GENERATION)
-            options += [f"for this part alone {alone[0]}", alone[1]]
+            options += [Message("for this part alone %(option)s", option=alone[0]), alone[1]]
         self._recording.question(column.subject, self._header.line, column.label, problem, options)
 
     def _directions(self) -> list[str]:

@@ -13,9 +13,12 @@ from market.data.meter_table.row_times import RowTimes
 from market.data.meter_table.words import fold
 from market.data.tables.table import Block, DataError, Unclear, clean
 from market.data.tables.zones import Bools
+from wattloom.messages import Message, prefixed
 
 TOTAL = re.compile(r"\b(total\w*|sum|summe|gesamt\w*|totaal|average|mean|mittelwert|max(imum)?|min(imum)?)\b")
 """Words that mark a row of totals."""
+ROWS_OF_TOTALS = Message("rows of totals")
+SUMS_OF_INTERVALS = Message("sums of the intervals")
 
 
 class OddRows:
@@ -98,7 +101,7 @@ class OddRows:
         time = "".join(cells[at] for at in self._times.start)
         has_values = any(NUMBER.fullmatch(cells[at]) for at in self._values)
         if not time[:1].isdigit() and any(TOTAL.search(fold(cell)) for cell in filled):
-            findings.ignored("rows of totals", "sums of the intervals")
+            findings.ignored(ROWS_OF_TOTALS, SUMS_OF_INTERVALS)
         elif time[:1].isdigit() or not is_below or (has_values and (time or self._footer)):
             if len(row) > self._width:
                 self._require_width(line, row)
@@ -109,15 +112,20 @@ class OddRows:
                 self._footer_row = row
                 self._footer_line = line
             place = self._recording.line_name(line)
-            findings.ignored(f"{place}: {'; '.join(filled)[:40]}", "a remark below the table")
+            findings.ignored(prefixed(place, "; ".join(filled)[:40]), Message("a remark below the table"))
             if not check_factors(findings, place, filled) and has_values:
-                findings.warn(f"{place} has values but no time, and is taken for a sum")
+                warning = Message("%(place)s has values but no time, and is taken for a sum", place=place)
+                findings.warn(warning)
 
     def _require_width(self, line: int, row: Sequence[str]) -> None:
         """Raise `DataError` if a row has extra cells, or lacks a key cell or some of its values."""
         has_values = any(row[at].strip() for at in self._values if at < len(row))
         needed = max((*self._keys, *(self._values if has_values else ())), default=-1)
         if len(row) <= needed or any(cell.strip() for cell in row[self._width :]):
-            problem = f"has {len(row)} cells where the header has {self._width}"
-            remedy = "give every row one cell per column, and write decimals with a point between commas"
+            problem = Message(
+                "has %(count)s cells where the header has %(width)s", count=len(row), width=self._width
+            )
+            remedy = Message(
+                "give every row one cell per column, and write decimals with a point between commas"
+            )
             raise self._recording.fail(line, None, problem, remedy)

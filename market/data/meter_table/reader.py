@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 
-from market.data.columns import Channel
+from market.data.columns import Channel, Label
 from market.data.curves.recording import Recording
 from market.data.findings import WarningKind
 from market.data.meter_table.factors_and_zones import follow_stated_zone
@@ -23,6 +23,7 @@ from market.data.meter_table.words import METER_ID
 from market.data.tables import table
 from market.data.tables.numbers import Notation, shown_mark
 from market.data.tables.table import LOOK_AT_LINES, Block, NoReadings, clean, lines_of
+from wattloom.messages import Message
 
 NO_NAME = PartName()
 LOOK_AT_BLOCKS = 2
@@ -119,19 +120,35 @@ def _choose_time_label(recording: Recording, times: RowTimes) -> None:
         recording.label = times.label
     given = recording.given.label
     if given and times.label not in (None, given):
-        outcome = "has no effect, because" if times.is_certain else "is followed, although"
-        text = f"--label {given} {outcome} the file says that times name the {times.label}"
+        edge = Message("the start") if times.label is Label.START else Message("the end")
+        if times.is_certain:
+            text = Message(
+                "--label %(label)s has no effect, because the file says that times name %(edge)s",
+                label=given,
+                edge=edge,
+            )
+        else:
+            text = Message(
+                "--label %(label)s is followed, although the file says that times name %(edge)s",
+                label=given,
+                edge=edge,
+            )
         recording.findings.warn(text, WarningKind.CLOCK)
 
 
 def _no_values_error(recording: Recording, header: Header) -> NoReadings:
-    wanted, example = ("temperature", "temp_c") if recording.weather else ("electric energy", "load_kwh")
+    names = ", ".join(header.names)[:200]
+    if recording.weather:
+        problem = Message("holds no temperature; its header has %(names)s", names=names)
+    else:
+        problem = Message("holds no electric energy; its header has %(names)s", names=names)
+    example = "temp_c" if recording.weather else "load_kwh"
     return NoReadings(
         file=recording.file,
         part=recording.part,
         line=header.line,
-        problem=f"holds no {wanted}; its header has {', '.join(header.names)[:200]}",
-        remedy=f"name a column such as {example}",
+        problem=problem,
+        remedy=Message("name a column such as %(example)s", example=example),
     )
 
 
@@ -166,7 +183,8 @@ def _side_by_side(
         try:
             record_table(recording, cut, sheet=sheet, named=named)
         except NoReadings as reason:
-            recording.findings.ignored(f"columns {start + 1} to {start + starts[1]}", reason.problem)
+            subject = Message("columns %(first)s to %(last)s", first=start + 1, last=start + starts[1])
+            recording.findings.ignored(subject, reason.problem)
             reasons.append(reason)
     if len(reasons) == len(starts):
         raise reasons[0]

@@ -33,6 +33,7 @@ from market.data.meter_table.words import (
 from market.data.tables.moments import is_clock, is_moment
 from market.data.tables.numbers import GAPS
 from market.data.tables.times import Samples
+from wattloom.messages import Message
 
 NUMBER = re.compile(r"[-+\N{MINUS SIGN}]?[.,]?[0-9][0-9.,' \u202f]*([eE][-+]?[0-9]+)?")
 IDENTIFIER = re.compile(r"\b(id|no|nr|row|serial|code)\b|number|nummer|konto|contador|^$")
@@ -77,9 +78,11 @@ class ValueColumn:
     quality: int | None = None
 
     @property
-    def subject(self) -> str:
+    def subject(self) -> Message:
         """The column's name in the findings."""
-        return f"column {self.label}" if len(self.places) == 1 else f"columns from {self.label} on"
+        if len(self.places) == 1:
+            return Message("column %(column)s", column=self.label)
+        return Message("columns from %(column)s on", column=self.label)
 
 
 @dataclass(slots=True)
@@ -111,7 +114,7 @@ def described_name(meaning: Meaning, label: str) -> Name:
         energy=True,
         answered=meaning.is_answer and bool(directions),
         at_meter=meaning.at_meter,
-        other=(meaning.remark or "as described") if meaning.role is ColumnRole.IGNORE else "",
+        other=meaning.reason_to_ignore if meaning.role is ColumnRole.IGNORE else "",
     )
 
 
@@ -135,13 +138,12 @@ def _other_known_role(sample: _Sample) -> Meaning | None:
     """Recognise a second column of homes or of times, or a column with a fixed role."""
     _, text, words, name, cells, numbers = sample
     if home_rank(text) is not None and not name.unit:
-        return Meaning(
-            ColumnRole.IGNORE, remark="another column names the home" if cells else "has no values"
-        )
+        reason = Message("another column names the home") if cells else Message("has no values")
+        return Meaning(ColumnRole.IGNORE, remark=reason)
     if cells and (is_moment(cells[0]) or is_clock(cells[0])):
-        return Meaning(ColumnRole.IGNORE, remark="another time")
+        return Meaning(ColumnRole.IGNORE, remark=Message("another time"))
     if fixed := next((role for role, (_, pattern) in FIXED.items() if pattern.search(words)), None):
-        return Meaning(fixed if numbers or not cells else ColumnRole.IGNORE, remark="text")
+        return Meaning(fixed if numbers or not cells else ColumnRole.IGNORE, remark=Message("text"))
     return None
 
 
@@ -207,25 +209,27 @@ class Columns:
         )
 
     def _place(self, at: int) -> None:
-        roles, findings, subject = self._roles, self._recording.findings, f"column {self._labels[at]}"
+        roles, findings = self._roles, self._recording.findings
+        subject = Message("column %(column)s", column=self._labels[at])
         meaning = self._said.get(at) or self._guess(at)
         role = meaning.role
         if role in ENERGY:
             if not self._recording.weather:
-                findings.ignored(subject, "has no values")  # replaced once values are read
+                findings.ignored(subject, Message("has no values"))  # replaced once values are read
                 roles.values.append(self._values(at, meaning))
         elif role in FIXED:
             channel = FIXED[role][0]
             if (role in (ColumnRole.RATING, ColumnRole.CONNECTION)) == self._recording.weather or any(
                 each.fixed is channel for each in roles.values
             ):
-                findings.ignored(subject, f"{role}, which is not needed")
+                reason = Message("%(quantity)s, which is not needed", quantity=FIXED_WORDS[role])
+                findings.ignored(subject, reason)
             else:
                 findings.understood(subject, WORDS.get(role, role))
                 self._recording.states_connections |= role is ColumnRole.CONNECTION
                 roles.values.append(ValueColumn((at,), self._labels[at], Name(), fixed=channel))
         elif role is ColumnRole.IGNORE or role in (ColumnRole.TIME, ColumnRole.START, ColumnRole.END):
-            findings.ignored(subject, meaning.remark or "as described")
+            findings.ignored(subject, meaning.reason_to_ignore)
         else:
             findings.understood(subject, WORDS[role])
             roles.unit = at if role is ColumnRole.UNIT else roles.unit
@@ -254,8 +258,8 @@ class Columns:
         """Recognise a column that qualifies the values: a factor, quality, unit or kind."""
         at, text, words, name, _, numbers = sample
         if names_factor(text) and numbers and not (name.unit or name.directions):
-            warn_of_factors(self._recording.findings, "a column", text, self._samples[at])
-            return Meaning(ColumnRole.IGNORE, remark="a factor, which is not applied")
+            warn_of_factors(self._recording.findings, Message("a column"), text, self._samples[at])
+            return Meaning(ColumnRole.IGNORE, remark=Message("a factor, which is not applied"))
         if QUALITY.search(words) or any(cells[at : at + 1] == ["MM"] for _, cells in self._header.titles):
             return Meaning(ColumnRole.QUALITY)
         if SUBSTITUTE.fullmatch(words):
@@ -288,7 +292,9 @@ class Columns:
             return None
         looks_like_energy = (name.unit and not name.unit.is_power) or self._home_columns
         if looks_like_energy and name.other == NO_ENERGY:  # as in max_load_kwh
-            text = f"column {self._labels[at]} does not count: {other}"
+            text = Message(
+                "column %(column)s does not count: %(reason)s", column=self._labels[at], reason=other
+            )
             self._recording.findings.warn(text, WarningKind.NOT_COUNTED)
         return Meaning(ColumnRole.IGNORE, remark=other)
 
@@ -300,22 +306,26 @@ class Columns:
         if sample.is_text and not has_digits:
             if 1 < len(cells) <= MAX_KINDS and not PERSONAL.search(words):
                 self._roles.possible_kinds.append(self._labels[at])
-            return Meaning(ColumnRole.IGNORE, remark="text")
+            return Meaning(ColumnRole.IGNORE, remark=Message("text"))
         is_row_id = words.endswith(" id") and not name.unit  # as in reading_id
         is_partition = not is_energy and sample.text in partitions_of(self._recording.part)
         if is_row_id or is_partition or (cells and all(map(UUID.fullmatch, cells))):
-            return Meaning(ColumnRole.IGNORE, remark="an identifier")
+            return Meaning(ColumnRole.IGNORE, remark=Message("an identifier"))
         if not is_energy and cells and all(map(LONG_ID.fullmatch, cells)):
-            return Meaning(ColumnRole.IGNORE, remark="an identifier")
+            return Meaning(ColumnRole.IGNORE, remark=Message("an identifier"))
         if (
             not is_energy
             and IDENTIFIER.search(words)
             and all(cell.isdecimal() for cell in cells)
             and (words or at == 0)
         ):
-            return Meaning(ColumnRole.IGNORE, remark="an identifier")
+            return Meaning(ColumnRole.IGNORE, remark=Message("an identifier"))
         is_blank = not cells and not is_energy and self._titles.above[at] == Name() and not self._home_columns
-        return Meaning(ColumnRole.IGNORE, remark="has no values") if is_blank else Meaning(ColumnRole.ENERGY)
+        return (
+            Meaning(ColumnRole.IGNORE, remark=Message("has no values"))
+            if is_blank
+            else Meaning(ColumnRole.ENERGY)
+        )
 
     @property
     def _home_columns(self) -> bool:
@@ -364,8 +374,9 @@ class Columns:
                 if column.name.meter_id and column.name.channel and not column.name.device:
                     column.name = replace(column.name, unknown=frozenset())  # the name of the meter's place
             elif SUMS.fullmatch(fold(home)):
-                self._recording.findings.ignored(column.subject, "the sum of the homes")
-                self._recording.findings.warn(f"{column.subject} is taken for the sum of the homes")
+                self._recording.findings.ignored(column.subject, Message("the sum of the homes"))
+                warning = Message("%(subject)s is taken for the sum of the homes", subject=column.subject)
+                self._recording.findings.warn(warning)
                 roles.values.remove(column)
             elif is_own:
                 unit_and_direction = read_name(texts[at].removeprefix(home))
@@ -374,6 +385,12 @@ class Columns:
                 column.home, column.name = home, replace(column.name, unknown=frozenset(), energy=True)
 
 
+FIXED_WORDS = {
+    ColumnRole.RATING: Message("rated power"),
+    ColumnRole.CONNECTION: Message("connection limit"),
+    ColumnRole.TEMPERATURE: Message("temperature"),
+    ColumnRole.WIND: Message("wind"),
+}
 WORDS = {
     ColumnRole.RATING: "rated power of the roof, kW",
     ColumnRole.CONNECTION: "grid connection limit, kW",

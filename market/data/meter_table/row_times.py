@@ -27,6 +27,7 @@ from market.data.tables.times import Samples, TimeCells, TimeColumns, as_step
 from market.data.tables.zones import Bools, is_shuffled
 from market.local_time import Ints, time_zone
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 MAX_REMEMBERED = 200_000
 SHORTEST_DAY_S = DAY_S - 3600
@@ -116,12 +117,13 @@ class RowTimes:
         are_ends = label is Label.END
         if (are_ends and self._is_shuffled) or (fills_date_column and (are_ends or self._is_shuffled)):
             name = self._header.names[self.start[-1]]
-            problem = "00:00 may be the start or the end of its date; it is read as the start"
-            remedy = "if it is the end, write it as 24:00"
-            advice = "if all times are starts, give --label start" if label is None else ""
-            self._recording.findings.warn(
-                f"column {name}: {problem}; {remedy}", WarningKind.CLOCK, advice=advice
+            problem = Message(
+                "column %(column)s: 00:00 may be the start or the end of its date; it is read as the "
+                "start; if it is the end, write it as 24:00",
+                column=name,
             )
+            advice = Message("if all times are starts, give --label start") if label is None else ""
+            self._recording.findings.warn(problem, WarningKind.CLOCK, advice=advice)
 
     def fault(self, line: int, cells: Sequence[str]) -> DataError:
         """Return the error that explains why a row's time is invalid."""
@@ -132,8 +134,9 @@ class RowTimes:
             self._recording.moment(line, name, parts[0] if self._numbered_s else text)
         except DataError as fault:
             return fault
-        remedy = "number a day's intervals from 1"
-        return self._recording.fail(line, name, f"{text!r} is no interval of that day", remedy)
+        remedy = Message("number a day's intervals from 1")
+        problem = Message("%(text)s is no interval of that day", text=repr(text))
+        return self._recording.fail(line, name, problem, remedy)
 
     def _learn(self, when: When, different: int) -> None:
         """Infer from the first rows the usual interval length, and whether 00:00 ends or starts a day."""

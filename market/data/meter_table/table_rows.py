@@ -13,7 +13,7 @@ from market.data.findings import WarningKind
 from market.data.meter_table.cells import Cells, Memo
 from market.data.meter_table.header import Header
 from market.data.meter_table.meanings import Meanings, ValueSource
-from market.data.meter_table.odd_rows import OddRows
+from market.data.meter_table.odd_rows import SUMS_OF_INTERVALS, OddRows
 from market.data.meter_table.roles import SUMS, Roles
 from market.data.meter_table.row_times import WHOLE_DAY, RowTimes, When
 from market.data.tables.coded import Coded, row_keys
@@ -22,6 +22,7 @@ from market.data.tables.numbers import GAPS
 from market.data.tables.table import MAX_KEY, Block, clean
 from market.data.tables.times import Samples
 from market.data.tables.zones import Bools
+from wattloom.messages import Message
 
 MAX_GROUPS = 200_000
 """Most combinations of home, kind and unit in a table."""
@@ -110,7 +111,7 @@ class RowReader:
         wanted = when.is_time.copy() if self._times.start else np.array([any(row) for row in block.rows])
         self._odd_rows.check(block, wanted)
         if (sums := wanted & (when.length_s == WHOLE_DAY)).any():
-            self._recording.findings.ignored("rows of a day or more", "sums of the intervals")
+            self._recording.findings.ignored(Message("rows of a day or more"), SUMS_OF_INTERVALS)
             wanted &= ~sums
         if self._chosen_by is not None:
             wanted[wanted] = self._are_wanted(_rows_of(columns[self._chosen_by], wanted))
@@ -153,11 +154,11 @@ class RowReader:
         """Register a new combination of home, unit and row kinds, and return its index."""
         cells = dict(zip(self._keys, map(clean, (key,) if isinstance(key, str) else key), strict=True))
         if (at := next((at for at, cell in cells.items() if len(cell) > MAX_KEY), None)) is not None:
-            problem = f"has a cell of more than {MAX_KEY:,} characters"
-            raise self._recording.fail(None, self._header.names[at], problem, "correct it")
+            problem = Message("has a cell of more than %(limit)s characters", limit=f"{MAX_KEY:,}")
+            raise self._recording.fail(None, self._header.names[at], problem, Message("correct it"))
         if len(self._groups) >= MAX_GROUPS:
-            problem = f"has more than {MAX_GROUPS:,} homes and kinds of rows"
-            raise self._recording.fail(None, None, problem, "split it into files of fewer homes")
+            problem = Message("has more than %(limit)s homes and kinds of rows", limit=f"{MAX_GROUPS:,}")
+            raise self._recording.fail(None, None, problem, Message("split it into files of fewer homes"))
         home, unit = ("" if at is None else cells[at] for at in (self._roles.home, self._roles.unit))
         self._groups.append(
             (home, "" if unit.lower() in GAPS else unit, tuple(cells[at] for at in self._roles.kinds))
@@ -196,18 +197,20 @@ class RowReader:
             return self._home
         if not cell and not self._one_home:
             fault = self._recording.fail(
-                line, self._header.names[self._roles.home], "is blank", "name the home"
+                line, self._header.names[self._roles.home], Message("is blank"), Message("name the home")
             )
             self._recording.skip_rows("", fault, rows)
             return None
         if cell and cell != self._one_home:
             self._one_home = ""
         if SUMS.fullmatch(cell.lower()):
-            self._recording.findings.ignored(f"rows of {cell}", "the sum of the homes")
-            self._recording.findings.warn(
-                f"rows of {cell!r} are taken for the sum of the homes, and do not count",
-                WarningKind.NOT_COUNTED,
+            subject = Message("rows of %(cell)s", cell=cell)
+            reason = Message("the sum of the homes")
+            self._recording.findings.ignored(subject, reason)
+            warning = Message(
+                "rows of %(cell)s are taken for the sum of the homes, and do not count", cell=repr(cell)
             )
+            self._recording.findings.warn(warning, WarningKind.NOT_COUNTED)
             return None
         return cell or self._one_home
 
@@ -245,5 +248,5 @@ class RowReader:
             if column.fixed is None:
                 raw.name, raw.kind, raw.fault = name, source.kind, raw.fault or fault
                 raw.home_answer = home_answer
-                raw.subject = f"rows {source.register}" if source.kind else column.subject
+                raw.subject = source.subject
                 raw.alternates = any(family != "phase" for family, _ in name.register)

@@ -15,6 +15,7 @@ from market.data.tables.table import NoReadings
 from market.data.tables.times import Samples, TimeCandidates, TimeColumns
 from market.local_time import Ints
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 LABELS = {ColumnRole.TIME: None, ColumnRole.START: Label.START, ColumnRole.END: Label.END}
 
@@ -55,8 +56,9 @@ def header_times(recording: Recording, header: Header) -> tuple[Ints, Ints]:
         return np.array(clocks_s) - step_s * (recording.label is Label.END), offsets_s
     starts_s = list(range(0, DAY_S, max(step_s, 1)))
     if clocks_s not in (starts_s, [*starts_s[1:], 0]):
-        problem = "the times in the header are not the intervals of one day"
-        raise recording.fail(header.line, None, problem, "give a column to each interval from midnight on")
+        problem = Message("the times in the header are not the intervals of one day")
+        remedy = Message("give a column to each interval from midnight on")
+        raise recording.fail(header.line, None, problem, remedy)
     return np.array(starts_s), offsets_s
 
 
@@ -67,6 +69,6 @@ def no_intervals(recording: Recording, header: Header, column: int | None) -> No
         part=recording.part,
         line=header.line,
         column=None if column is None else header.names[column],
-        problem="no header names a time" if column is None else "has days without times",
-        remedy="ask for intervals of an hour, half an hour or a quarter",
+        problem=Message("no header names a time") if column is None else Message("has days without times"),
+        remedy=Message("ask for intervals of an hour, half an hour or a quarter"),
     )

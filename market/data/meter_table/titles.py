@@ -7,12 +7,13 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from market.data.columns import Channel
+from market.data.columns import Channel, FlowDirection
 from market.data.findings import FileFindings
 from market.data.meter_table.factors_and_zones import check_factors
 from market.data.meter_table.header import Header
 from market.data.meter_table.part_names import ALSO_OF_FILES, FULL_METER_ID, PartName, suggested
 from market.data.meter_table.words import (
+    DIRECTION_WORDS,
     KINDS,
     NOT_ELECTRICITY,
     PERSONAL,
@@ -22,6 +23,7 @@ from market.data.meter_table.words import (
     home_rank,
     read_name,
 )
+from wattloom.messages import Message
 
 DIRECTIONS = re.compile(r"direction|richtung|richting|grandeur metier|obis|kennzahl")
 """Matches the keys of title lines that state the direction; their values must not be ignored."""
@@ -36,7 +38,7 @@ class Titles:
     above, homes : of each column
     unclear : a line that states a direction in unknown words; empty if there is none
     hint_generation : whether a line that does not count speaks of generation
-    hints : for each direction the first title, or name of the part, that speaks of it
+    hints : for each direction the first title that speaks of it; empty if the name of the part does
     described : the user's description of the whole part
     """
 
@@ -52,10 +54,9 @@ class Titles:
         self._rank = 99
         self.described = named.described
         self.whole = Name(directions=named.directions)
-        self.hints = dict.fromkeys(named.hint, "the name of its sheet or file")
-        check_factors(
-            findings, f"line {header.line}", [name for name in header.names if read_name(name).unit]
-        )
+        self.hints = dict.fromkeys(named.hint, "")
+        with_units = [name for name in header.names if read_name(name).unit]
+        check_factors(findings, Message("line %(line)s", line=header.line), with_units)
         if sheet and (said := self._fact("", sheet)):
             findings.understood(f"sheet name {sheet}", said)
         keys: Sequence[str] = ()
@@ -63,8 +64,8 @@ class Titles:
             filled = [cell for cell in cells if cell]
             below = header.titles[place + 1][1] if place + 1 < len(header.titles) else ()
             reason = self._hint(filled)
-            if check_factors(findings, f"line {line}", cells, below):
-                reason = "a factor, which is not applied"
+            if check_factors(findings, Message("line %(line)s", line=line), cells, below):
+                reason = Message("a factor, which is not applied")
             if keys:
                 meanings = [self._fact(*pair) for pair in zip(keys, cells, strict=False)]
                 keys = ()
@@ -78,14 +79,15 @@ class Titles:
                 pair = re.fullmatch(r"(\D+?): *(.+)", filled[0])
                 meanings = [self._fact(pair[1], pair[2]) if pair else self._fact("", filled[0])]
             meanings = [zones.get(line, ""), *meanings]
-            subject = f"title line {line}: {' '.join('; '.join(filled).split())[:40]}"
+            title = " ".join("; ".join(filled).split())[:40]
+            subject = Message("title line %(line)s: %(title)s", line=line, title=title)
             if said := "; ".join(list(dict.fromkeys(filter(None, meanings)))[:4]):
                 findings.understood(subject, said)
             else:
-                findings.ignored(subject, reason or "not used for home, direction or unit")
+                findings.ignored(subject, reason or Message("not used for home, direction or unit"))
         self.hint_generation |= Channel.PV in self.hints
 
-    def _hint(self, cells: Sequence[str]) -> str:
+    def _hint(self, cells: Sequence[str]) -> Message | None:
         """Record the directions that a line mentions, unless it names a person; return a description."""
         key = fold(cells[0].partition(":")[0])
         text = "; ".join(cells)
@@ -93,9 +95,13 @@ class Titles:
         is_name = PERSONAL.search(key) or (home_rank(key) is not None and not key.startswith("anlage"))
         found = frozenset() if is_pair and is_name and len(cells) < 3 else suggested(text)
         for channel in found:
-            self.hints.setdefault(channel, f"the title {text[:60]!r}")
-        said = _in_words(Name(directions=found))
-        return said and f"speaks of {said}, but among unknown words"
+            self.hints.setdefault(channel, text[:60])
+        if len(found) != 1:
+            return None
+        direction = FlowDirection.USE if Channel.LOAD in found else FlowDirection.GENERATION
+        return Message(
+            "speaks of %(direction)s, but among unknown words", direction=DIRECTION_WORDS[direction]
+        )
 
     def _fact(self, key: str, value: str) -> str:
         """Apply a key and value, or a free title; return a description of what was understood."""
@@ -155,4 +161,6 @@ def _is_key(text: str) -> bool:
 
 def _in_words(name: Name) -> str:
     direction = {Channel.LOAD: "use", Channel.PV: "generation"}.get(name.channel or Channel.RATING)
-    return ", ".join(filter(None, (direction, name.unit, name.other, "a register" * bool(name.register))))
+    return ", ".join(
+        filter(None, (direction, name.unit, str(name.other), "a register" * bool(name.register)))
+    )

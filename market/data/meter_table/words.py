@@ -7,10 +7,11 @@ BN01 to BN03 are the reading types of Finland's Datahub.
 
 import re
 import unicodedata
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 
-from market.data.columns import Channel, Unit
+from market.data.columns import Channel, FlowDirection, Unit
+from wattloom.messages import Message, Text
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +49,7 @@ class Name:
     inferred: bool = False
     answered: bool = False
     unit: Unit | None = None
-    other: str = ""
+    other: Text = field(default="", hash=False)
     meter_id: str = ""
     unknown: frozenset[str] = frozenset()
 
@@ -69,9 +70,15 @@ class Name:
 
 USE = frozenset({Channel.LOAD})
 GENERATION = frozenset({Channel.PV})
-NOT_ELECTRICITY, NO_ENERGY = "not electricity", "another quantity than energy"
-SHARE = Name(other="a share of the energy, which the total includes")
-REACTIVE = Name(other="reactive or apparent, not active energy")
+DIRECTION_WORDS = {
+    FlowDirection.USE: Message("use"),
+    FlowDirection.GENERATION: Message("generation"),
+    FlowDirection.NET: Message("net energy"),
+}
+NOT_ELECTRICITY = Message("not electricity")
+NO_ENERGY = Message("another quantity than energy")
+SHARE = Name(other=Message("a share of the energy, which the total includes"))
+REACTIVE = Name(other=Message("reactive or apparent, not active energy"))
 
 
 def _register(member: str, family: str = "tariff") -> Name:
@@ -82,7 +89,7 @@ WORDS = (
     (Name(other=NOT_ELECTRICITY), r"\b(gas|gaz|erdgas|water|wasser|m3|therms?|ccf|fernwae?rme)\b"),
     (REACTIVE, r"\b[km]?va(rh?|h)\b|rea[ck]tiv\w*|blind\w*|apparent|schein\w*|induc\w*|capaciti\w*|bierna"),
     (
-        Name(other="money"),
+        Name(other=Message("money")),
         r"\b(cost\w*|prices?|prijs|prix|precio|importe|charges|(standing|daily) charge|tax|btw|vat|euro?|usd"
         r"|gbp|aud|chf|cents?|ct|credit|revenue|bedrag|montant)\b|kosten|preis|betrag|erloe?s\b|vergue?tung"
         r"|\b(unit rates?(?! \d)|pence|rate p)\b",
@@ -93,7 +100,10 @@ WORDS = (
         r"|fa[ck]tor|cos ?phi|humidity|postcode|plz|zip|max(imum)?|min(imum)?|per kw|duration|dauer)\b"
         r"|temperatu\w*",
     ),
-    (Name(other="not measured then"), r"forecast\w*|prognose|predict\w*|vorjahr\w*|(previous|last) year"),
+    (
+        Name(other=Message("not measured then")),
+        r"forecast\w*|prognose|predict\w*|vorjahr\w*|(previous|last) year",
+    ),
     (
         SHARE,
         r"eigendeckung|eigenverbrauch|direktverbrauch|\bdeckung|anteil|gemeinschaftsnutzung|autoconsum\w*"

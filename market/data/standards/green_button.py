@@ -13,6 +13,7 @@ import numpy as np
 from market.data.columns import Channel, Unit
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
+from market.data.findings import all_of
 from market.data.standards.flows import MEANINGS, Flow, record_flows
 from market.data.standards.green_button_feed import (
     AGAIN,
@@ -31,6 +32,7 @@ from market.data.standards.other_formats import READABLE, known_xml
 from market.data.tables.moments import Moment
 from market.data.tables.table import DataError
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 NAME = "Green Button"
 FLOWS = {"1": Channel.LOAD, "8": Channel.LOAD, "19": Channel.PV, "10": Channel.PV, "4": None}
@@ -38,11 +40,11 @@ FLOWS = {"1": Channel.LOAD, "8": Channel.LOAD, "19": Channel.PV, "10": Channel.P
 BOTH_ADDED = ("20", "21")
 ELECTRICITY = ("0", "1", "2", "26")
 OTHER_UNITS = {
-    **dict.fromkeys(("63", "73"), "reactive power or energy"),
-    **dict.fromkeys(("61", "71"), "apparent power or energy"),
-    **dict.fromkeys(("5", "29", "33", "65"), "current, voltage, frequency or power factor"),
-    **dict.fromkeys(("42", "119", "128", "132", "134", "169"), "gas, water or heat"),
-    "80": "money",
+    **dict.fromkeys(("63", "73"), Message("reactive power or energy")),
+    **dict.fromkeys(("61", "71"), Message("apparent power or energy")),
+    **dict.fromkeys(("5", "29", "33", "65"), Message("current, voltage, frequency or power factor")),
+    **dict.fromkeys(("42", "119", "128", "132", "134", "169"), Message("gas, water or heat")),
+    "80": Message("money"),
 }
 RUNNING_TOTALS = ("1", "2", "3", "9", "13", "14")
 PLAIN_QUALIFIERS = ("0", "2", "12", "26")
@@ -69,7 +71,7 @@ Blocks = dict[tuple[Resource | None, Resource], list[Resource]]
 class _Series(NamedTuple):
     """Readings of one type; the lowest `rank` wins, and series of different `share` (phase, tier) add up."""
 
-    subject: str
+    subject: Message
     channel: Channel | None
     rank: int
     share: tuple[str, ...]
@@ -87,19 +89,25 @@ def record_green_button(recording: Recording, text: str) -> None:
     findings = recording.findings
     if not any(each.kind == BLOCK and each.cells for each in resources):
         if name := known_xml(text):
-            raise recording.fail(None, None, f"is {name}, which is not read", READABLE)
-        problem = "has no interval readings" if resources else "is XML, but not Green Button"
-        raise recording.fail(None, None, problem, "download the interval data as Green Button XML or as CSV")
+            problem = Message("is %(format)s, which is not read", format=name)
+            raise recording.fail(None, None, problem, READABLE)
+        problem = (
+            Message("has no interval readings") if resources else Message("is XML, but not Green Button")
+        )
+        remedy = Message("download the interval data as Green Button XML or as CSV")
+        raise recording.fail(None, None, problem, remedy)
     findings.layout = findings.layout or NAME
     recording.zone = recording.zone or _zone(resources)
     for kind in {each.kind for each in resources}.intersection(SUMMARIES):
-        findings.ignored(kind, "totals of a billing period")
+        findings.ignored(kind, Message("totals of a billing period"))
     points = _by_point(recording, resources)
     for point in [each for each in points if each is not None and each.fields.get("kind", "0") != "0"]:
-        findings.ignored(f"usage point in line {point.line}", "not electricity")
+        findings.ignored(Message("usage point in line %(line)s", line=point.line), Message("not electricity"))
         del points[point]
     if not points:
-        raise recording.fail(None, None, "has gas, water or heat only", "download the data of electricity")
+        problem = Message("has gas, water or heat only")
+        remedy = Message("download the data of electricity")
+        raise recording.fail(None, None, problem, remedy)
     for home, blocks in _homes(recording, points).items():
         try:
             _record_home(recording, home, blocks)
@@ -132,7 +140,8 @@ def _by_point(recording: Recording, resources: Sequence[Resource]) -> dict[Resou
         named = (types.named_by(meter) if meter else []) or types.named_by(block)
         kind = _one(recording, block, types, named, last, linked=meter)
         if kind is None:
-            raise recording.fail(block.line, BLOCK, f"has no {TYPE} that says unit and direction", AGAIN)
+            problem = Message("has no ReadingType that says unit and direction")
+            raise recording.fail(block.line, BLOCK, problem, AGAIN)
         point = _one(recording, block, points, points.above(meter or block) or points.above(block), last)
         found.setdefault(point, {}).setdefault((meter, kind), []).append(block)
     return found
@@ -155,19 +164,34 @@ def _one(
     has_links = any(each.address for each in links.all) and bool((linked or block).links)
     if len(links.all) == 1:
         if has_links:
-            recording.findings.warn(
-                f"some blocks link to no {kind} of the file; the only one is taken for them"
+            warning = Message(
+                "some blocks link to no %(kind)s of the file; the only one is taken for them", kind=kind
             )
+            recording.findings.warn(warning)
         return links.all[0]
     if kind == TYPE and named and all(each.fields == named[0].fields for each in named):
         return named[0]
     if before is not None and (before in named or not has_links) and links.take_turns:
-        recording.findings.warn(
-            f"links do not say to which {kind} some blocks belong; the one before is taken"
+        warning = Message(
+            "links do not say to which %(kind)s some blocks belong; the one before is taken", kind=kind
         )
+        recording.findings.warn(warning)
         return before
-    problem = f"its links lead to {len(named) or 'none'} of the file's {len(links.all)} {kind}s"
-    raise recording.fail(block.line, BLOCK, problem, f"{AGAIN}, or ask the utility for a file with links")
+    if named:
+        problem = Message(
+            "its links lead to %(count)s of the file's %(total)s %(kind)s resources",
+            count=len(named),
+            total=len(links.all),
+            kind=kind,
+        )
+    else:
+        problem = Message(
+            "its links lead to none of the file's %(total)s %(kind)s resources",
+            total=len(links.all),
+            kind=kind,
+        )
+    remedy = Message("download it again, or ask the utility for a file with links")
+    raise recording.fail(block.line, BLOCK, problem, remedy)
 
 
 def _homes(recording: Recording, points: Mapping[Resource | None, Blocks]) -> dict[str, Blocks]:
@@ -184,7 +208,8 @@ def _homes(recording: Recording, points: Mapping[Resource | None, Blocks]) -> di
     if len(set(names)) < len(names):  # each customer's usage points are counted from 1
         names = ["-".join(path.split("/")[1::2]) for path in paths]
     if len(set(names)) < len(names) or not all(names):
-        raise recording.fail(None, POINT, "has usage points whose links do not tell them apart", AGAIN)
+        problem = Message("has usage points whose links do not tell them apart")
+        raise recording.fail(None, POINT, problem, AGAIN)
     return dict(zip(names, paths.values(), strict=True))
 
 
@@ -192,10 +217,15 @@ def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
     found = [_series(recording, home, kind, each) for (_, kind), each in blocks.items()]
     usable = [each for each in found if isinstance(each, _Series)]
     if not usable:
-        reasons = " and ".join(dict.fromkeys(each for each in found if isinstance(each, str)))
+        reasons = {str(each): each for each in found if isinstance(each, Message)}
         line = next(iter(blocks))[1].line
-        problem = f"{home} has no intervals of electric energy, but only {reasons}"
-        raise recording.fail(line, TYPE, problem, "ask for electricity in Wh (72), by hours or quarter hours")
+        problem = Message(
+            "%(home)s has no intervals of electric energy, but only %(contents)s",
+            home=home,
+            contents=all_of(reasons.values()),
+        )
+        remedy = Message("ask for electricity in Wh (72), by hours or quarter hours")
+        raise recording.fail(line, TYPE, problem, remedy)
     series = _counting(recording, home, usable)
     if not series:
         return
@@ -215,35 +245,47 @@ def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
     if Channel.LOAD in directed and Channel.PV in directed:
         before = (starts_s < since_s) & directed[Channel.LOAD].known & ~directed[Channel.PV].known
         if before.any():
-            text = f"{home}: generation begins later than use, and is estimated as 0 until then"
+            text = Message(
+                "%(home)s: generation begins later than use, and is estimated as 0 until then", home=home
+            )
             recording.findings.warn(text, home=home)
             directed[Channel.PV] = directed[Channel.PV].zeroed(before, Quality.ESTIMATED)
     known = np.flatnonzero(np.any([each.known for each in directed.values()], axis=0))
     if not known.size:
-        raise recording.fail(int(series[0].readings.lines[0]), "value", f"{home} has no values", AGAIN)
+        problem = Message("%(home)s has no values", home=home)
+        raise recording.fail(int(series[0].readings.lines[0]), "value", problem, AGAIN)
     cut = slice(known[0], known[-1] + 1)
     directed = {channel: Flow._make(each[cut] for each in flow) for channel, flow in directed.items()}
     if lacking := max(int((~each.known).sum()) for each in directed.values()):
-        recording.findings.warn(f"{home}: lacks the readings of {lacking} of its intervals", home=home)
+        warning = Message(
+            "%(home)s: lacks the readings of %(count)s of its intervals", home=home, count=lacking
+        )
+        recording.findings.warn(warning, home=home)
     record_flows(
         recording, home, directed, starts_s=starts_s[cut], step_s=grid.step_s, column="value", unit=Unit.WH
     )
 
 
-def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Resource]) -> _Series | str:
+def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Resource]) -> _Series | Message:
     """Return blocks as an energy series, or else the reason for ignoring them. May raise `DataError`."""
-    said, subject = kind.fields, f"readings of {home} from line {blocks[0].line} on"
+    said = kind.fields
+    subject = Message("readings of %(home)s from line %(line)s on", home=home, line=blocks[0].line)
     unit = said.get("uom", "")
     flow = said.get("flowDirection", "0")
     if reason := _other_than_energy(said):
         recording.findings.ignored(subject, reason)
         return reason
     if unit not in (WH, W):
-        problem = f"readings have the unit {unit[:20] or 'of none'}"
-        raise recording.fail(kind.line, "uom", problem, "ask for electricity in Wh (72)")
+        problem = (
+            Message("readings have the unit %(unit)s", unit=unit[:20])
+            if unit
+            else Message("readings have no unit")
+        )
+        raise recording.fail(kind.line, "uom", problem, Message("ask for electricity in Wh (72)"))
     if flow not in (*FLOWS, "0"):
-        problem = f"{flow[:20]} is not forward (1), reverse (19) or net (4)"
-        raise recording.fail(kind.line, "flowDirection", problem, "ask the utility what these readings are")
+        problem = Message("%(code)s is not forward (1), reverse (19) or net (4)", code=flow[:20])
+        remedy = Message("ask the utility what these readings are")
+        raise recording.fail(kind.line, "flowDirection", problem, remedy)
     readings = readings_of(recording, home, kind, blocks)
     channel = FLOWS.get(flow, Channel.LOAD)
     is_total = unit == WH and said.get("accumulationBehaviour") in RUNNING_TOTALS
@@ -252,9 +294,11 @@ def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Re
         recording.findings.ignored(subject, reason)
         return reason
     if flow == "0":
-        recording.findings.warn(f"{home}: readings have no flowDirection, and are read as use", home=home)
+        warning = Message("%(home)s: readings have no flowDirection, and are read as use", home=home)
+        recording.findings.warn(warning, home=home)
     if channel is Channel.PV and (readings.kwh < 0).any() and not (readings.kwh > 0).any():
-        recording.findings.warn(f"{home}: reverse energy is negative, and read as generation", home=home)
+        warning = Message("%(home)s: reverse energy is negative, and read as generation", home=home)
+        recording.findings.warn(warning, home=home)
         readings = readings._replace(kwh=-readings.kwh)
     phase = said.get("phase", "") if said.get("phase") in SINGLE_PHASES else "0"
     share = (phase, *(said.get(name, "0") for name in ("tou", "cpp", "consumptionTier")))
@@ -268,21 +312,21 @@ def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Re
     return _Series(subject, channel, rank, share, readings)
 
 
-def _other_than_energy(said: Mapping[str, str]) -> str:
+def _other_than_energy(said: Mapping[str, str]) -> Message | None:
     if said.get("commodity", "0") not in ELECTRICITY:
-        return "gas, water or heat"
+        return Message("gas, water or heat")
     if said.get("uom") in OTHER_UNITS:
         return OTHER_UNITS[said["uom"]]
     if said.get("dataQualifier", "0") not in PLAIN_QUALIFIERS:
-        return "maxima or minima"
-    return "use and generation added up" if said.get("flowDirection") in BOTH_ADDED else ""
+        return Message("maxima or minima")
+    return Message("use and generation added up") if said.get("flowDirection") in BOTH_ADDED else None
 
 
-def _too_long(length_s: int) -> str:
+def _too_long(length_s: int) -> Message:
     days = round(length_s / DAY_S)
     if not days:
-        return f"a value every {length_s / 60:g} minutes"
-    return "a value every day" if days == 1 else f"a value every {days} days"
+        return Message("a value every %(minutes)s minutes", minutes=f"{length_s / 60:g}")
+    return Message("a value every day") if days == 1 else Message("a value every %(days)s days", days=days)
 
 
 def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> list[_Series]:
@@ -298,7 +342,7 @@ def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> lis
             other.readings for other in series if other.channel is curve.channel and other.rank < curve.rank
         ]
         if any(other.start_s.min() <= last_s and first_s <= other.start_s.max() for other in better):
-            recording.findings.ignored(curve.subject, "other readings count the same energy")
+            recording.findings.ignored(curve.subject, Message("other readings count the same energy"))
             continue
         form = ("", ", from a running total", ", from mean power")[curve.rank // 2]
         if curve.channel is None and any(other.channel for other in series):
@@ -306,8 +350,9 @@ def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> lis
         recording.findings.understood(curve.subject, MEANINGS[curve.channel] + form)
         readings = grown(recording, home, curve.readings) if curve.rank // 2 == TOTALS else curve.readings
         if not readings.is_regular.any():
-            problem = f"the running total of {home} is not read every hour or more often"
-            raise recording.fail(int(curve.readings.lines[0]), "value", problem, "ask for interval data")
+            problem = Message("the running total of %(home)s is not read every hour or more often", home=home)
+            remedy = Message("ask for interval data")
+            raise recording.fail(int(curve.readings.lines[0]), "value", problem, remedy)
         days, places = np.unique(readings.start_s // DAY_S, return_inverse=True)
         wanted = np.array([recording.wants(Moment(day * DAY_S, 0)) for day in days.tolist()])[places]
         if (wanted & readings.is_regular).any():
@@ -330,7 +375,7 @@ def _directed(recording: Recording, home: str, flows: Mapping[Channel | None, Fl
         return {channel: flow for channel, flow in flows.items() if channel is not None}
     load, pv = (flows.get(channel, Flow.blank(net.kwh.size)) for channel in (Channel.LOAD, Channel.PV))
     if (np.abs(load.kwh - pv.kwh - net.kwh) > ROUNDING_KWH).any():
-        text = f"{home}: net readings differ from forward less reverse ones, which count"
+        text = Message("%(home)s: net readings differ from forward less reverse ones, which count", home=home)
         recording.findings.warn(text, home=home)
     parts = net.split()
     found = {
@@ -339,8 +384,10 @@ def _directed(recording: Recording, home: str, flows: Mapping[Channel | None, Fl
     }
     for flow in found.values():
         if (wrong := flow.kwh < -ROUNDING_KWH).any():
-            problem = f"the net energy of {home} does not fit its forward or reverse energy"
-            remedy = "ask for forward (1) and reverse (19) readings"
+            problem = Message(
+                "the net energy of %(home)s does not fit its forward or reverse energy", home=home
+            )
+            remedy = Message("ask for forward (1) and reverse (19) readings")
             raise recording.fail(int(flow.lines[wrong.argmax()]), "value", problem, remedy)
     if Channel.PV not in flows and not (found[Channel.PV].kwh > ROUNDING_KWH).any():
         del found[Channel.PV]

@@ -15,10 +15,13 @@ from market.data.standards.green_button_feed import AGAIN, NUMBER, Resource
 from market.data.tables.zones import Bools
 from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
+from wattloom.messages import Message, day_and_time, prefixed
 
 WH, W = "72", "38"
 TIMES_S = range(631_152_000, 4_102_444_800)
 """The accepted timestamps, Unix seconds: from 1990 to 2100."""
+TOO_LONG = Message("readings of more than 2 hours are left out; ask for hours or quarter hours")
+UNUSUAL = Message("readings of unusual duration are counted in the intervals that they touch, as provisional")
 
 
 class Readings(NamedTuple):
@@ -49,7 +52,8 @@ def readings_of(recording: Recording, home: str, kind: Resource, blocks: Sequenc
     """Return the readings of blocks in kWh, as their reading type describes them. May raise `DataError`."""
     power = kind.fields.get("powerOfTenMultiplier", "0")
     if not NUMBER.fullmatch(power) or float(power) not in range(-12, 13):
-        raise recording.fail(kind.line, "powerOfTenMultiplier", f"{power[:20]!r} is not -12 to 12", AGAIN)
+        problem = Message("%(text)s is not -12 to 12", text=repr(power[:20]))
+        raise recording.fail(kind.line, "powerOfTenMultiplier", problem, AGAIN)
     usual = GREEN_BUTTON.get(kind.fields.get("defaultQuality", ""), Quality.PROVISIONAL)
     start_s, length_s, values, qualities, lines = np.concatenate(
         [_cells(recording, home, kind, block) for block in blocks]
@@ -65,7 +69,7 @@ def _cells(recording: Recording, home: str, kind: Resource, block: Resource) -> 
     """Return a block's cells, (R, 5); readings without times follow each other from the block's start."""
     if block.flaw is not None:
         line, element, text = block.flaw
-        raise recording.fail(line, element, f"{text[:20]!r} is not a number", AGAIN)
+        raise recording.fail(line, element, Message("%(text)s is not a number", text=repr(text[:20])), AGAIN)
     cells = np.array(block.cells).reshape(-1, 5)
     start_s, length_s = cells[:, 0], cells[:, 1]
     first_s = _number(block, "start")
@@ -76,10 +80,12 @@ def _cells(recording: Recording, home: str, kind: Resource, block: Resource) -> 
         start_s[:] = first_s + np.cumsum(length_s) - length_s
     wrong = ~((start_s >= TIMES_S.start) & (start_s < TIMES_S.stop) & (length_s >= 0) & (length_s < 1e9))
     if wrong.any():
-        problem = "has no start and duration in seconds between 1990 and 2100"
+        problem = Message("has no start and duration in seconds between 1990 and 2100")
         raise recording.fail(int(cells[wrong.argmax(), 4]), "timePeriod", problem, AGAIN)
     if span_s - length_s.sum() >= max(length_s.min(), 60):
-        text = f"{home}: the readings of some blocks cover less time than the blocks state"
+        text = Message(
+            "%(home)s: the readings of some blocks cover less time than the blocks state", home=home
+        )
         recording.findings.warn(text, home=home)
     return cells
 
@@ -96,9 +102,12 @@ def grown(recording: Recording, home: str, totals: Readings) -> Readings:
     totals = totals.chosen(places)
     kwh = np.diff(totals.kwh)
     if (kwh < 0).any():
-        problem = f"the reading type calls the values of {home} a running total, but they fall"
+        problem = Message(
+            "the reading type calls the values of %(home)s a running total, but they fall", home=home
+        )
         line = int(totals.lines[(kwh < 0).argmax() + 1])
-        raise recording.fail(line, "value", problem, "ask for interval data (accumulationBehaviour 4)")
+        remedy = Message("ask for interval data (accumulationBehaviour 4)")
+        raise recording.fail(line, "value", problem, remedy)
     qualities = np.minimum(totals.qualities[:-1], totals.qualities[1:])
     return Readings(at_s[:-1], np.diff(at_s), kwh, qualities, totals.lines[1:])
 
@@ -115,6 +124,7 @@ class TimeGrid:
     def __init__(self, recording: Recording, home: str, every: Readings) -> None:
         self._recording = recording
         self._home = home
+        self._last_warning: Message | None = None
         regular = every.chosen(every.is_regular)
         lengths_s = np.unique(regular.length_s).tolist()
         self.fine_s = math.gcd(*lengths_s)
@@ -129,7 +139,7 @@ class TimeGrid:
         recording.count(self.size)  # refuses before the memory is taken
         recording.count(-self.size)
         if (off := (regular.start_s - self.start_s) % regular.length_s != 0).any():
-            problem = f"the interval of {home} does not begin where the others end"
+            problem = Message("the interval of %(home)s does not begin where the others end", home=home)
             raise recording.fail(int(regular.lines[off.argmax()]), "start", problem, AGAIN)
 
     def flow(self, readings: Readings) -> Flow:
@@ -148,12 +158,18 @@ class TimeGrid:
         differs = again & ~np.isnan(rows.kwh) & (np.abs(np.diff(rows.kwh, prepend=0.0)) > 1e-9)
         if (tied := differs & (np.diff(rows.qualities, prepend=-1) == 0)).any():
             place = int(tied.argmax())
-            when = _utc(rows.start_s[place])
+            when = Message("%(time)s UTC", time=day_and_time(local_time(int(rows.start_s[place]), UTC)))
             other = rows.lines[place - 1]
-            problem = f"repeats {when} of {self._home} with another value than line {other}"
-            raise self._recording.fail(int(rows.lines[place]), "value", problem, "remove the wrong reading")
+            problem = Message(
+                "repeats %(when)s of %(home)s with another value than line %(line)s",
+                when=when,
+                home=self._home,
+                line=other,
+            )
+            remedy = Message("remove the wrong reading")
+            raise self._recording.fail(int(rows.lines[place]), "value", problem, remedy)
         if differs.any():
-            self._warn("some intervals stand twice with different values; the better quality counts")
+            self._warn(Message("some intervals stand twice with different values; the better quality counts"))
         return rows.chosen(~again)
 
     def _lay(self, flow: Flow, readings: Readings, length_s: int) -> None:
@@ -161,9 +177,11 @@ class TimeGrid:
         kwh, qualities, lines = (each.reshape(-1, count) for each in flow)
         finer_kwh = kwh[rows].sum(axis=1)
         if (np.abs(finer_kwh - readings.kwh) > 0.001 * count).any():
-            self._warn(
-                f"readings of {length_s // 60} minutes differ from the sum of shorter ones, which count"
+            warning = Message(
+                "readings of %(minutes)s minutes differ from the sum of shorter ones, which count",
+                minutes=length_s // 60,
             )
+            self._warn(warning)
         new = np.isnan(finer_kwh) & ~np.isnan(readings.kwh)
         if new.any():
             self.step_s = math.lcm(self.step_s, length_s)
@@ -178,22 +196,23 @@ class TimeGrid:
         free = places[np.isnan(flow.kwh[places])]
         if length_s > MAX_BRIDGED_S:
             if free.size * self.fine_s > MAX_BRIDGED_S or places.size * self.fine_s < length_s:
-                self._warn("readings of more than 2 hours are left out; ask for hours or quarter hours")
+                self._warn(TOO_LONG)
             return
         if length_s and not free.size:
-            self._warn(f"line {line}: a reading of {length_s} s overlaps others, and is left out")
+            warning = Message(
+                "line %(line)s: a reading of %(seconds)s s overlaps others, and is left out",
+                line=line,
+                seconds=length_s,
+            )
+            self._warn(warning)
             return
         shared = free if free.size else places
         flow.kwh[shared] = np.nan_to_num(flow.kwh[shared]) + kwh / shared.size
         flow.qualities[shared] = min(quality, Quality.PROVISIONAL)
         flow.lines[shared] = line
-        self._warn(
-            "readings of unusual duration are counted in the intervals that they touch, as provisional"
-        )
+        self._warn(UNUSUAL)
 
-    def _warn(self, text: str) -> None:
-        self._recording.findings.warn(f"{self._home}: {text}", home=self._home)
-
-
-def _utc(at_s: int) -> str:
-    return f"{local_time(int(at_s), UTC):%Y-%m-%dT%H:%MZ}"
+    def _warn(self, text: Message) -> None:
+        if text is not self._last_warning:  # every reading of a file may have the same flaw
+            self._recording.findings.warn(prefixed(self._home, text), home=self._home)
+        self._last_warning = text

@@ -15,7 +15,14 @@ from market.data.columns import Channel
 from market.data.curves.recording import Recording
 from market.data.standards.edifact import AGAIN, MAX_SEGMENT, Segment, parse_segment, segment_texts, signs_of
 from market.data.standards.flows import MEANINGS, record_flows
-from market.data.standards.mscons_meters import OBIS, EdifactMessage, RegisterCurve, join_curves, register_of
+from market.data.standards.mscons_meters import (
+    OBIS,
+    EdifactMessage,
+    Register,
+    RegisterCurve,
+    join_curves,
+    register_of,
+)
 from market.data.standards.mscons_values import (
     END,
     LENGTH,
@@ -31,6 +38,7 @@ from market.data.standards.mscons_values import (
 )
 from market.data.standards.other_formats import edifact_name
 from market.data.tables.table import DataError, NoReadings, UnreadEdifact
+from wattloom.messages import Message, Text, join_messages, prefixed
 
 NAME = "MSCONS"
 METERING_POINT = "172"
@@ -39,7 +47,8 @@ CANCELLATION, REPLACEMENTS = "1", ("4", "5")
 BETWEEN_MESSAGES = ("UNA", "UNB", "UNG", "UNE", "UNH", "UNZ")
 ENDS_ITEM = ("NAD", "LOC", "LIN", "PIA", "UNT")
 TAG = re.compile("[A-Z]{3}")
-LOAD_CURVES = "ask for load curves of electricity (Lastgang) as MSCONS"
+A_VALUE = Message("a value")
+LOAD_CURVES = Message("ask for load curves of electricity (Lastgang) as MSCONS")
 
 
 class Mscons:
@@ -50,7 +59,7 @@ class Mscons:
         self._findings = recording.findings
         self._curves: dict[str, list[RegisterCurve]] = {}
         self._messages: list[EdifactMessage] = []
-        self._ignored: dict[str, str] = {}
+        self._ignored: dict[str, Message] = {}
         self._rows: dict[str, SegmentRows] = {}
         self._has_values = False
 
@@ -65,11 +74,15 @@ class Mscons:
             elif message.kind == NAME:
                 self._messages.append(message)
             else:
-                self._findings.ignored(f"messages {message.kind}", "no load curves")
+                subject = Message("messages %(kind)s", kind=message.kind)
+                reason = Message("no load curves")
+                self._findings.ignored(subject, reason)
             kinds[message.kind] = None
         if NAME not in kinds:
             problem = (
-                f"is {edifact_name(next(iter(kinds)))}, which is not read" if kinds else "has no message"
+                Message("is %(format)s, which is not read", format=edifact_name(next(iter(kinds))))
+                if kinds
+                else Message("has no message")
             )
             error = UnreadEdifact if kinds else NoReadings
             raise error(file=recording.file, part=recording.part, problem=problem, remedy=LOAD_CURVES)
@@ -79,14 +92,25 @@ class Mscons:
             return
         recording = self._recording
         register = register_of(item.product)
-        subject = f"register {item.product[:35] or 'without a name'}"
         if item.location != METERING_POINT:
-            self._ignore(f"LOC+{item.location[:3]}", "a profile or a sum, no metering point")
+            self._ignore(f"LOC+{item.location[:3]}", Message("a profile or a sum, no metering point"))
             return
-        if isinstance(register, str):
+        if not isinstance(register, Register):
+            code = item.product[:35]
+            subject = (
+                Message("register %(register)s", register=code)
+                if code
+                else Message("register without a name")
+            )
             self._ignore(subject, register)
             if not OBIS.match(item.product):
-                self._findings.warn(f"{subject} of {item.meter} does not count: {register}", home=item.meter)
+                text = Message(
+                    "%(subject)s of %(meter)s does not count: %(reason)s",
+                    subject=subject,
+                    meter=item.meter,
+                    reason=register,
+                )
+                self._findings.warn(text, home=item.meter)
             return
         try:
             if item.flaw is not None:
@@ -98,7 +122,10 @@ class Mscons:
             recording.leave_out(item.meter, fault)
             return
         if values is None:
-            self._ignore(f"totals of {register.code}", "energy of days or months, no load curve")
+            self._ignore(
+                Message("totals of %(code)s", code=register.code),
+                Message("energy of days or months, no load curve"),
+            )
             return
         self._has_values = True
         form = "mean power" if register.is_power else "energy per interval"
@@ -111,8 +138,8 @@ class Mscons:
             curve = RegisterCurve(message, item.version_s or message.made_s, register, values)
             self._curves.setdefault(item.meter, []).append(curve)
 
-    def _ignore(self, subject: str, reason: str) -> None:
-        self._ignored[subject] = reason
+    def _ignore(self, subject: Text, reason: Text) -> None:
+        self._ignored[str(subject)] = prefixed(subject, reason)
         self._findings.ignored(subject, reason)
 
     def finish(self) -> None:
@@ -131,8 +158,9 @@ class Mscons:
                 self._record(meter, [each for each in curves if each.message not in cancelled])
         recording.part = ""
         if not (recording.series or recording.faults) and (cancelled or not self._has_values):
-            has = [f"{subject}: {reason}" for subject, reason in self._ignored.items()][:3] or ["no values"]
-            raise recording.fail(None, None, f"is MSCONS without load curves ({'; '.join(has)})", LOAD_CURVES)
+            reasons = join_messages(list(self._ignored.values())[:3]) or Message("no values")
+            problem = Message("is MSCONS without load curves (%(reasons)s)", reasons=reasons)
+            raise recording.fail(None, None, problem, LOAD_CURVES)
 
     def _cancelled(self) -> set[EdifactMessage]:
         """Return the messages that others cancel, by their sender and document number."""
@@ -146,9 +174,12 @@ class Mscons:
                 named = documents.get((message.sender, name), [])
                 found = [each for each in named if each.made_s <= message.made_s]
                 cancelled.update(found)
-                stays = "cancelled, but not in this file; if it was imported, its values stay until replaced"
-                self._ignore(f"message {name}", "cancelled" if found else stays)
-                self._findings.warn(f"message {name} is {self._ignored[f'message {name}']}")
+                stays = Message(
+                    "cancelled, but not in this file; if it was imported, its values stay until replaced"
+                )
+                state = Message("cancelled") if found else stays
+                self._ignore(Message("message %(name)s", name=name), state)
+                self._findings.warn(Message("message %(name)s is %(state)s", name=name, state=state))
         return cancelled
 
     def _record(self, meter: str, curves: list[RegisterCurve]) -> None:
@@ -213,26 +244,30 @@ class _Interchanges:
             done = 0
             for place in [*np.flatnonzero(rows["kind"] == OTHER).tolist(), rows.size]:
                 if done < place:
-                    self._inside(first + done, "a value")
+                    self._inside(first + done, A_VALUE)
                     self._item.add(first + done, rows[done:place])
                 line, done = first + place, place + 1
                 if place < rows.size:
                     yield from self._segment(line, texts[place])
         if self._message is not None or self._header is not None:
             lacks = "UNZ" if self._message is None else "UNT"
-            raise self._recording.fail(line - 1, None, f"is cut off: the closing {lacks} is missing", AGAIN)
+            problem = Message("is cut off: the closing %(tag)s is missing", tag=lacks)
+            raise self._recording.fail(line - 1, None, problem, AGAIN)
 
-    def _inside(self, line: int, what: str) -> EdifactMessage:
+    def _inside(self, line: int, what: Text) -> EdifactMessage:
         if self._message is None:
-            raise self._recording.fail(line, None, f"{what} stands outside of any message", AGAIN)
+            problem = Message("%(segment)s stands outside of any message", segment=what)
+            raise self._recording.fail(line, None, problem, AGAIN)
         return self._message
 
     def _segment(self, line: int, text: str) -> Iterator[tuple[EdifactMessage, _Item | None]]:
         if len(text) > MAX_SEGMENT:
-            raise self._recording.fail(line, None, f"has a segment of over {MAX_SEGMENT:,} characters", AGAIN)
+            problem = Message("has a segment of over %(limit)s characters", limit=f"{MAX_SEGMENT:,}")
+            raise self._recording.fail(line, None, problem, AGAIN)
         segment = parse_segment(text, self._signs)
         if not TAG.fullmatch(tag := segment.at(0)):
-            raise self._recording.fail(line, None, f"{text[:20]!r} is no segment of EDIFACT", AGAIN)
+            problem = Message("%(text)s is no segment of EDIFACT", text=repr(text[:20]))
+            raise self._recording.fail(line, None, problem, AGAIN)
         if tag in BETWEEN_MESSAGES:
             self._envelope(line, tag, segment)
             return
@@ -240,7 +275,8 @@ class _Interchanges:
         item = self._item
         if tag in ENDS_ITEM and (item.blocks or item.flaw):
             if message.kind == NAME and not item.location:
-                raise self._recording.fail(line - 1, None, "no LOC names the meter of this value", AGAIN)
+                problem = Message("no LOC names the meter of this value")
+                raise self._recording.fail(line - 1, None, problem, AGAIN)
             yield message, item
             item.blocks, item.flaw, item.product = [], None, ""
         if tag == "UNT":
@@ -254,17 +290,27 @@ class _Interchanges:
         fail, header = self._recording.fail, self._header
         if self._message is not None or (header is not None and tag == "UNB"):
             lacks = "UNZ" if self._message is None else "UNT"
-            raise fail(line, tag, f"what stands before is cut off: the closing {lacks} is missing", AGAIN)
+            problem = Message("what stands before is cut off: the closing %(tag)s is missing", tag=lacks)
+            raise fail(line, tag, problem, AGAIN)
         if tag == "UNA" and any(segment.at(1)[at : at + 1] != self._signs[at] for at in (0, 1, 3)):
-            raise fail(line, tag, "changes the separators", "give each interchange as a file of its own")
+            problem = Message("changes the separators")
+            remedy = Message("give each interchange as a file of its own")
+            raise fail(line, tag, problem, remedy)
         if tag == "UNB":
             if segment.at(11) == "1":
-                raise fail(line, tag, "is marked as a test", "ask for real readings, without that mark")
+                problem = Message("is marked as a test")
+                remedy = Message("ask for real readings, without that mark")
+                raise fail(line, tag, problem, remedy)
             self._header, self._counts = segment, {"UNH": 0, "UNG": 0}
         elif tag == "UNZ":
             self._header, count = None, self._counts["UNG"] or self._counts["UNH"]
             if segment.at(1).lstrip("0") != str(count).lstrip("0"):
-                raise fail(line, tag, f"counts {segment.at(1)[:9]} messages, but there are {count}", AGAIN)
+                problem = Message(
+                    "counts %(stated)s messages, but there are %(count)s",
+                    stated=segment.at(1)[:9],
+                    count=count,
+                )
+                raise fail(line, tag, problem, AGAIN)
         elif tag in self._counts:
             self._counts[tag] += 1
         if tag == "UNH":
@@ -280,7 +326,12 @@ class _Interchanges:
         """Check the segment count in a message's trailer, and skip the message's meters if it is wrong."""
         count = line - message.line + 1
         if message.kind == NAME and trailer.at(1).lstrip("0") != str(count):
-            problem = f"counts {trailer.at(1)[:9]} segments, but message {message.reference} has {count}"
+            problem = Message(
+                "counts %(stated)s segments, but message %(name)s has %(count)s",
+                stated=trailer.at(1)[:9],
+                name=message.reference,
+                count=count,
+            )
             fault = self._recording.fail(line, "UNT", problem, AGAIN)
             if not message.meters:
                 raise fault
@@ -312,15 +363,19 @@ class _Interchanges:
             message.made_s = moment_s(segment, needs_offset=False) or message.made_s
         elif tag == "DTM" and qualifier == "293":
             item.version_s = moment_s(segment, needs_offset=False) or 0
-        elif tag == "DTM" and qualifier in TIMES and item.blocks:
-            problem = f"{value[:20]!r} is no time with an offset from UTC, such as 202605112200+00"
-            item.flaw = item.flaw or fail(line, tag, problem, "ask for times in format 303")
-        elif tag == "QTY":
+        elif tag == "DTM" and qualifier in TIMES and item.blocks and item.flaw is None:
+            problem = Message(
+                "%(text)s is no time with an offset from UTC, such as 202605112200+00", text=repr(value[:20])
+            )
+            item.flaw = fail(line, tag, problem, Message("ask for times in format 303"))
+        elif tag == "QTY" and item.flaw is None:
             unit = segment.at(1, 2)
             problem = (
-                f"{value[:20]!r} is no number" if unit.upper() in UNITS else f"is in {unit[:9]!r}, not kWh"
+                Message("%(text)s is no number", text=repr(value[:20]))
+                if unit.upper() in UNITS
+                else Message("is in %(unit)s, not kWh", unit=repr(unit[:9]))
             )
-            item.flaw = item.flaw or fail(line, tag, problem, "ask for plain decimals in KWH")
+            item.flaw = fail(line, tag, problem, Message("ask for plain decimals in KWH"))
 
 
 def first_date_s(start: str) -> int:

@@ -22,6 +22,7 @@ from market.data.standards.flows import Flow
 from market.data.standards.mscons_values import Values
 from market.data.tables.zones import Bools
 from market.local_time import Ints
+from wattloom.messages import Message, Text
 
 OBIS = re.compile(
     r"(?:(?P<medium>\d)-\d{1,3}:)?(?P<quantity>\d{1,3})\.(?P<kind>\d{1,3})\.(?P<tariff>\d{1,3})(?:\*\d+)?"
@@ -44,11 +45,11 @@ class Register(NamedTuple):
 
 
 @lru_cache(maxsize=1_000)
-def register_of(product: str) -> Register | str:
+def register_of(product: str) -> Register | Text:
     """Return the register for a line item's product code, or the reason why the item is ignored."""
     code = OBIS.match(product)
     if code is None:
-        return "no OBIS code, so its direction is unknown"
+        return Message("no OBIS code, so its direction is unknown")
     quantity = int(code["quantity"])
     kind = int(code["kind"])
     tariff = int(code["tariff"])
@@ -57,7 +58,7 @@ def register_of(product: str) -> Register | str:
     if quantity not in DIRECTIONS:
         return REACTIVE.other if 3 <= quantity <= 10 else NO_ENERGY
     if kind not in (*ENERGY_KINDS, MEAN_POWER):
-        return "readings of a counter (Zählerstand), no load curve" if kind == COUNTER else NO_ENERGY
+        return Message("readings of a counter (Zählerstand), no load curve") if kind == COUNTER else NO_ENERGY
     if code["letter"] and code["letter"] + code["suffix"] not in ("G01", "P01"):
         return SHARE.other
     rank = code["letter"] == "P", tariff != 0, kind == MEAN_POWER  # beside G.01, P.01 is only the rest
@@ -116,16 +117,18 @@ def join_curves(recording: Recording, meter: str, curves: Sequence[RegisterCurve
     end_s = (int(starts_s.max()) // step_s + 1) * step_s
     if (end_s - first_s) // fine_s > max(MAX_SPARSE * starts_s.size, 100_000):
         line = int(np.concatenate([each.values.flow.lines for each in curves])[starts_s.argmax()])
-        raise recording.fail(line, "QTY", f"is far away from other values of {meter}", AGAIN)
+        problem = Message("is far away from other values of %(meter)s", meter=meter)
+        raise recording.fail(line, "QTY", problem, AGAIN)
     grid = range(first_s, end_s, fine_s)
     by_register = dict[Register, list[RegisterCurve]]()
     for curve in sorted(curves, key=lambda each: each.version_s):
         by_register.setdefault(curve.register, []).append(curve)
     if len(by_register) > MAX_REGISTERS:
-        problem = f"{meter} has more than {MAX_REGISTERS} OBIS codes of one direction"
-        raise recording.fail(
-            curves[0].message.line, "PIA", problem, "ask for one load curve of each direction"
+        problem = Message(
+            "%(meter)s has more than %(limit)s OBIS codes of one direction", meter=meter, limit=MAX_REGISTERS
         )
+        remedy = Message("ask for one load curve of each direction")
+        raise recording.fail(curves[0].message.line, "PIA", problem, remedy)
     whole = Flow.blank(len(grid))
     corrected = np.zeros(len(grid), dtype=bool)
     for rank in sorted({each.rank for each in by_register}):
@@ -134,9 +137,14 @@ def join_curves(recording: Recording, meter: str, curves: Sequence[RegisterCurve
             flow, marks = _latest(recording, meter, by_register[register], grid)
             if (other := tariffs.get(register.tariff)) is not None:
                 if (rival := flow.known & other.known & (flow.kwh != other.kwh)).any():
-                    problem = f"{meter} has two curves for this time: {register.code} and one of another code"
+                    problem = Message(
+                        "%(meter)s has two curves for this time: %(code)s and one of another code",
+                        meter=meter,
+                        code=register.code,
+                    )
                     line = int(flow.lines[rival.argmax()])
-                    raise recording.fail(line, "QTY", problem, "ask for one load curve of each direction")
+                    remedy = Message("ask for one load curve of each direction")
+                    raise recording.fail(line, "QTY", problem, remedy)
                 flow = flow.replaced(other.known, other)
             tariffs[register.tariff], corrected = flow, corrected | marks
         whole = _sum(list(tariffs.values())).replaced(whole.known, whole)
@@ -170,14 +178,29 @@ def _latest(
         twice = differs & (writers[places] == number)
         twice[1:] |= (np.diff(places) == 0) & ~np.isclose(new.kwh[1:], new.kwh[:-1], 0, 0, equal_nan=True)
         if twice.any():
-            problem = f"repeats an interval of {meter} in one message, with another value"
+            problem = Message(
+                "repeats an interval of %(meter)s in one message, with another value", meter=meter
+            )
             raise recording.fail(int(new.lines[twice.argmax()]), "QTY", problem, AGAIN)
         counts = new.qualities >= np.minimum(old.qualities, Quality.PROVISIONAL.value)
-        for chosen, verdict in ((counts, "replaces"), (~counts, "has only estimates, and does not replace")):
-            if count := (differs & chosen).sum():
-                name = curve.message.document or curve.message.reference
-                text = f"message {name} {verdict} {count} earlier values of {meter}"
-                recording.findings.warn(text, home=meter)
+        name = curve.message.document or curve.message.reference
+        if count := (differs & counts).sum():
+            text = Message(
+                "message %(name)s replaces %(count)s earlier values of %(meter)s",
+                name=name,
+                count=count,
+                meter=meter,
+            )
+            recording.findings.warn(text, home=meter)
+        if count := (differs & ~counts).sum():
+            text = Message(
+                "message %(name)s has only estimates, and does not replace %(count)s earlier values of "
+                "%(meter)s",
+                name=name,
+                count=count,
+                meter=meter,
+            )
+            recording.findings.warn(text, home=meter)
         for column, theirs in zip(flow, new, strict=True):
             column[places[counts]] = theirs[counts]
         corrected[places[counts]] = (marks | (new.qualities < old.qualities))[counts]

@@ -19,6 +19,7 @@ from market.data.standards.edifact import AGAIN, MAX_SEGMENT, Segment, parse_seg
 from market.data.standards.flows import Flow
 from market.data.tables.zones import Bools
 from market.local_time import Ints
+from wattloom.messages import Message
 
 QUALITIES = {
     **dict.fromkeys(("220", "46"), Quality.MEASURED),  # true value; delivered quantity in D.99A
@@ -67,6 +68,7 @@ class SegmentRows(dict[str, bytes]):
     def __init__(self, recording: Recording, signs: str) -> None:
         self._recording = recording
         self._signs = signs
+        self._unknown = set[str]()
 
     def of(self, texts: list[str]) -> Rows:
         """Return the rows of many segments."""
@@ -99,10 +101,12 @@ class SegmentRows(dict[str, bytes]):
             return pack(QUANTITY, quality, UNSTATED, np.nan)
         if not NUMBER.fullmatch(value) or unit.upper() not in UNITS:
             return None
-        if status not in QUALITIES:
-            self._recording.findings.warn(
-                f"status {status[:3]!r} is unknown; its values count as provisional"
+        if status not in QUALITIES and status not in self._unknown:
+            self._unknown.add(status)
+            warning = Message(
+                "status %(status)s is unknown; its values count as provisional", status=repr(status[:3])
             )
+            self._recording.findings.warn(warning)
         form, factor = UNITS[unit.upper()]
         return pack(QUANTITY, quality, form, float(value.replace(",", ".")) * factor)
 
@@ -143,7 +147,7 @@ def read_values(
         times = [np.flatnonzero(kinds == kind) for kind in (START, END)]
         for found in times:
             if (odd := np.bincount(places.searchsorted(found) - 1, minlength=places.size) != 1).any():
-                problem = "has not one start (DTM+163) and one end (DTM+164)"
+                problem = Message("has not one start (DTM+163) and one end (DTM+164)")
                 raise recording.fail(int(lines[odd.argmax()]), "QTY", problem, AGAIN)
         starts_s, ends_s = (numbers[found].astype(np.int64) for found in times)
     else:
@@ -154,9 +158,14 @@ def read_values(
     if (odd := _is_odd(starts_s, ends_s)).any():
         starts_s, ends_s, moved = _aligned(recording, starts_s, ends_s, odd, lines)
         qualities[moved] = np.minimum(qualities[moved], Quality.PROVISIONAL)
-        text = f"{moved.sum()} intervals of {meter} are uneven, as when a meter's clock is set"
-        advice = "they count in their order, as provisional"
-        recording.findings.warn(f"line {lines[moved.argmax()]}: {text}; {advice}", home=meter)
+        text = Message(
+            "line %(line)s: %(count)s intervals of %(meter)s are uneven, as when a meter's clock is set; "
+            "they count in their order, as provisional",
+            line=lines[moved.argmax()],
+            count=moved.sum(),
+            meter=meter,
+        )
+        recording.findings.warn(text, home=meter)
     lengths_s = (ends_s - starts_s).astype(np.int32)
     corrected = np.zeros(places.size, dtype=bool)
     corrected[places.searchsorted((kinds == CORRECTION).nonzero()[0]) - 1] = True
@@ -167,12 +176,16 @@ def read_values(
 def _counted(recording: Recording, period: dict[int, int], lines: Ints) -> tuple[Ints, Ints]:
     """Compute the intervals of values without timestamps from the period's start, for older versions."""
     if START not in period or not (period.get(LENGTH) or (END in period and lines.size == 1)):
-        problem = "has no interval: neither DTM+163 and DTM+164, nor a start and a length (DTM+672)"
-        raise recording.fail(int(lines[0]), "QTY", problem, "ask for a load curve (Lastgang)")
+        problem = Message("has no interval: neither DTM+163 and DTM+164, nor a start and a length (DTM+672)")
+        raise recording.fail(int(lines[0]), "QTY", problem, Message("ask for a load curve (Lastgang)"))
     step_s = period.get(LENGTH) or period[END] - period[START]
     edges_s = period[START] + step_s * np.arange(lines.size + 1)
     if period.get(END, edges_s[-1]) != edges_s[-1]:
-        problem = f"{lines.size} values of {step_s // 60} minutes do not fill their period"
+        problem = Message(
+            "%(count)s values of %(minutes)s minutes do not fill their period",
+            count=lines.size,
+            minutes=step_s // 60,
+        )
         raise recording.fail(int(lines[0]), "QTY", problem, AGAIN)
     return edges_s[:-1], edges_s[1:]
 
@@ -198,8 +211,11 @@ def _aligned(
         if step_s not in STEPS_S or first_s % step_s or span_s != step_s * run.size:
             place = run[odd[run].argmax()]
             minutes = (ends_s[place] - starts_s[place]) / 60
-            problem = f"its interval of {minutes:g} minutes does not fit the clock's quarter hours"
-            raise recording.fail(int(lines[place]), "QTY", problem, "ask for a corrected load curve")
+            problem = Message(
+                "its interval of %(minutes)s minutes does not fit the clock's quarter hours",
+                minutes=f"{minutes:g}",
+            )
+            raise recording.fail(int(lines[place]), "QTY", problem, Message("ask for a corrected load curve"))
         even_starts_s[run] = first_s + step_s * np.arange(run.size)
         even_ends_s[run] = even_starts_s[run] + step_s
     return even_starts_s, even_ends_s, (even_starts_s != starts_s) | (even_ends_s != ends_s)

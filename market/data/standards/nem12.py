@@ -15,7 +15,7 @@ import numpy as np
 
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
-from market.data.findings import WarningKind
+from market.data.findings import WarningKind, all_of
 from market.data.standards.flows import Flow
 from market.data.standards.nem12_registers import Day, Stream, record_meter, stream_of
 from market.data.tables.moments import Moment
@@ -24,6 +24,7 @@ from market.data.tables.table import DataError, Line
 from market.homes.checks import FloatArray
 from market.local_time import time_zone
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 NAME = "NEM12"
 MARKET_ZONE = "+10:00"
@@ -49,7 +50,7 @@ VARIABLE = "V"
 DIGITS = re.compile(r"[0-9.;]*")
 DATE = re.compile(r"(199|20[0-9])[0-9]{5}")
 UPDATE = re.compile(r"[0-9]{12}(?:[0-9]{2})?")
-AGAIN = "ask the sender for the file again"
+AGAIN = Message("ask the sender for the file again")
 
 
 def is_nem12(head: Sequence[Line]) -> bool:
@@ -69,7 +70,7 @@ class Nem12:
         self._findings = recording.findings
         self._meters: dict[str, list[Day]] = {}
         self._spans: dict[str, dict[str, range]] = {}
-        self._ignored: dict[str, None] = {}
+        self._ignored: dict[str, Message] = {}
         self._counts = Counter[str]()
         self._nmi = ""
         self._stream: Stream | None = None
@@ -91,7 +92,9 @@ class Nem12:
                 self._frame(line, cells, was_open=is_open)
                 is_open = kind == "100"
             elif not self._meters and kind not in ("200", "300", "400", "500"):
-                self._findings.ignored(f"line {line}", "a title before the first meter")
+                subject = Message("line %(line)s", line=line)
+                reason = Message("a title before the first meter")
+                self._findings.ignored(subject, reason)
             else:
                 try:
                     self._take(line, cells)
@@ -102,20 +105,27 @@ class Nem12:
                     self._stream, self._day, self._skips = None, None, True
         self._close_day()
         if is_open:
-            self._findings.warn("the file has no end (record 900) and may be cut off; see that it is whole")
+            warning = Message("the file has no end (record 900) and may be cut off; see that it is whole")
+            self._findings.warn(warning)
 
     def finish(self) -> None:
         """Add each parsed meter's use and generation to the recording. May raise `DataError`."""
         recording = self._recording
         self._findings.layout = self._findings.layout or NAME
         if self._counts["500"]:
-            self._findings.ignored("records 500", "service orders and index reads, no interval data")
+            subject = Message("records 500")
+            reason = Message("service orders and index reads, no interval data")
+            self._findings.ignored(subject, reason)
         if self._counts["400"]:
             self._findings.understood("records 400", "quality of some intervals of a day")
         if not self._counts["energy"] and not recording.faults:
-            has = f"only {' and '.join(self._ignored)}" if self._ignored else "no record 300"
-            remedy = "ask for the data streams E and B, in kWh"
-            raise recording.fail(None, None, f"holds no active energy, but {has}", remedy)
+            problem = Message("holds no active energy, but no record 300")
+            if self._ignored:
+                problem = Message(
+                    "holds no active energy, but only %(contents)s", contents=all_of(self._ignored.values())
+                )
+            remedy = Message("ask for the data streams E and B, in kWh")
+            raise recording.fail(None, None, problem, remedy)
         offset_s = self._offset_s()
         while self._meters:
             nmi = next(iter(self._meters))
@@ -131,8 +141,8 @@ class Nem12:
         """Return the file's UTC offset; the user's zone overrides it if that has no daylight saving."""
         recording = self._recording
         if recording.zone is None and any(map(WESTERN.match, self._meters)):
-            advice = "for Western Australia say --time-zone +08:00"
-            self._findings.warn("times are read as UTC+10", WarningKind.CLOCK, advice=advice)
+            advice = Message("for Western Australia say --time-zone +08:00")
+            self._findings.warn(Message("times are read as UTC+10"), WarningKind.CLOCK, advice=advice)
         recording.zone = recording.zone or MARKET_ZONE
         offsets = {datetime(2025, month, 1, tzinfo=time_zone(recording.zone)).utcoffset() for month in (1, 7)}
         offset = offsets.pop()
@@ -143,20 +153,27 @@ class Nem12:
         if cells[0] == "900":
             return
         if (version := "".join(cells[1:2]).upper()) != NAME:
-            kind = "NEM13, with totals between two readings" if version == "NEM13" else repr(version)
-            raise self._recording.fail(line, None, f"is {kind}", "ask for NEM12, which has intervals")
+            problem = Message("is NEM13, with totals between two readings")
+            if version != "NEM13":
+                problem = Message("is %(version)s", version=repr(version))
+            raise self._recording.fail(line, None, problem, Message("ask for NEM12, which has intervals"))
         if was_open:
-            self._findings.warn(f"line {line}: the part before has no end (record 900) and may be cut off")
+            warning = Message(
+                "line %(line)s: the part before has no end (record 900) and may be cut off", line=line
+            )
+            self._findings.warn(warning)
 
     def _take(self, line: int, cells: Sequence[str]) -> None:
         kind = cells[0]
         if kind == "200":
             self._begin_stream(line, cells)
         elif kind not in ("300", "400", "500"):
-            problem = f"{kind[:20]!r} is no record of NEM12"
-            raise self._recording.fail(line, None, problem, f"join it with the line before, or {AGAIN}")
+            problem = Message("%(text)s is no record of NEM12", text=repr(kind[:20]))
+            remedy = Message("join it with the line before, or ask the sender for the file again")
+            raise self._recording.fail(line, None, problem, remedy)
         elif not self._nmi:
-            raise self._recording.fail(line, None, f"no record 200 names the meter of this {kind}", AGAIN)
+            problem = Message("no record 200 names the meter of this %(record)s", record=kind)
+            raise self._recording.fail(line, None, problem, AGAIN)
         elif kind == "300":
             self._note_date(line, "".join(cells[1:2]))
             if self._stream is not None:
@@ -168,8 +185,10 @@ class Nem12:
         """Warn about the first repeated day in a block: it may belong to another register or meter."""
         self._dates[text] += 1
         if self._dates[text] == 2 and self._dates.total() == len(self._dates) + 1:
-            warning = (
-                f"line {line}: repeats a day of {self._nmi}; unless it is a revision, a record 200 is lost"
+            warning = Message(
+                "line %(line)s: repeats a day of %(meter)s; unless it is a revision, a record 200 is lost",
+                line=line,
+                meter=self._nmi,
             )
             self._findings.warn(warning)
 
@@ -178,17 +197,26 @@ class Nem12:
         recording = self._recording
         self._nmi = "".join(cells[1:2])
         if len(cells) < STREAM_CELLS:
-            raise recording.fail(line, None, f"has {len(cells)} cells where {STREAM_CELLS} belong", AGAIN)
+            problem = Message(
+                "has %(count)s cells where %(expected)s belong", count=len(cells), expected=STREAM_CELLS
+            )
+            raise recording.fail(line, None, problem, AGAIN)
         if not self._nmi:
-            raise recording.fail(line, "NMI", "is blank", AGAIN)
+            raise recording.fail(line, "NMI", Message("is blank"), AGAIN)
         self._meters.setdefault(self._nmi, [])
         stream = stream_of(recording, line, cells)
-        if isinstance(stream, str):
-            self._findings.ignored(f"register {cells[4]} of {self._nmi}", stream)
-            self._ignored[stream], self._stream, self._skips = None, None, True
+        if isinstance(stream, Message):
+            subject = Message("register %(register)s of %(meter)s", register=cells[4], meter=self._nmi)
+            self._findings.ignored(subject, stream)
+            self._ignored[str(stream)] = stream
+            self._stream, self._skips = None, True
         elif cells[8].lstrip("0") not in MINUTES:
-            problem = f"intervals of {cells[8][:20] or 'no'} minutes"
-            raise recording.fail(line, "IntervalLength", problem, "ask for 5, 15 or 30")
+            problem = (
+                Message("intervals of %(minutes)s minutes", minutes=cells[8][:20])
+                if cells[8]
+                else Message("is blank")
+            )
+            raise recording.fail(line, "IntervalLength", problem, Message("ask for 5, 15 or 30"))
         else:
             self._stream = stream._replace(step_s=60 * int(cells[8]))
             self._skips = False
@@ -211,7 +239,9 @@ class Nem12:
         kwh = self._numbers(line, cells[FIRST_VALUE:end]) * stream.kwh_per_value
         if stream.channel is not None and (kwh < 0).any():
             place = int((kwh < 0).argmax())
-            problem = f"{cells[FIRST_VALUE + place]} is negative, which NEM12 does not allow"
+            problem = Message(
+                "%(number)s is negative, which NEM12 does not allow", number=cells[FIRST_VALUE + place]
+            )
             raise recording.fail(line, f"IntervalValue{place + 1}", problem, AGAIN)
         quality = Quality.PROVISIONAL if flag == VARIABLE else self._quality(line, flag or "A")
         updated = "".join(cells[end + 3 : end + 4])
@@ -227,7 +257,8 @@ class Nem12:
                 return (date.fromisoformat(text) - date(1970, 1, 1)).days
         except ValueError:
             pass
-        raise self._recording.fail(line, "IntervalDate", f"{text[:20]!r} is no date such as 20250616", AGAIN)
+        problem = Message("%(text)s is no date such as 20250616", text=repr(text[:20]))
+        raise self._recording.fail(line, "IntervalDate", problem, AGAIN)
 
     def _require_count(self, line: int, cells: Sequence[str], stream: Stream) -> None:
         """Raise `DataError` unless a day's record has exactly one value per interval and no further cells."""
@@ -237,12 +268,21 @@ class Nem12:
         if found == count == last:
             return
         if len(rest) > count and found > count and not rest[count][:1].isdigit() and "." not in rest[count]:
-            problem = f"{rest[count][:20]!r} is no quality flag such as A or S14"
+            problem = Message("%(text)s is no quality flag such as A or S14", text=repr(rest[count][:20]))
             raise self._recording.fail(line, "QualityMethod", problem, AGAIN)
-        problem = f"has {found} values where a day of {stream.step_s // 60}-minute intervals has {count}"
-        remedy = f"correct the interval length in line {stream.line}, or {AGAIN}"
+        problem = Message(
+            "has %(count)s values where a day of %(minutes)s-minute intervals has %(expected)s",
+            count=found,
+            minutes=stream.step_s // 60,
+            expected=count,
+        )
+        remedy = Message(
+            "correct the interval length in line %(line)s, or ask the sender for the file again",
+            line=stream.line,
+        )
         if found == last and found < count:
-            problem, remedy = f"{problem}: the line is cut off, or broken into several", AGAIN
+            problem = Message("%(problem)s: the line is cut off, or broken into several", problem=problem)
+            remedy = AGAIN
         raise self._recording.fail(line, None, problem, remedy)
 
     def _numbers(self, line: int, cells: Sequence[str]) -> FloatArray:
@@ -258,29 +298,44 @@ class Nem12:
 
     def _quality(self, line: int, flag: str) -> Quality:
         if flag[:1] not in QUALITIES:
-            subject = f"quality flag {flag[:20]!r} of {self._nmi}"
-            if not self._counts[subject]:
-                text = f"line {line}: {subject} is unknown; its values count as provisional"
+            key = f"{flag[:20]!r} {self._nmi}"
+            if not self._counts[key]:
+                text = Message(
+                    "line %(line)s: quality flag %(flag)s of %(meter)s is unknown; its values count as "
+                    "provisional",
+                    line=line,
+                    flag=repr(flag[:20]),
+                    meter=self._nmi,
+                )
                 self._findings.warn(text, home=self._nmi)
-            self._counts[subject] += 1
+            self._counts[key] += 1
         return QUALITIES.get(flag[:1], Quality.PROVISIONAL)
 
     def _event(self, line: int, cells: Sequence[str]) -> None:
         """Apply a record 400: set the quality of a range of intervals in the preceding day."""
         if self._day is None:
-            raise self._recording.fail(line, None, "this record 400 follows no record 300", AGAIN)
+            raise self._recording.fail(line, None, Message("this record 400 follows no record 300"), AGAIN)
         first, last, flag = [*cells[1:4], "", "", ""][:3]
         count, qualities = self._has_quality.size, self._day.flow.qualities
         is_range = all(re.fullmatch("[0-9]{1,4}", each) for each in (first, last))
         if not is_range or not 1 <= int(first) <= int(last) <= count:
-            problem = f"intervals {first[:20]} to {last[:20]} are not within 1 to {count}"
+            problem = Message(
+                "intervals %(first)s to %(last)s are not within 1 to %(count)s",
+                first=first[:20],
+                last=last[:20],
+                count=count,
+            )
             raise self._recording.fail(line, "StartInterval", problem, AGAIN)
         places = slice(int(first) - 1, int(last))
         quality = self._quality(line, flag.upper())
         if (self._flag != VARIABLE or self._has_quality[places].any()) and (
             qualities[places] != quality
         ).any():
-            text = f"line {line}: {self._nmi} has two qualities for the same intervals; the worse one counts"
+            text = Message(
+                "line %(line)s: %(meter)s has two qualities for the same intervals; the worse one counts",
+                line=line,
+                meter=self._nmi,
+            )
             self._findings.warn(text, home=self._nmi)
             qualities[places] = np.minimum(qualities[places], quality)
         else:
@@ -293,10 +348,14 @@ class Nem12:
             return
         kwh, qualities, lines = day.flow
         if self._flag == VARIABLE and not self._has_quality.all():
-            lacking = (
-                f"no record 400 gives the quality of {(~self._has_quality).sum()} intervals of {self._nmi}"
+            text = Message(
+                "line %(line)s: no record 400 gives the quality of %(count)s intervals of %(meter)s; they "
+                "count as provisional",
+                line=lines[0],
+                count=(~self._has_quality).sum(),
+                meter=self._nmi,
             )
-            self._findings.warn(f"line {lines[0]}: {lacking}; they count as provisional", home=self._nmi)
+            self._findings.warn(text, home=self._nmi)
         kwh[qualities == Quality.MISSING.value] = np.nan
         qualities[np.isnan(kwh)] = Quality.MISSING.value
         self._meters[self._nmi].append(day)

@@ -20,16 +20,17 @@ from market.data.curves.recording import Recording
 from market.data.standards.flows import MEANINGS, Flow, record_flows
 from market.data.tables.zones import Bools
 from wattloom import DAY_S
+from wattloom.messages import Message, prefixed
 
 LETTERS = {Channel.LOAD: "EDF", Channel.PV: "BAC", None: "N"}
 """Suffix letters by direction, in order of preference: master meter, average of both, check meter."""
 CHANNELS = {letter: channel for channel, letters in LETTERS.items() for letter in letters}
 OTHERS = {
-    **dict.fromkeys("JKLPQRX", "reactive energy"),
-    **dict.fromkeys("STU", "apparent energy"),
-    **dict.fromkeys("HMWY", "Q or par metering"),
-    **dict.fromkeys("VZ", "voltage or current"),
-    "G": "power factor",
+    **dict.fromkeys("JKLPQRX", Message("reactive energy")),
+    **dict.fromkeys("STU", Message("apparent energy")),
+    **dict.fromkeys("HMWY", Message("Q or par metering")),
+    **dict.fromkeys("VZ", Message("voltage or current")),
+    "G": Message("power factor"),
 }
 KILOS = {"wh": 1e-3, "kwh": 1.0, "mwh": 1e3, "w": 1e-3, "kw": 1.0, "mw": 1e3}
 OTHER_UNITS = re.compile(r"[km]?(va|var)h?|k?[va]|pf")
@@ -61,7 +62,7 @@ class Day(NamedTuple):
     flow: Flow
 
 
-def stream_of(recording: Recording, line: int, cells: Sequence[str]) -> Stream | str:
+def stream_of(recording: Recording, line: int, cells: Sequence[str]) -> Stream | Message:
     """Return a record 200's stream of active energy, or else the reason for ignoring it.
 
     Raises
@@ -77,12 +78,20 @@ def stream_of(recording: Recording, line: int, cells: Sequence[str]) -> Stream |
     if letter in OTHERS and unit not in KILOS:
         return OTHERS[letter]
     if letter not in CHANNELS and OTHER_UNITS.fullmatch(unit):
-        return f"values in {cells[7]}"
+        return Message("values in %(unit)s", unit=cells[7])
     if letter in CHANNELS:
-        problem = f"register {suffix} is active energy, but its unit is {cells[7][:20]!r}"
-        raise recording.fail(line, "UOM", problem, "ask the sender whether it is Wh, kWh or MWh")
-    problem = f"suffix {suffix[:20]!r} does not say whether the home used or generated these {cells[7][:20]}"
-    raise recording.fail(line, "NMISuffix", problem, "ask the sender: E1 is use, B1 is generation")
+        problem = Message(
+            "register %(register)s is active energy, but its unit is %(unit)s",
+            register=suffix,
+            unit=repr(cells[7][:20]),
+        )
+        raise recording.fail(line, "UOM", problem, Message("ask the sender whether it is Wh, kWh or MWh"))
+    problem = Message(
+        "suffix %(suffix)s does not say whether the home used or generated these %(unit)s",
+        suffix=repr(suffix[:20]),
+        unit=cells[7][:20],
+    )
+    raise recording.fail(line, "NMISuffix", problem, Message("ask the sender: E1 is use, B1 is generation"))
 
 
 def record_meter(
@@ -116,20 +125,26 @@ def _counting(recording: Recording, nmi: str, days: Sequence[Day], spans: Mappin
     kept = list(filter(counts, days))
     used = {day.stream.suffix for day in kept}
     for suffix in dict.fromkeys(day.stream.suffix for day in days):
-        subject, meaning = f"register {suffix} of {nmi}", MEANINGS[CHANNELS[suffix[0]]]
+        subject = Message("register %(register)s of %(meter)s", register=suffix, meter=nmi)
         if suffix not in used:
-            recording.findings.ignored(
-                subject, "check meter, average or net of energy that is counted already"
-            )
+            reason = Message("check meter, average or net of energy that is counted already")
+            recording.findings.ignored(subject, reason)
             continue
-        recording.findings.understood(subject, meaning)
+        recording.findings.understood(subject, MEANINGS[CHANNELS[suffix[0]]])
         if suffix[0] in "CF":
-            recording.findings.warn(
-                f"{nmi}: the check meter {suffix} stands in for its master meter", home=nmi
+            warning = Message(
+                "%(meter)s: the check meter %(register)s stands in for its master meter",
+                meter=nmi,
+                register=suffix,
             )
+            recording.findings.warn(warning, home=nmi)
     listed = frozenset().union(*(day.stream.listed for day in days))
     if absent := sorted(each for each in listed - set(spans) if each[0] in "EB"):
-        text = f"{nmi}: its configuration lists {', '.join(absent)}, of which the file has no values"
+        text = Message(
+            "%(meter)s: its configuration lists %(registers)s, of which the file has no values",
+            meter=nmi,
+            registers=", ".join(absent),
+        )
         recording.findings.warn(text, home=nmi)
     return kept
 
@@ -148,8 +163,8 @@ class _Meter:
         self.step_s = math.lcm(*lengths_s)
         if len(lengths_s) > 1:
             minutes = " and ".join(str(each // 60) for each in sorted(lengths_s))
-            text = f"intervals of {minutes} minutes, added up to {self.step_s // 60}"
-            recording.findings.understood(f"interval length of {nmi}", text)
+            meaning = f"intervals of {minutes} minutes, added up to {self.step_s // 60}"
+            recording.findings.understood(f"interval length of {nmi}", meaning)
         self._per_day = DAY_S // self.step_s
         versions: dict[str, dict[int, list[Day]]] = {each: {} for each in spans if each[0] in "EB"}
         for day in days:
@@ -165,11 +180,14 @@ class _Meter:
         """Return use and generation; an interval is missing if an active register has no value for it."""
         if not any(each.known.any() for each in self._registers.values()):
             line = max(int(each.lines.max()) for each in self._registers.values())
-            problem = f"all intervals of {self._nmi} are null or blank"
-            raise self._recording.fail(line, None, problem, "ask the sender for its readings")
+            problem = Message("all intervals of %(meter)s are null or blank", meter=self._nmi)
+            raise self._recording.fail(line, None, problem, Message("ask the sender for its readings"))
         if absent := self.numbers[-1] + 1 - self.numbers[0] - len(self.numbers):
             after = self.numbers[int((np.diff(self.numbers) > 1).argmax())]
-            self._warn(f"lacks {absent} of its days, the first after {_named([after])}")
+            warning = Message(
+                "lacks %(count)s of its days, the first after %(day)s", count=absent, day=_named([after])
+            )
+            self._warn(warning)
         parts: dict[Channel, list[Flow]] = {}
         for suffix in self._registers:
             flow = self._whole(suffix)
@@ -188,9 +206,12 @@ class _Meter:
             if len(same_day) > 1 and len({each.flow.kwh.tobytes() for each in same_day}) > 1:
                 revised.append(number)
         if revised:
-            self._warn(
-                f"register {suffix} has several versions of {_named(revised)}; the newest values count"
+            warning = Message(
+                "register %(register)s has several versions of %(days)s; the newest values count",
+                register=suffix,
+                days=_named(revised),
             )
+            self._warn(warning)
         return Flow(*map(np.concatenate, zip(*flows, strict=True)))
 
     def _newer(self, one: Day, other: Day) -> Day:
@@ -204,11 +225,15 @@ class _Meter:
             both = ours.plus(theirs)
             return new._replace(flow=both.replaced(~ours.known, theirs).replaced(~theirs.known, ours))
         if not is_dated and (differ & (ours.qualities == theirs.qualities)).any():
-            problem = (
-                f"repeats {_named([new.number])} of register {new.stream.suffix} with other values than "
-                f"line {ours.lines.max()}, and neither is newer or better"
+            problem = Message(
+                "repeats %(day)s of register %(register)s with other values than line %(line)s, and "
+                "neither is newer or better",
+                day=_named([new.number]),
+                register=new.stream.suffix,
+                line=ours.lines.max(),
             )
-            raise self._recording.fail(int(theirs.lines.max()), None, problem, "remove the wrong line")
+            remedy = Message("remove the wrong line")
+            raise self._recording.fail(int(theirs.lines.max()), None, problem, remedy)
         wins = (theirs.qualities >= ours.qualities) | (is_dated & (theirs.qualities > Quality.ESTIMATED))
         return new._replace(flow=ours.replaced(wins, theirs))
 
@@ -233,18 +258,34 @@ class _Meter:
             (each.known for name, each in others.items() if CHANNELS[name[0]] is channel), lacks.size
         )
         doubted = ~gone & ~has_record & ((before | after) & alike | before & (channel is Channel.PV))
-        for where, sentence in (
-            (
-                lacks & gone & flow.known.any(),
-                "begins, ends or pauses, and counts as 0 where it is out of use on {}",
-            ),
-            (lacks & doubted, "has no record of {}, and is estimated as 0 there"),
-            (~flow.known & ~(lacks & (gone | doubted)), "lacks values on {}: null, blank or not there"),
-        ):
-            if where.any():
-                days = np.array(self.numbers)[where.reshape(-1, self._per_day).any(axis=1)]
-                self._warn(f"register {suffix} {sentence.format(_named(days.tolist()))}")
+        if days := self._days_with(lacks & gone & flow.known.any()):
+            warning = Message(
+                "register %(register)s begins, ends or pauses, and counts as 0 where it is out of use on "
+                "%(days)s",
+                register=suffix,
+                days=days,
+            )
+            self._warn(warning)
+        if days := self._days_with(lacks & doubted):
+            warning = Message(
+                "register %(register)s has no record of %(days)s, and is estimated as 0 there",
+                register=suffix,
+                days=days,
+            )
+            self._warn(warning)
+        if days := self._days_with(~flow.known & ~(lacks & (gone | doubted))):
+            warning = Message(
+                "register %(register)s lacks values on %(days)s: null, blank or not there",
+                register=suffix,
+                days=days,
+            )
+            self._warn(warning)
         return flow.zeroed(lacks & gone).zeroed(lacks & doubted, Quality.ESTIMATED)
+
+    def _days_with(self, marks: Bools) -> date | Message | None:
+        """Name the days that have a marked interval, if there are any."""
+        numbers = np.array(self.numbers)[marks.reshape(-1, self._per_day).any(axis=1)]
+        return _named(numbers.tolist()) if numbers.size else None
 
     def _unlisted(self, suffix: str, others: Mapping[str, Flow]) -> Bools:
         """Return the intervals in which another register is active and its configuration omits this one."""
@@ -279,8 +320,8 @@ class _Meter:
     def _daily(self, marks: Iterable[bool]) -> Bools:
         return np.repeat(np.fromiter(marks, dtype=bool), self._per_day)
 
-    def _warn(self, text: str) -> None:
-        self._recording.findings.warn(f"{self._nmi}: {text}", home=self._nmi)
+    def _warn(self, text: Message) -> None:
+        self._recording.findings.warn(prefixed(self._nmi, text), home=self._nmi)
 
 
 def _any(marks: Iterable[Bools], size: int) -> Bools:
@@ -291,7 +332,9 @@ def _until_last(known: Bools) -> Bools:
     return np.logical_or.accumulate(known[::-1])[::-1]
 
 
-def _named(numbers: Sequence[int]) -> str:
-    """Format day numbers since 1970 as one date, or as a count with its first and last date."""
+def _named(numbers: Sequence[int]) -> date | Message:
+    """Return day numbers since 1970 as one date, or as a count with its first and last date."""
     first, last = (date(1970, 1, 1) + timedelta(days=number) for number in (numbers[0], numbers[-1]))
-    return str(first) if len(numbers) == 1 else f"{len(numbers)} days from {first} to {last}"
+    if len(numbers) == 1:
+        return first
+    return Message("%(count)s days from %(first)s to %(last)s", count=len(numbers), first=first, last=last)

@@ -119,7 +119,7 @@ def test_a_refusal_arrives_whole_and_a_bug_becomes_one(tmp_path, monkeypatch):
     with pytest.raises(DataError) as there:
         read_apart(file, partial(read_text, file))
     assert (repr(there.value), vars(there.value)) == (repr(here.value), vars(here.value))
-    with pytest.raises(DataError, match="cannot be read: ValueError; keep the file"):
+    with pytest.raises(DataError, match="cannot be read because of an unexpected error; keep the file"):
         apart(int, "seven")
 
 

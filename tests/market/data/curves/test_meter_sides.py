@@ -65,8 +65,8 @@ def test_a_home_with_a_battery_is_offered_each_side_as_a_whole(tmp_path):
     columns = (GENERATION, (EXPORT / 2).round(2), (IMPORT / 2).round(2), CONSUMPTION)
     with pytest.raises(Unclear) as question:
         read(tmp_path, lines("Yield;Export;Grid use;Load", columns), IN_KWH)
-    assert "--read Load=ignore --read Yield=ignore to read import and export" in question.value.remedy
-    assert "if it is within another" not in question.value.remedy
+    assert "--read Load=ignore --read Yield=ignore to read import and export" in str(question.value.remedy)
+    assert "if it is within another" not in str(question.value.remedy)
 
 
 @pytest.mark.parametrize(

@@ -88,8 +88,8 @@ def test_one_answer_names_all_roofs_and_leaves_the_other_meters_alone(tmp_path):
     lines = [FINGRID, *HOUSE, *ROOF, *rows(STARTS, ROOF_KWH, "33;kWh;")]
     with pytest.raises(Unclear) as question:
         read(tmp_path, lines)
-    assert "--direction generation" not in question.value.remedy
-    found = read(tmp_path, lines, next(offered_answers(Answers(), question.value.remedy)))
+    assert "--direction generation" not in str(question.value.remedy)
+    found = read(tmp_path, lines, next(offered_answers(Answers(), str(question.value.remedy))))
     generation = (None, pytest.approx(ROOF_KWH.sum()))
     assert sums(found) == {
         "11": (pytest.approx(HOUSEHOLD_KWH.sum()), None),

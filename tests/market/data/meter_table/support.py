@@ -52,7 +52,7 @@ def outcomes(tmp_path, lines, answers, asked=()):
     try:
         yield answers, read(tmp_path, lines, answers)
     except DataError as error:
-        question = error.column, error.problem, error.remedy.partition("; add it to")[0]
+        question = error.column, str(error.problem), str(error.remedy).partition("; add it to")[0]
         assert question not in asked, answers
-        for further in offered_answers(answers, error.remedy):
+        for further in offered_answers(answers, str(error.remedy)):
             yield from outcomes(tmp_path, lines, further, (*asked, question))

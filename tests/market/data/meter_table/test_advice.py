@@ -61,7 +61,7 @@ def test_the_right_answer_is_offered_and_no_answer_adds_use_without_a_warning(tm
 def test_adding_up_is_not_offered_for_the_same_values(tmp_path):
     with pytest.raises(DataError, match="nearly the same values") as question:
         read(tmp_path, ["Start;Import billed kWh;Import raw kWh", *rows(USE, USE)])
-    assert "=use" not in question.value.remedy
+    assert "=use" not in str(question.value.remedy)
 
 
 def test_tariffs_that_take_turns_are_added_to_a_register_that_always_counts(tmp_path):
@@ -121,7 +121,7 @@ def test_use_is_not_offered_if_negative_values_come_after_the_sampled_rows(tmp_p
     monkeypatch.setattr("market.data.tables.table.BLOCK_CELLS", 1)
     with pytest.raises(Unclear, match="--direction net") as question:
         read(tmp_path, ["Start;501 kWh;502 kWh", *rows(USE, SIGNED)])
-    assert "--direction use" not in question.value.remedy
+    assert "--direction use" not in str(question.value.remedy)
 
 
 @pytest.mark.parametrize(
