@@ -22,6 +22,9 @@ HOMES_PER_SECOND_STALE, MAX_STALE_S = 1_500, 20
 Otherwise it would be computed without pause during an import or an invoice run.
 """
 
+UNCHANGED_FOR_S: Final = 600
+"""Lifetime of a result of `until_changed`, s, so that the names of erased customers do not stay in memory."""
+
 
 class _Entry(NamedTuple):
     key: object
@@ -30,11 +33,12 @@ class _Entry(NamedTuple):
 
 
 class SizeCache:
-    """The cache of one process; thread-safe. It keeps nothing until `homes` has found a large market."""
+    """The cache of one process; thread-safe. `get` keeps nothing until `homes` has found a large market."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._entries: dict[Hashable, _Entry] = {}
+        self._unchanged: dict[Hashable, _Entry] = {}
         self._size = 0
         self._homes_version = 0
 
@@ -46,6 +50,7 @@ class SizeCache:
         for name, entry in self._entries.copy().items():
             if self._is_expired(entry):
                 self._entries.pop(name, None)
+        self._drop_old_unchanged()
         return homes
 
     def of_homes(self, name: Hashable, key: object, compute: Callable[[], T]) -> T:
@@ -65,6 +70,19 @@ class SizeCache:
         value = compute()
         self._entries[name] = _Entry(key, value, self._clock())
         return value
+
+    def until_changed(self, name: Hashable, key: object, compute: Callable[[], T]) -> T:
+        """Like `get`, but never stale, for pages that show money. The `key` must cover all inputs."""
+        self._drop_old_unchanged()
+        entry = self._unchanged.get(name)
+        if entry is None or entry.key != key:
+            entry = self._unchanged[name] = _Entry(key, compute(), self._clock())
+        return entry.value  # type: ignore[no-any-return]
+
+    def _drop_old_unchanged(self) -> None:
+        for name, entry in self._unchanged.copy().items():
+            if self._clock() - entry.made_s >= UNCHANGED_FOR_S:
+                self._unchanged.pop(name, None)
 
     def _is_expired(self, entry: _Entry) -> bool:
         return self._clock() - entry.made_s >= self._size // HOMES_PER_SECOND_KEPT

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from market.billing.bank.account import unbacked_cents
-from market.billing.bank.account_terms import AccountTerms
+from market.billing.bank.account_terms import AccountTerms, read_terms
 from market.billing.bank.items import Claim, Contents, InvoiceHead, Receivables, Settled, read_head
 from market.billing.bank.posting import COUNTED, Debt, debts_of, read_tallies
 from market.billing.bank.waiting import read_waiting
@@ -27,11 +27,14 @@ def open_books(
     new: Sequence[InvoiceHead] = (),
     terms: AccountTerms | None = None,
     including: Iterable[int] = (),
+    homes: Iterable[str] | None = None,
 ) -> Receivables:
     """Return receivables that may lack settled cases, but not those of the documents in `including`.
 
     Balances, arrears and set-offs are those of the whole folder, and each customer's latest document is
     there. To list old entries, or to match a bank statement, use `Receivables` itself.
+
+    With `homes`, only the accounts of these homes are complete, and other homes' documents need not be read.
     """
     INVOICES_FOLDER.require(folder)
     waiting = read_waiting(folder)
@@ -39,13 +42,18 @@ def open_books(
     for head in new:
         original = head.special.copy_of if head.special else None
         wanted.update(filter(None, (head.corrects, original, *head.settles)))
+    related = None
+    if homes is not None:
+        terms = terms or read_terms(folder)
+        related = set[str]().union(*map(terms.homes_with, homes))
 
     def read(index: Index) -> Contents:
         _settle(index)
         unbanked = index.column("SELECT number FROM settled WHERE number > ?", last_banked(folder))
-        return _contents(index, wanted.union(unbanked), {head.number for head in new})
+        return _contents(index, wanted.union(unbanked), {head.number for head in new}, related)
 
-    return Receivables(folder, new=new, terms=terms, contents=ask_index(folder, read))
+    contents = ask_index(folder, read, every_document=homes is None)
+    return Receivables(folder, new=new, terms=terms, contents=contents)
 
 
 def open_cents(folder: Path) -> dict[str, int]:
@@ -56,14 +64,16 @@ def open_cents(folder: Path) -> dict[str, int]:
     return dict(found)
 
 
-def _contents(index: Index, wanted: set[int], new: set[int]) -> Contents:
-    """Read the documents that are not settled or are `wanted`, and the sums of the others."""
+def _contents(index: Index, wanted: set[int], new: set[int], homes: set[str] | None = None) -> Contents:
+    """Read the documents that are not settled or are `wanted`, and the sums of the others; or some homes'."""
+    documents = "SELECT number FROM documents" + ("" if homes is None else f" WHERE home {IN_LIST}")
+    of_homes = () if homes is None else (homes,)
     batches = set(index.column(f"SELECT batch FROM settled WHERE number {IN_LIST}", wanted))
-    numbers = set(index.column("SELECT number FROM documents EXCEPT SELECT number FROM settled"))
-    numbers.update(index.column(f"SELECT number FROM settled WHERE batch {IN_LIST}", batches))
+    unread = f"FROM ({documents}) JOIN settled USING (number) WHERE batch NOT {IN_LIST}"
+    numbers = set(index.column(f"{documents} EXCEPT SELECT number {unread}", *of_homes, *of_homes, batches))
     sums = index.rows(
-        "SELECT tenancy, party_id, sum(paid_cents), sum(carried_cents) FROM settled "
-        f"WHERE batch NOT {IN_LIST} GROUP BY tenancy, party_id",
+        f"SELECT tenancy, party_id, sum(paid_cents), sum(carried_cents) {unread} GROUP BY tenancy, party_id",
+        *of_homes,
         batches,
     )
     return Contents(

@@ -2,17 +2,19 @@
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 from text_unidecode import unidecode
 
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
+from market.billing.index import stamp_of
 from market.households.household import Household
-from market.office.customers.lookup import homes_customers
+from market.office.customers.lookup import CUSTOMERS, homes_customers
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.size_cache import SizeCache
 
 Row = TypeVar("Row")
 
@@ -48,25 +50,60 @@ def searchable_customer(customer: Customer, *texts: str) -> Searchable:
     )
 
 
+class _PlainRow(NamedTuple):
+    """A row in the spelling in which it is compared."""
+
+    text: str
+    name_words: list[str]
+    identifiers: set[str]
+
+    @classmethod
+    def of(cls, row: Searchable) -> "_PlainRow":
+        text = _plain(" ".join((row.name, *row.texts)))
+        identifiers = {"".join(_parts(each)) for each in row.identifiers} - {""}
+        return cls(f" {text} ", _plain(row.name).split(), identifiers)
+
+
+class SearchIndex(Generic[Row]):
+    """Rows that are prepared for many searches. Preparing them takes most of the time of a single search."""
+
+    def __init__(self, rows: Iterable[Row], read: Callable[[Row], Searchable]) -> None:
+        self._rows = [(_PlainRow.of(read(row)), row) for row in rows]
+
+    def select(self, search: str) -> list[Row]:
+        """Return the rows that match a search best, in their order; a blank search returns all."""
+        search = search[:LONGEST_SEARCH]
+        if not search.strip():
+            return [row for _, row in self._rows]
+        query = _Query(search)
+        ranked = [(query.rank(plain), row) for plain, row in self._rows]
+        best = max((rank for rank, _ in ranked), default=0)
+        return [row for rank, row in ranked if best and rank == best]
+
+
 def select(search: str, rows: Iterable[Row], read: Callable[[Row], Searchable]) -> list[Row]:
-    """Return the rows that match a search best, in their order; a blank search returns all."""
-    search = search[:LONGEST_SEARCH]
-    if not search.strip():
-        return list(rows)
-    query = _Query(search)
-    ranked = [(query.rank(read(row)), row) for row in rows]
-    best = max((rank for rank, _ in ranked), default=0)
-    return [row for rank, row in ranked if best and rank == best]
+    """Search rows once; see `SearchIndex.select`."""
+    return SearchIndex(rows, read).select(search) if search.strip() else list(rows)
 
 
-def matching_homes(town: Town, records: Records, search: str) -> set[str]:
+def matching_homes(town: Town, records: Records, search: str, cache: SizeCache | None = None) -> set[str]:
     """Return the homes that a search finds, so that all lists about homes are searched in the same way."""
+    version = customers_version(town, records)
+    homes = (cache or SizeCache()).until_changed("home search", version, lambda: _index_homes(town, records))
+    return {each.home for each in homes.select(search)}
+
+
+def customers_version(town: Town, records: Records) -> tuple[int, str]:
+    """Return a value that changes whenever a home or a customer does."""
+    return records.homes_version(), stamp_of(town.path / CUSTOMERS)
+
+
+def _index_homes(town: Town, records: Records) -> SearchIndex[Household]:
     try:
         customers = homes_customers(town, records)
     except BillingError:  # the list of homes names the mistake
         customers = records.customers()
-    found = select(search, homes_with_points(records), lambda home: searchable_home(home, customers))
-    return {each.home for each in found}
+    return SearchIndex(homes_with_points(records), lambda home: searchable_home(home, customers))
 
 
 def homes_with_points(records: Records) -> Iterator[Household]:
@@ -86,6 +123,7 @@ def searchable_home(home: Household, customers: Mapping[str, Customer]) -> Searc
 class _Query:
     def __init__(self, search: str) -> None:
         self._words = _plain(search).split()
+        self._word_set = set(self._words)
         self._phrase = f" {' '.join(self._words)} "
         self._has_number = len(self._words) > 1 and any(map(str.isdecimal, self._words))
         parts = _parts(search)
@@ -94,18 +132,16 @@ class _Query:
         runs = ("".join(parts[first:end]) for end in range(len(parts) + 1) for first in range(end))
         self._quoted = {run for run in runs if len(run) >= SHORTEST_QUOTED}
 
-    def rank(self, row: Searchable) -> int:
+    def rank(self, row: _PlainRow) -> int:
         """Return how well a row matches; 0 if it does not."""
-        identifiers = {"".join(_parts(each)) for each in row.identifiers} - {""}
-        text = f" {_plain(' '.join((row.name, *row.texts)))} "
-        name = _plain(row.name).split()
+        text, name, identifiers = row
         if self._has_number and self._phrase in text:  # Mill Lane 1 is not Mill Lane 12
             return 4
-        if self._whole in identifiers or (self._words and all(word in text for word in self._words)):
+        if self._whole in identifiers or (self._words and all(map(text.__contains__, self._words))):
             return 3
         if identifiers & self._quoted:
             return 2
-        return int(len(name) > 1 and set(name) <= set(self._words))  # the name within a copied line
+        return int(len(name) > 1 and self._word_set.issuperset(name))  # the name within a copied line
 
 
 def _parts(text: str) -> list[str]:

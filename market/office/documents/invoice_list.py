@@ -12,6 +12,7 @@ from market.billing.bank.matching import numbers_in
 from market.billing.bank.planning import read_invoices
 from market.billing.bank.swiss import referenced_numbers
 from market.billing.bills.key import BillingError
+from market.billing.index import folder_stamps
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
 from market.billing.invoicing.ranges import printed_in, read_printed
@@ -19,6 +20,7 @@ from market.office.customers.search import matching_homes
 from market.office.invoice_runs.report import Document
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.size_cache import SizeCache
 
 PDF: Final = re.compile(r"(?P<home>.+)-(?P<number>[0-9]+)\.pdf")
 MONTH: Final = re.compile(r"(?<!\S)[0-9]{4}-[0-9]{2}(?!\S)")
@@ -33,6 +35,11 @@ class Sent(NamedTuple):
     number: int
     home: str
     pdf: Path
+
+    @property
+    def month(self) -> str:
+        """The name of its folder, such as 2026-03."""
+        return self.pdf.parts[-2]
 
 
 class Listed(Document, frozen=True, kw_only=True):
@@ -64,21 +71,25 @@ def sent_invoice(town: Town, number: int) -> Sent | None:
     return next(iter(sent_invoices(town, {number})), None)
 
 
-def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
+def find_invoices(town: Town, records: Records, query: str, cache: SizeCache | None = None) -> list[Sent]:
     """Return the invoices that a search names, or else those of the homes that it finds.
 
     A month such as 2026-03 narrows the search, unless the search quotes a payment reference.
     """
-    if (numbers := _quoted_numbers(town, query)) and (quoted := sent_invoices(town, numbers)):
+    cache = cache or SizeCache()
+    invoices = cache.until_changed("sent invoices", folder_stamps(town.invoices), lambda: sent_invoices(town))
+    numbers = _quoted_numbers(town, query)
+    if numbers and (quoted := [each for each in invoices if each.number in numbers]):
         return quoted
     months = set(MONTH.findall(query))
     rest = MONTH.sub("", query).strip()
-    invoices = [each for each in sent_invoices(town) if not months or each.pdf.parent.name in months]
+    if months:
+        invoices = [each for each in invoices if each.month in months]
     if not rest:
         return invoices
     if rest.isdecimal():  # as a part of a name it would find every home0017
         return [each for each in invoices if str(each.number) == rest]
-    homes = matching_homes(town, records, rest)
+    homes = matching_homes(town, records, rest, cache)
     # An erased home has left the list of homes, but its invoices are kept.
     return [each for each in invoices if each.home in homes or each.home == rest.casefold()]
 
@@ -107,7 +118,7 @@ def listed_of(issued: IssuedInvoice) -> Listed:
 
 def stored_name(sent: Sent) -> str:
     """Return the name of a PDF below the folder of invoices, such as `2026-03/ann-17.pdf`."""
-    return f"{sent.pdf.parent.name}/{sent.pdf.name}"
+    return f"{sent.month}/{sent.pdf.name}"
 
 
 def pack(found: Iterable[Sent], to: IO[bytes], name_of: Callable[[Sent], str] = stored_name) -> None:

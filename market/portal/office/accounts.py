@@ -7,11 +7,12 @@ from flask.typing import ResponseReturnValue
 from market.billing.bank.account import AccountBalance, AccountStatement, balances_of
 from market.billing.bank.open_books import open_books
 from market.billing.bills.key import BillingError
+from market.billing.index import folder_stamps
 from market.office.approvals.service import hold_join
 from market.office.bank.accounts import join
 from market.office.bank.deposits import home_statement
 from market.office.customers.lookup import customer_of
-from market.office.customers.search import Searchable, matching_homes, select
+from market.office.customers.search import Searchable, SearchIndex, matching_homes
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
@@ -31,13 +32,23 @@ class Balances(msgspec.Struct, frozen=True, kw_only=True):
 def accounts() -> PageResponse[Balances]:
     """Show the balances of all customers, or of those that the search `q` finds."""
     portal = the_portal()
-    found = balances_of(open_books(portal.town.invoices))
+    folder = portal.town.invoices
+    stamps = folder_stamps(folder)
+    found = portal.by_size.until_changed("balances", stamps, lambda: balances_of(open_books(folder)))
     if sought := request.args.get("q", "").strip():
-        homes = matching_homes(portal.town, portal.records, sought)
-        by_customer = [each for each in found if homes.intersection(each.homes)]
-        # An account outlives an erased home, and keeps the name of its last document.
-        found = by_customer or select(sought, found, lambda each: Searchable(each.name, each.homes))
+        homes = matching_homes(portal.town, portal.records, sought, portal.by_size)
+        by_customer = [each for each in found if not homes.isdisjoint(each.homes)]
+        found = by_customer or _by_own_names(found, stamps).select(sought)
     return show("accounts.html", Balances(accounts=found))
+
+
+def _by_own_names(balances: list[AccountBalance], stamps: list[str]) -> SearchIndex[AccountBalance]:
+    """Index accounts by the name on their last document, because an account outlives an erased home."""
+    return the_portal().by_size.until_changed(
+        "account search",
+        stamps,
+        lambda: SearchIndex(balances, lambda each: Searchable(each.name, each.homes)),
+    )
 
 
 @bp.get("/office/accounts/<name>", endpoint="statement")

@@ -13,12 +13,15 @@ from flask.typing import ResponseReturnValue
 from market.billing.bank.claims import OpenItem
 from market.billing.bank.open_books import open_books
 from market.billing.bills.key import BillingError
+from market.billing.index import folder_stamps
 from market.billing.invoicing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
 from market.billing.invoicing.numbering import InvoicesBusy, last_number
 from market.office.bank.bank_files import state_of
 from market.office.customers.lookup import customers_of
+from market.office.customers.search import customers_version
 from market.office.documents.invoice_list import (
     Listed,
+    Sent,
     find_invoices,
     name_by_customer,
     pack,
@@ -89,7 +92,7 @@ def invoices() -> PageResponse[InvoicesPage]:
     The answer has the progress or preview of a run, the last run, and up to 50 invoices.
     """
     town = the_portal().town
-    found = find_invoices(the_portal().town, the_portal().records, _query())
+    found = _found()
     page = page_of(found, size=PAGE)
     listed = read_listed(town, page.rows)
     figures = InvoicesPage(
@@ -181,7 +184,7 @@ def packed() -> Response:
 
     With `names=customer`, each file is named by its printed number and its customer.
     """
-    found = find_invoices(the_portal().town, the_portal().records, _query())
+    found = _found()
     if not 0 < len(found) <= MAX_PACKED:
         raise ConsoleError(
             gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MAX_PACKED)
@@ -198,8 +201,9 @@ def packed() -> Response:
     return answer
 
 
-def _query() -> str:
-    return request.args.get("q", "")[:130]
+def _found() -> list[Sent]:
+    portal = the_portal()
+    return find_invoices(portal.town, portal.records, request.args.get("q", "")[:130], portal.by_size)
 
 
 def _job() -> Job | None:
@@ -215,8 +219,9 @@ def _payments(listed: list[Listed]) -> dict[int, OpenItem]:
     if not listed or not may_open("office.bank.show"):
         return {}
     numbers = {each.number for each in listed}
+    homes = {each.home for each in listed}
     try:
-        items = open_books(the_portal().town.invoices, including=numbers).items()
+        items = open_books(the_portal().town.invoices, including=numbers, homes=homes).items()
     except BillingError:  # the page Bank says why; invoices can still be found
         return {}
     return {each.number: each for each in items if each.number in numbers}
@@ -225,8 +230,11 @@ def _payments(listed: list[Listed]) -> dict[int, OpenItem]:
 def _left_of(run: RunReport) -> tuple[list[str], int]:
     """Return a run's bank files that are not booked yet, and the number of payments that are in no file."""
     portal = the_portal()
+    town = portal.town
+    inputs = folder_stamps(town.invoices), customers_version(town, portal.records), portal.today()
+    read_state = partial(state_of, town, portal.records, portal.today(), with_notices=False)
     try:
-        state = state_of(portal.town, portal.records, portal.today(), with_notices=False)
+        state = portal.by_size.until_changed("bank files", inputs, read_state)
     except BillingError:  # the page Bank files says why; invoices can still be found
         return run.bank_files, len(run.payments_waiting)
     booked = {each.name for each in state.files if each.is_booked}

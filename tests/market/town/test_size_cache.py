@@ -33,6 +33,16 @@ def cache_of(homes, clock):
 
 
 @pytest.mark.parametrize(
+    ("after_s", "key", "expected"), [(599, "same", "old"), (600, "same", "new"), (0, "other", "new")]
+)
+def test_a_result_about_money_is_never_stale_and_is_kept_for_ten_minutes(clock, after_s, key, expected):
+    cache = cache_of(HOMES, clock)
+    cache.until_changed("balances", "same", lambda: "old")
+    clock.s = after_s
+    assert cache.until_changed("balances", key, lambda: "new") == expected
+
+
+@pytest.mark.parametrize(
     ("later_s", "key", "expected"),
     [(599, "same", "old"), (600, "same", "new"), (19, "other", "old"), (20, "other", "new")],
 )

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from chaincode.accounts.records import CreditLimit
 from market.billing import index
 from market.billing.bank import items, planning, posting
-from market.billing.bank.account import balances_of, statement_of
+from market.billing.bank.account import balance_of, balances_of, statement_of
 from market.billing.bank.account_terms import AccountTerms, follow_setting, write_terms
 from market.billing.bank.arrears import find_arrears
 from market.billing.bank.files import write_bank_files
@@ -64,6 +64,7 @@ def answers(office, sample):
     plan = planning.preview(folder, today=TODAY, customers=customers, new=new)
     return {
         "balances": balances_of(books),
+        "single accounts": [account_from(open_books(folder, homes=[home]), home) for home in AMOUNTS],
         "tenancies": books.tenancies,
         "arrears": find_arrears(books, TODAY + timedelta(days=400)),
         "reservations": reservations_of(books),
@@ -78,6 +79,10 @@ def answers(office, sample):
         "months": invoiced_months(folder),
         "printed": read_printed(folder),
     }
+
+
+def account_from(books, home):
+    return balance_of(books, books.account_of(home))
 
 
 def assert_index_agrees(office, sample):

@@ -1,0 +1,100 @@
+"""The office's pages and the API read only the homes that they show, and show each change at once."""
+
+from contextlib import ExitStack
+from unittest.mock import Mock
+
+import pytest
+from msgspec.structs import replace
+
+from market.billing import index
+from market.billing.bank import open_books
+from market.billing.bank.planning import read_invoices
+from market.billing.customers import Customer
+from market.households.household import Household
+from market.office.customers import search
+from market.office.documents import invoice_list
+from market.office.invoice_runs.report import RunReport, keep_run
+from market.portal.office import invoices
+from market.portal.people.accounts import Role
+from tests.market.billing.bank.office import issue
+from tests.market.portal.bank_office import COLLECTED, confirmed, open_office, signed_in, upload
+from tests.market.service.town import FIRST
+
+pytestmark = pytest.mark.long
+
+OTHERS = {number: f"home{number}" for number in range(3, 31)}
+"""The homes besides ann and bob, by the number of their invoice."""
+
+
+@pytest.fixture
+def office(tmp_path, monkeypatch):
+    monkeypatch.setattr(index, "MIN_DOCUMENTS", 0)
+    monkeypatch.setattr(invoices, "PAGE", 2)
+    with ExitStack() as stack:
+        made = open_office(stack, tmp_path, monkeypatch)
+        homes = [Household(home=home, meter=f"AT-{home}") for home in OTHERS.values()]
+        made.portal.records.put_households(
+            homes, customers={each.home: Customer(name="Eva") for each in homes}
+        )
+        for number, home in OTHERS.items():
+            add_invoice(made, number, home)
+        keep_run(made.town, RunReport(today=FIRST, through=FIRST, bank_files=["debits-1-2.xml"]))
+        yield made
+
+
+def add_invoice(office, number, home):
+    folder = office.town.invoices
+    [sample] = read_invoices(folder, [2])
+    issue(folder, sample, number, "tom", 500, 0, party_id=f"town.{home}")
+    (folder / sample.month / f"tom-{number}.pdf").rename(folder / sample.month / f"{home}-{number}.pdf")
+
+
+def count_calls(monkeypatch, owner, name):
+    spy = Mock(wraps=getattr(owner, name))
+    monkeypatch.setattr(owner, name, spy)
+    return spy
+
+
+def found_accounts(staff, sought):
+    accounts = staff.get("/office/accounts.json", query_string={"q": sought}).json["accounts"]
+    return {each["homes"][0]: each["balance_cents"] for each in accounts}
+
+
+def test_further_searches_of_accounts_read_no_document_and_no_customer(office, monkeypatch):
+    staff = signed_in(office, Role.STAFF)
+    assert found_accounts(staff, "nobody") == {}
+    documents = count_calls(monkeypatch, open_books, "read_head")
+    spellings = count_calls(monkeypatch, search, "_plain")
+    assert found_accounts(staff, "Bob") == {"bob": 1_300}
+    assert found_accounts(staff, "no one") == {}
+    assert documents.call_count == 0
+    assert {call.args[0] for call in spellings.call_args_list} == {"Bob", "no one"}
+
+
+def test_further_pages_of_invoices_read_only_the_documents_of_their_homes(office, monkeypatch):
+    staff = signed_in(office, Role.STAFF)
+    staff.get("/office/invoices")
+    documents = count_calls(monkeypatch, open_books, "read_head")
+    listings = count_calls(monkeypatch, invoice_list, "sent_invoices")
+    page = staff.get("/office/invoices?page=2").text
+    assert "Invoice 28" in page
+    assert "debits-1-2.xml" in page
+    assert [call.args[1] for call in documents.call_args_list] == [27, 28]
+    assert listings.call_count == 0
+
+
+def test_a_payment_a_new_name_and_a_new_invoice_show_at_once(office):
+    staff = signed_in(office, Role.STAFF)
+    assert found_accounts(staff, "Bob") == {"bob": 1_300}
+    assert "debits-1-2.xml" in staff.get("/office/invoices").text
+
+    confirmed(staff, "statement", file=upload(COLLECTED))
+    assert found_accounts(staff, "Bob") == {"bob": 0}
+    assert "debits-1-2.xml" not in staff.get("/office/invoices").text
+
+    records = office.portal.records
+    records.put_households((), customers={"bob": replace(records.customers()["bob"], name="Robert Neu")})
+    assert found_accounts(staff, "Robert") == {"bob": 0}
+
+    add_invoice(office, 31, "home3")
+    assert staff.get("/office/invoices.json").json["listed"][0]["number"] == 31
