@@ -42,6 +42,7 @@ def write_new(path: Path, content: bytes, *, mode: int) -> None:
 
 def replace(path: Path, content: bytes, *, mode: int) -> None:
     """Create or replace a file atomically and durably."""
+    make_folder(path.parent)
     draft_name = f"{path.name}.new"
     try:
         # A draft that a crash has left may have a wider mode.
