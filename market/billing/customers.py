@@ -17,6 +17,9 @@ from market.billing.choices import Choices, require_order
 from market.billing.home_tariffs import Repricing, TariffChoices
 from market.billing.vat import require_treatments
 from wattloom.form import FieldError, WrongField
+from wattloom.messages import (
+    Message,
+)
 from wattloom.yaml_form import read_form
 
 MAX_CUSTOMERS_BYTES: Final = 16 << 20
@@ -143,16 +146,23 @@ class Utility(Record, frozen=True, kw_only=True):
         if any(prefixes) and (len(prefixes) == 1 or not all(prefixes)):
             raise WrongField(
                 "credit_note_prefix" if self.invoice_prefix else "invoice_prefix",
-                "number ranges need two different prefixes; write such as RE and GS, or neither",
+                Message("number ranges need two different prefixes; write such as RE and GS, or neither"),
             )
         if self.qr_iban and not (stdnum.iban.is_valid(self.qr_iban) and is_qr_iban(self.qr_iban)):
-            what = f"{self.qr_iban[:50]!r} is no QR-IBAN; ask your bank for it, or leave it out"
+            what = Message(
+                "%(qr_iban)s is no QR-IBAN; ask your bank for it, or leave it out",
+                qr_iban=repr(self.qr_iban[:50]),
+            )
             raise WrongField("qr_iban", what)
         if self.creditor_id:
             try:
                 stdnum.eu.at_02.validate(self.creditor_id)
             except ValidationError as error:
-                what = f"{self.creditor_id} {_fault(error)}; compare it with the letter that assigned it"
+                what = Message(
+                    "%(creditor_id)s %(reason)s; compare it with the letter that assigned it",
+                    creditor_id=self.creditor_id,
+                    reason=_fault(error),
+                )
                 raise WrongField("creditor_id", what) from error
 
 
@@ -204,7 +214,7 @@ class Customer(Record, frozen=True, kw_only=True):
         if self.iban:
             _require_iban(self.iban)
         elif self.mandate is not None:
-            raise WrongField("mandate", "a mandate needs the iban that it is for; add it")
+            raise WrongField("mandate", Message("a mandate needs the iban that it is for; add it"))
 
     def is_there(self, day: date) -> bool:
         """Tell whether the home is a customer of the utility on the given day."""
@@ -247,10 +257,17 @@ def _refuse_slips(customers: Customers) -> None:
     spelled: dict[str, str] = {}
     for home, customer in customers.homes.items():
         if (other := spelled.setdefault(home.strip().casefold(), home)) != home:
-            what = f"is written twice, also as {other!r}; leave one, spelled as in the readings"
+            what = Message(
+                "is written twice, also as %(other)s; leave one, spelled as in the readings",
+                other=repr(other),
+            )
             raise WrongField(("homes", home), what, other=("homes", other))
         if customer.since and customer.until and customer.until < customer.since:
-            what = f"{customer.until} is before since {customer.since}; write the home's last day"
+            what = Message(
+                "%(until)s is before since %(since)s; write the home's last day",
+                until=customer.until,
+                since=customer.since,
+            )
             raise WrongField(("homes", home, "until"), what)
 
 
@@ -272,8 +289,13 @@ def _require_iban(iban: str) -> None:
     try:
         stdnum.iban.validate(iban)
     except ValidationError as error:
-        raise WrongField("iban", f"{iban[:50]!r} {_fault(error)}; compare it with the bank's card") from error
+        what = Message(
+            "%(iban)s %(reason)s; compare it with the bank's card", iban=repr(iban[:50]), reason=_fault(error)
+        )
+        raise WrongField("iban", what) from error
 
 
-def _fault(error: ValidationError) -> str:
-    return "does not fit its check digits" if isinstance(error, InvalidChecksum) else "has the wrong form"
+def _fault(error: ValidationError) -> Message:
+    if isinstance(error, InvalidChecksum):
+        return Message("does not fit its check digits")
+    return Message("has the wrong form")

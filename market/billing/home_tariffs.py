@@ -39,7 +39,9 @@ class TariffChoice(Choice, frozen=True, kw_only=True):
         if (cents := self.feed_in_cents_per_kwh) is not UNSET:
             whole_units("feed_in_cents_per_kwh", cents, per_unit=CENT_PER_KWH, highest=HIGHEST_FEED_IN_CENTS)
             if cents < 0:
-                raise WrongField("feed_in_cents_per_kwh", f"is {cents}; write 0 or more")
+                raise WrongField(
+                    "feed_in_cents_per_kwh", Message("is %(cents)s; write 0 or more", cents=cents)
+                )
 
     @property
     def feed_in_nano_per_wh(self) -> int | None:

@@ -13,6 +13,7 @@ from msgspec import UnsetType
 from market.billing.choices import Choice, chosen, require_order
 from market.translation import later
 from wattloom.form import WrongField
+from wattloom.messages import Message
 
 if TYPE_CHECKING:
     from market.tariffs.invoice_lines import Invoice
@@ -84,7 +85,11 @@ def require_treatments(choices: Sequence[Choice] | UnsetType, *, of_community: b
     known = [name for name, each in TREATMENTS.items() if each.of_community or not of_community]
     for at, each in enumerate(choices or ()):
         if each.name and each.name not in known:
-            what = f"{each.name!r} is no VAT treatment here; write one of {', '.join(known)}"
+            what = Message(
+                "%(name)s is no VAT treatment here; write one of %(known)s",
+                name=repr(each.name),
+                known=", ".join(known),
+            )
             raise WrongField(("vat_treatments", at, "name"), what)
     require_order("vat_treatments", choices)
 

@@ -17,13 +17,19 @@ from market.data.tables.moments import DateOrder, NotAMoment, UnknownOrder, is_d
 from market.data.tables.numbers import GAPS
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, join_messages, message_of, prefixed
+from wattloom.messages import (
+    Message,
+    Text,
+    join_messages,
+    message_of,
+    prefixed,
+)
 
 Cells = Mapping[str, str]
 """A row's text by column name. If a column is missing, its field is left unchanged."""
 
-Say = Callable[..., str]
-"""A function that translates a sentence and fills in its values, as `gettext` does."""
+Say = Callable[[Text], str]
+"""Turns a message into the text of a result: `str` for a terminal or JSON, `translated` for a page."""
 
 SCIENTIFIC: Final = re.compile(r"\d(?:[.,]\d+[eE][+-]?|[eE][+-])\d+")
 FORMATTED: Final = re.compile(r"[1-9]\d?([.,' ]\d{3})+|\d{3}([.,]\d{3})+|\d+[.,]0+")
@@ -39,26 +45,30 @@ MAX_COMPOSED: Final = 4
 """Code points that Unicode's NFC joins into one."""
 
 
-def in_english(sentence: str, **values: object) -> str:
-    """Fill in a sentence's values."""
-    return sentence % values if values else sentence
-
-
 class CellProblem(WattloomError):
-    """A cell's fault and its remedy; pages translate `sentence` before they fill in its values."""
+    """A cell's fault, given as the sentence and the values of a `Message`. Long texts are shortened.
 
-    def __init__(self, sentence: str, column: str = "", **values: object) -> None:
-        self.sentence = sentence
+    Attributes
+    ----------
+    message : the fault without the column's name
+    remedy : the task that solves the problem; see `Remark`
+    """
+
+    def __init__(self, sentence: str, column: str = "", *, remedy: str = "", **values: object) -> None:
+        shown = {name: _short(value) for name, value in values.items()}
+        self.message = Message(sentence, remedy=None, **shown)
         self.column = column
-        self.values = {name: _short(str(value)) for name, value in values.items()}
-        self._days = {name: value for name, value in values.items() if isinstance(value, date)}
-        message = Message(sentence)
-        message.values = self.values  # one of them may have the name `remedy`
-        super().__init__(prefixed(column, message) if column else message)
+        self.remedy = remedy
+        super().__init__(prefixed(column, self.message) if column else self.message)
 
-    def said(self, say: Say) -> str:
+    def said(self, say: Callable[..., str]) -> str:
         """Return the sentence, translated by `say`."""
-        return say(self.sentence, **self.values | self._days)
+        return self.message.fill(say(self.message.sentence), date.isoformat, str)
+
+    @property
+    def values(self) -> dict[str, str]:
+        """The values of the message."""
+        return self.message.values
 
 
 class BadCells(WattloomError):
@@ -159,7 +169,7 @@ def day_of(text: str, order: DateOrder | None) -> date:
     """Parse a date, reading a short year such as 98 as 1998. May raise `NotAMoment`."""
     if (short := SHORT_YEAR.fullmatch(text)) and int(short[2]) >= UNCLEAR_YEARS.start:
         if int(short[2]) in UNCLEAR_YEARS:
-            raise NotAMoment(f"{text!r} has an unclear century")
+            raise NotAMoment(Message("%(text)s has an unclear century", text=repr(text)))
         text = f"{short[1]}19{short[2]}{short[3]}"
     return date(1970, 1, 1) + timedelta(days=read_moment(text, order).clock_s // DAY_S)
 
@@ -207,5 +217,8 @@ def _is_latin(sign: str) -> bool:
     return unicodedata.name(sign, "").startswith("LATIN") and unicodedata.is_normalized("NFKC", sign)
 
 
-def _short(text: str) -> str:
+def _short(value: object) -> object:
+    if isinstance(value, Message | BaseException | date):
+        return value
+    text = str(value)
     return printable(text if len(text) <= 80 else f"{text[:77]}...")

@@ -10,7 +10,7 @@ from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market import inventory
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.numbering import last_number, state_format
 
 ACCOUNTS: Final = "accounts.json"
@@ -60,7 +60,7 @@ def read_terms(folder: Path) -> AccountTerms:
         inventory.require(folder / ACCOUNTS, BillingError)
         return AccountTerms()
     except (OSError, MalformedRecord) as error:
-        raise BillingError(f"{folder / ACCOUNTS}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(folder / ACCOUNTS, error) from error
 
 
 def write_terms(folder: Path, terms: AccountTerms) -> None:

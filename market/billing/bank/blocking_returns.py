@@ -10,8 +10,11 @@ from market.billing.bank.checks import FieldFault
 from market.billing.bank.journal import Journal, read_journal
 from market.billing.bank.orders import Order, read_orders
 from market.billing.bank.pain import Instruction
-from market.billing.bank.reasons import ENDS_ACCOUNT, ENDS_MANDATE, reason_in_words
+from market.billing.bank.reasons import ENDS_ACCOUNT, ENDS_MANDATE, NEW_ACCOUNT, NEW_MANDATE, reason_in_words
 from market.billing.index import IN_LIST, Index, ask_index
+from wattloom.messages import (
+    Message,
+)
 
 FIELDS: Final = ("iban.returned", "mandate.returned")
 """Field names of the faults that a return causes; the clerk may override these faults."""
@@ -44,11 +47,16 @@ class BlockingReturns:
         mandate = it.customer.mandate.reference if it.customer.mandate and it.cents > 0 else ""
         for order, reason in reversed(self._returns.get(stdnum.iban.compact(it.customer.iban), [])):
             if _stops(order, reason, mandate):
-                field, needed = (FIELDS[0], "account") if reason in ENDS_ACCOUNT else (FIELDS[1], "mandate")
-                what = (
-                    f"the payment of invoice {order.number} came back ({reason}). {reason_in_words(reason)}"
+                is_of_account = reason in ENDS_ACCOUNT
+                what = Message(
+                    "the payment of invoice %(number)s came back (%(code)s). %(reason)s %(advice)s, or "
+                    "release the payment",
+                    number=order.number,
+                    code=reason,
+                    reason=reason_in_words(reason),
+                    advice=NEW_ACCOUNT if is_of_account else NEW_MANDATE,
                 )
-                return [FieldFault(field, f"{what} Enter a new {needed}, or release the payment")]
+                return [FieldFault(FIELDS[0] if is_of_account else FIELDS[1], what)]
         return []
 
 

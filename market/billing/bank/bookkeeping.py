@@ -5,7 +5,7 @@ compares them with a total from another source.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import date
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
@@ -29,8 +29,19 @@ from market.billing.invoicing.trade_figures import (
 )
 from market.billing.vat import TREATMENTS
 from market.tariffs.invoice_lines import to_cents
+from wattloom.messages import (
+    Message,
+    Text,
+)
 
 DIFFERENCE: Final = "difference"
+CHECK_NAMES: Final = {
+    "invoices": Message("invoices"),
+    "bank": Message("bank"),
+    "open": Message("open"),
+    "ledger": Message("ledger"),
+}
+"""The control sums that can have a difference."""
 
 
 class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -171,6 +182,7 @@ def make_export(
     deposits: Sequence[Deposit] = (),
     *,
     whole_year: bool = False,
+    say: Callable[[Text], str] = str,
 ) -> Export:
     """Return the export of a day's month or year; without `ledger`, its control sum is omitted."""
     month = f"{first:%Y}" if whole_year else f"{first:%Y-%m}"
@@ -203,7 +215,11 @@ def make_export(
         *(_ledger_sums(ledger) if ledger else ()),
     ]
     problems = [
-        f"{each.check}: the control sum differs by {Decimal(each.cents).scaleb(-2)}"
+        Message(
+            "%(check)s: the control sum differs by %(amount)s",
+            check=CHECK_NAMES.get(each.check, each.check),
+            amount=Decimal(each.cents).scaleb(-2),
+        )
         for each in sums
         if each.item == DIFFERENCE and each.cents
     ]
@@ -213,9 +229,9 @@ def make_export(
         invoices=invoices,
         bank=bank,
         sums=sums,
-        problems=problems,
+        problems=list(map(say, problems)),
         write_offs=write_offs,
-        warnings=list(_unbacked(month, books)),
+        warnings=list(map(say, _unbacked(month, books))),
         deposits=[each for each in deposits if _cut(each.day, month) == month],
     )
 
@@ -251,14 +267,17 @@ def _deposit_sums(month: str, deposits: Sequence[Deposit]) -> list[Sum]:
     return [*_items("deposits", items), end]
 
 
-def _unbacked(month: str, books: Receivables) -> Iterator[str]:
+def _unbacked(month: str, books: Receivables) -> Iterator[Message]:
     for case in (case for account in books.cases for case in books.cases_of(account)):
         days = [each.ordered_on for claim in case for each in claim.orders if each.cents < 0]
         days += [each.day for claim in case for _, each in claim.booked if each.cents < 0]
         if (cents := unbacked_cents(case)) and month in {_cut(each, month) for each in days}:
-            yield (
-                f"invoice {case[0].head.number} of {case[0].head.home}: {Decimal(cents).scaleb(-2)} was paid "
-                "out, but neither earned nor paid in through the bank"
+            yield Message(
+                "invoice %(number)s of %(home)s: %(amount)s was paid out, but neither earned nor paid in "
+                "through the bank",
+                number=case[0].head.number,
+                home=case[0].head.home,
+                amount=Decimal(cents).scaleb(-2),
             )
 
 
@@ -291,13 +310,17 @@ def _write_off_sums(rows: Sequence[WriteOffRow]) -> Iterator[Sum]:
     )
 
 
-def _gaps(month: str, journal: Journal) -> Iterator[str]:
+def _gaps(month: str, journal: Journal) -> Iterator[Message]:
     """Yield a message for each missing bank statement of the month; control sums cannot detect that."""
     days = [each.last_day for each in journal.statements if each.last_day]
     for day in (each.last_day for each in journal.after_gaps() if each.last_day):
         before = max((each for each in days if each < day), default=day)
         if _cut(before, month) <= month <= _cut(day, month):
-            yield f"bank: a statement is missing between those of {before} and {day}; hand it in"
+            yield Message(
+                "bank: a statement is missing between those of %(before)s and %(day)s; hand it in",
+                before=before,
+                day=day,
+            )
 
 
 def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Iterator[InvoiceRow]:

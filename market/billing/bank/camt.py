@@ -21,6 +21,11 @@ from market.billing.bank.delivery import StatementError, documents_in, printable
 from market.billing.bank.journal import Movement, MovementSource, Summary
 from market.billing.bank.swiss import referenced_numbers
 from market.units import money
+from wattloom.messages import (
+    Message,
+    Text,
+    prefixed,
+)
 
 KINDS: Final = {
     "BkToCstmrAcctRpt/Rpt": MovementSource.REPORT,
@@ -75,10 +80,14 @@ def read_statements(files: list[tuple[str, bytes]], *, ibans: Container[str], cu
                 else:
                     others.add(f"{iban[:34]} ({kept_in[:3]})")
         if others and not own:
-            problem = f"is for the account {', '.join(sorted(others)[:5])}"
-            raise StatementError(name, problem, f"download that of the utility's IBAN, in {currency}")
+            problem = Message("is for the account %(accounts)s", accounts=", ".join(sorted(others)[:5]))
+            raise StatementError(
+                name,
+                problem,
+                Message("download that of the utility's IBAN, in %(currency)s", currency=currency),
+            )
         if not own:
-            raise StatementError(name, "has no XML file")
+            raise StatementError(name, Message("has no XML file"))
         found.statements += own
         found.other_accounts |= others
     found.statements.sort(key=lambda each: (each.summary.last_day or date.min, each.summary.source))
@@ -90,8 +99,10 @@ def _statements_in(name: str, root: Element) -> list[tuple[MovementSource, Eleme
     if found:
         return found
     if root.find(".//PmtInf") is not None:
-        raise StatementError(name, "is an order for the bank, not its statement", "hand it to your bank")
-    raise StatementError(name, "is neither a camt.053 nor a camt.052 or camt.054")
+        raise StatementError(
+            name, Message("is an order for the bank, not its statement"), Message("hand it to your bank")
+        )
+    raise StatementError(name, Message("is neither a camt.053 nor a camt.052 or camt.054"))
 
 
 def _currency(statement: Element) -> str:
@@ -117,22 +128,29 @@ class _Reader:
     source: MovementSource
     currency: str
     made: str
-    place: str = ""
+    place: Text = ""
 
     def statement(self, element: Element, iban: str) -> BankStatement:
         statement_id = _text(element, "Id")[:70]
         movements = list[Movement]()
         pending = 0
         for number, entry in enumerate(element.iterfind("Ntry"), start=1):
-            self.place = f"statement {statement_id}, entry {number}"
+            self.place = Message(
+                "statement %(statement)s, entry %(number)s", statement=statement_id, number=number
+            )
             match _text(entry, "Sts/Cd", "Sts/Prtry", "Sts"):
                 case "BOOK":
                     movements += self._movements(entry)
                 case "PDNG" | "INFO" | "FUTR":
                     pending += 1
                 case other:
-                    raise self._error(f"has the status {other[:20]!r}, which is neither booked nor pending")
-        self.place = f"statement {statement_id}"
+                    raise self._error(
+                        Message(
+                            "has the status %(status)s, which is neither booked nor pending",
+                            status=repr(other[:20]),
+                        )
+                    )
+        self.place = Message("statement %(statement)s", statement=statement_id)
         balances = {_text(each, "Tp/CdOrPrtry/Cd"): each for each in element.iterfind("Bal")}
         opening = balances.get("OPBD", balances.get("PRCD"))
         closing = balances.get("CLBD")
@@ -173,8 +191,13 @@ class _Reader:
         opening, closing = summary.opening_cents, summary.closing_cents
         if opening is not None and closing is not None and opening + moved_cents != closing:
             raise self._error(
-                f"does not add up: it opens with {money(opening)} and its entries make {money(moved_cents)}, "
-                f"but it closes with {money(closing)}"
+                Message(
+                    "does not add up: it opens with %(opening)s and its entries make %(moved)s, but it "
+                    "closes with %(closing)s",
+                    opening=money(opening),
+                    moved=money(moved_cents),
+                    closing=money(closing),
+                )
             )
 
     def _movements(self, entry: Element) -> list[Movement]:
@@ -241,15 +264,23 @@ class _Reader:
         amount = element.find("Amt")
         sign = {"CRDT": 1, "DBIT": -1}.get(_text(element, "CdtDbtInd"))
         if amount is None or sign is None:
-            raise self._error("lacks its amount, or whether that is a credit or a debit")
+            raise self._error(Message("lacks its amount, or whether that is a credit or a debit"))
         if amount.get("Ccy") != self.currency:
-            raise self._error(f"has an amount in {amount.get('Ccy', '')[:3]!r}, not in {self.currency}")
+            raise self._error(
+                Message(
+                    "has an amount in %(found)s, not in %(currency)s",
+                    found=repr(amount.get("Ccy", "")[:3]),
+                    currency=self.currency,
+                )
+            )
         return sign * self._cents(amount, text)
 
     def _cents(self, amount: Element, text: str | None = None) -> int:
         text = (text or amount.text or "").strip()
         if (found := AMOUNT.fullmatch(text)) is None:
-            raise self._error(f"{text[:30]!r} is no amount in whole cents, such as 1234.50")
+            raise self._error(
+                Message("%(text)s is no amount in whole cents, such as 1234.50", text=repr(text[:30]))
+            )
         return int(found[1] or 0) * 100 + int((found[2] or "").ljust(2, "0"))
 
     def _day(self, element: Element, *tags: str) -> date:
@@ -257,10 +288,12 @@ class _Reader:
         try:
             return date.fromisoformat(text[:10])
         except ValueError:
-            raise self._error(f"{text[:30]!r} is no date, such as 2026-03-31") from None
+            raise self._error(
+                Message("%(text)s is no date, such as 2026-03-31", text=repr(text[:30]))
+            ) from None
 
-    def _error(self, problem: str) -> StatementError:
-        return StatementError(self.name, f"{self.place}: {problem}")
+    def _error(self, problem: Message) -> StatementError:
+        return StatementError(self.name, prefixed(self.place, problem))
 
 
 def _is_transfer(element: Element) -> bool:

@@ -12,17 +12,25 @@ from market.billing.bank import swiss
 from market.billing.bank.addresses import country_of_address, is_country, split_address
 from market.billing.bank.rules import EEA, MANDATE_YEARS, SEPA, sepa_text
 from market.billing.customers import Customer, Mandate, Utility, is_qr_iban
+from wattloom.messages import (
+    Message,
+)
 
 
 class FieldFault(NamedTuple):
     """An invalid field, named as in customers.yaml, with the problem and its remedy."""
 
     field: str
-    what: str
+    what: Message
+
+    @property
+    def message(self) -> Message:
+        """The fault after its field, which a page replaces by the field's label."""
+        field = self.field.removesuffix(".new").removesuffix(".returned")  # these are states, not fields
+        return Message("%(bank_field)s: %(what)s", bank_field=field, what=self.what)
 
     def __str__(self) -> str:
-        field = self.field.removesuffix(".new").removesuffix(".returned")  # these are states, not fields
-        return f"{field}: {self.what}"
+        return str(self.message)
 
 
 class PostalAddress(NamedTuple):
@@ -80,11 +88,13 @@ def check_utility(utility: Utility, *, is_debit: bool = True) -> list[FieldFault
     """Return the faults in the utility's data that block all direct debits, or all payouts."""
     faults = list(_account_faults(utility))
     if not sepa_text(utility.name, 70):
-        faults.append(FieldFault("name", "has no letter that banks can spell; write it in Latin letters"))
+        faults.append(
+            FieldFault("name", Message("has no letter that banks can spell; write it in Latin letters"))
+        )
     if is_debit and utility.creditor_id:
         compact = creditor_id_of(utility)
         if compact[:2] not in SEPA or not re.fullmatch(r"[A-Z]{2}\d\d[A-Z0-9]{4,31}", compact, re.ASCII):
-            what = "is no SEPA creditor identifier; compare it with the letter that assigned it"
+            what = Message("is no SEPA creditor identifier; compare it with the letter that assigned it")
             faults.append(FieldFault("creditor_id", what))
     return [FieldFault(f"utility.{each.field}", each.what) for each in faults]
 
@@ -110,12 +120,14 @@ def check_account(customer: Customer, utility: Utility | None) -> list[FieldFaul
         return []
     faults = list(_account_faults(customer))
     if not holder_of(customer):
-        what = "the name has no letter that banks can spell; enter it as the customer's bank writes it"
+        what = Message(
+            "the name has no letter that banks can spell; enter it as the customer's bank writes it"
+        )
         faults.append(FieldFault("account_holder", what))
     if country_of(customer.iban) in SEPA and needs_address(utility, customer):
-        what = (
-            "a bank outside the EEA needs street and town; end the address with a line such as "
-            "'8001 Zurich', or enter the town"
+        what = Message(
+            "a bank outside the EEA needs street and town; end the address with a line such as '8001 "
+            "Zurich', or enter the town"
         )
         parties = (("address", customer), ("utility.address", utility))
         faults += [
@@ -134,13 +146,17 @@ def check_in_francs(customer: Customer, utility: Utility | None) -> list[FieldFa
             continue
         faults += _digit_faults(party, prefix)
         if not swiss.is_swiss(party.iban) or is_qr_iban(party.iban):
-            what = "payouts in CHF need a Swiss IBAN that is no QR-IBAN; enter one, or settle it by hand"
+            what = Message(
+                "payouts in CHF need a Swiss IBAN that is no QR-IBAN; enter one, or settle it by hand"
+            )
             faults.append(FieldFault(f"{prefix}iban", what))
         if not swiss.swiss_text(getattr(party, "account_holder", "") or party.name, 70):
-            what = "has no letter that banks can spell; write it in Latin letters"
+            what = Message("has no letter that banks can spell; write it in Latin letters")
             faults.append(FieldFault(f"{prefix}name", what))
     if customer.iban and utility and swiss.swiss_address(customer, utility) is None:
-        what = "payouts in CHF need postcode and town; end the address with a line such as '8001 Zurich'"
+        what = Message(
+            "payouts in CHF need postcode and town; end the address with a line such as '8001 Zurich'"
+        )
         faults.append(FieldFault("address", what))
     elif customer.iban and utility:
         faults += _country_faults(customer, utility)
@@ -151,16 +167,18 @@ def check_mandate(mandate: Mandate, *, today: date, day: date, last_used_on: dat
     """Return the faults that prevent a file written today from collecting under a mandate on `day`."""
     faults = []
     if "//" in f"/{mandate.reference}/":
-        what = "banks refuse a '/' at its start or end, and two in a row; agree on another reference"
+        what = Message("banks refuse a '/' at its start or end, and two in a row; agree on another reference")
         faults.append(FieldFault("mandate.reference", what))
     for field, stated in (("signed_on", mandate.signed_on), ("last_used_on", mandate.last_used_on)):
         if stated is not None and stated > today:
-            faults.append(FieldFault(f"mandate.{field}", f"{stated} is in the future; enter the true date"))
+            what = Message("%(day)s is in the future; enter the true date", day=stated)
+            faults.append(FieldFault(f"mandate.{field}", what))
     if has_lapsed(mandate, day, last_used_on=last_used_on):
         last = _last_use(mandate, last_used_on)
-        what = (
-            f"lapses after 36 months without a collection since {last}; get a new mandate, or enter the "
-            "last collection of your earlier system as mandate.last_used_on"
+        what = Message(
+            "lapses after 36 months without a collection since %(last)s; get a new mandate, or enter "
+            "the last collection of your earlier system as mandate.last_used_on",
+            last=last,
         )
         faults.append(FieldFault("mandate.signed_on", what))
     return faults
@@ -190,25 +208,34 @@ def shared_mandates(homes: Mapping[str, Customer]) -> dict[str, FieldFault]:
     for signers in users.values():
         for home, signed in signers.items():
             if other := next((name for name, theirs in signers.items() if theirs != signed), None):
-                what = f"is also that of the mandate of {other}; give each mandate its own reference"
+                what = Message(
+                    "is also that of the mandate of %(other)s; give each mandate its own reference",
+                    other=other,
+                )
                 faults[home] = FieldFault("mandate.reference", what)
     return faults
 
 
 def _country_faults(party: Utility | Customer, utility: Utility, prefix: str = "") -> list[FieldFault]:
-    what = "the country of the address is unclear; enter its two letters, such as DE"
+    what = Message("the country of the address is unclear; enter its two letters, such as DE")
     return [] if is_country(country_of_address(party, utility)) else [FieldFault(f"{prefix}country", what)]
 
 
 def _digit_faults(party: Utility | Customer, prefix: str = "") -> Iterator[FieldFault]:
     if not stdnum.iban.compact(party.iban).isascii():
-        yield FieldFault(f"{prefix}iban", "has digits that banks cannot read; type it again with 0 to 9")
+        yield FieldFault(
+            f"{prefix}iban", Message("has digits that banks cannot read; type it again with 0 to 9")
+        )
 
 
 def _account_faults(party: Utility | Customer) -> Iterator[FieldFault]:
     yield from _digit_faults(party)
     country = country_of(party.iban)
     if country not in SEPA:
-        yield FieldFault("iban", f"{country} is outside SEPA; name an account in SEPA, or none")
+        yield FieldFault(
+            "iban", Message("%(country)s is outside SEPA; name an account in SEPA, or none", country=country)
+        )
     elif country not in EEA and not party.bic:
-        yield FieldFault("bic", f"is needed for a bank in {country}, outside the EEA; enter it")
+        yield FieldFault(
+            "bic", Message("is needed for a bank in %(country)s, outside the EEA; enter it", country=country)
+        )

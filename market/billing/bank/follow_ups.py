@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import date
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import stdnum.iban
 
@@ -14,16 +14,24 @@ from market.billing.bank.items import Claim, Receivables, State
 from market.billing.bank.orders import end_to_end_id
 from market.billing.bank.payout_limit import PayoutLimit, refuse_held, store_bank_file
 from market.billing.bank.planning import Checker, read_invoices
-from market.billing.bank.reasons import PASSING, reason_in_words
+from market.billing.bank.reasons import NEW_ACCOUNT, NEW_MANDATE, PASSING, reason_in_words
 from market.billing.bank.sepa import can_collect, can_pay_out
 from market.billing.bank.waiting import read_waiting, waiting_numbers
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import SAME_FORM, BillingError, InvoicesRefused
 from market.billing.customers import Customers
 from market.billing.invoicing.numbering import BANK, last_banked
 from market.billing.letters.reminders import GRACE, transfers_asked
 from market.endpoint import LedgerClient
 from market.units import money
-from wattloom.messages import Message
+from wattloom.messages import (
+    Message,
+    Remedy,
+    Text,
+    join_messages,
+    joined,
+)
+
+ANYWAY: Final = Remedy("or confirm that this is cleared", place="--anyway", page=SAME_FORM)
 
 
 class FollowUpFile(NamedTuple):
@@ -61,7 +69,7 @@ def plan_file(
     resting = waiting.set_off - waiting.in_doubt
     checker = Checker(books.folder, customers, today)
     instructions = []
-    wrong = list[str]()
+    wrong = list[Message]()
     for claim in claims:
         [invoice] = read_invoices(books.folder, [number := claim.head.number])
         reference = end_to_end_id(number, 1 + max((each.attempt for each in claim.orders), default=1))
@@ -70,15 +78,21 @@ def plan_file(
         instructions.append(it := it._replace(day=first if is_debit else rules.earliest_day(today)))
         why = _hindrance(claim, today, is_debit=is_debit)
         if not why and number in unordered:
-            why = "waits for its first bank file; see `wattloom market bank-files`"
-        why = why or "; ".join(map(str, checker.faults(it)))
+            why = Message("waits for its first bank file; see `wattloom market bank-files`")
+        why = why or join_messages(fault.message for fault in checker.faults(it))
         warning = _warning(claim, it, is_in_doubt=number in in_doubt, was_set_off=number in resting)
-        if not why and not anyway and (why := warning):
-            why += ", or confirm that this is cleared (--anyway)"
-        if why:
-            wrong.append(f"invoice {number} of {invoice.home}: {why}")
+        if why or (warning and not anyway):
+            wrong.append(
+                Message(
+                    "invoice %(number)s of %(home)s: %(reason)s",
+                    number=number,
+                    home=invoice.home,
+                    reason=why or warning,
+                    remedy=None if why else ANYWAY,
+                )
+            )
     if wrong:
-        raise BillingError("\n".join(wrong))
+        raise InvoicesRefused(wrong)
     content = pain.draw_file(customers.utility, instructions, today=today, earlier=checker.earlier)
     kind = "again" if is_debit else "refund"
     taken = (file.name.split(".")[0][len(kind) + 1 :] for file in (books.folder / BANK).glob(f"{kind}-*"))
@@ -114,33 +128,47 @@ def _refuse_reminded(books: Receivables, claims: Sequence[Claim], today: date, *
             )
 
 
-def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
+def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> Text:
     """Return the reason why no order may be made for an invoice, if any."""
     item = claim.item()
     awaited = claim.awaited
-    set_off = f": {money(abs(claim.set_off_cents))} is set off" if claim.set_off_cents else ""
+    amount = money(abs(claim.set_off_cents))
     if is_debit and claim.open_cents <= 0:
-        return f"nothing is left to collect{set_off}"
+        if claim.set_off_cents:
+            return Message("nothing is left to collect: %(amount)s is set off", amount=amount)
+        return Message("nothing is left to collect")
     if not is_debit and claim.unpaid_cents >= 0:
-        return f"the home is owed nothing{set_off}"
+        if claim.set_off_cents:
+            return Message("the home is owed nothing: %(amount)s is set off", amount=amount)
+        return Message("the home is owed nothing")
     if awaited is None or (awaited.cents > 0 and not is_debit) or is_unanswered(item, today):
         return ""
-    later = f", or wait {STATEMENT_DAYS} days longer" if awaited.cents > 0 else ""
-    return f"is in {awaited.file} for {awaited.day}; hand in the statement of that day{later}"
+    if awaited.cents > 0:
+        return Message(
+            "is in %(file)s for %(day)s; hand in the statement of that day, or wait %(count)s days longer",
+            file=awaited.file,
+            day=awaited.day,
+            count=STATEMENT_DAYS,
+        )
+    return Message(
+        "is in %(file)s for %(day)s; hand in the statement of that day", file=awaited.file, day=awaited.day
+    )
 
 
-def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool, was_set_off: bool) -> str:
+def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool, was_set_off: bool) -> Text:
     """Return a warning that the clerk must clear before the order is made, if any."""
     item = claim.item()
     last = claim.orders[-1] if claim.orders else None
     if is_in_doubt:
-        return "a movement in doubt may belong to it; assign that or set it aside"
+        return Message("a movement in doubt may belong to it; assign that or set it aside")
     customer = it.customer
     was_for_bank = (can_collect if it.cents > 0 else can_pay_out)(it.invoice)
     if last is None and was_for_bank and not was_set_off:
-        return "its first bank file is not in the folder, so the bank may have paid it; put that file back"
+        return Message(
+            "its first bank file is not in the folder, so the bank may have paid it; put that file back"
+        )
     if last is not None and item.state is State.COLLECTING:
-        return f"no statement shows its debit of {last.day}; hand that in"
+        return Message("no statement shows its debit of %(day)s; hand that in", day=last.day)
     if last is None or item.state is not State.RETURNED:
         return ""
     mandate = customer.mandate.reference if customer.mandate and last.cents > 0 else ""
@@ -150,8 +178,12 @@ def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool, was_set_o
         return ""
     if last.cents > 0 and (item.reason or "MS03") in PASSING:
         return ""
-    needed = "account" if is_of_account or last.cents < 0 else "mandate"
-    return f"came back ({item.reason or 'MS03'}). {reason_in_words(item.reason)} Enter a new {needed}"
+    return Message(
+        "came back (%(code)s). %(reason)s %(advice)s",
+        code=item.reason or "MS03",
+        reason=reason_in_words(item.reason),
+        advice=NEW_ACCOUNT if is_of_account or last.cents < 0 else NEW_MANDATE,
+    )
 
 
 async def write_file(
@@ -172,6 +204,13 @@ async def write_file(
     ]
     taken = {each.number for each in await take_out(client, payouts)}
     if spent := [each for each in payouts if each.number not in taken]:
-        homes = ", ".join(f"{each.number} of {each.home}" for each in spent)
-        raise BillingError(f"invoice {homes}: the home has spent these earnings; leave it out for now")
+        invoices = joined(
+            Message("%(number)s of %(home)s", number=each.number, home=each.home) for each in spent
+        )
+        raise BillingError(
+            Message(
+                "invoice %(invoices)s: the home has spent these earnings; leave it out for now",
+                invoices=invoices,
+            )
+        )
     store_bank_file(books.folder, file.name, file.content, guard)

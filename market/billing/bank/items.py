@@ -26,7 +26,7 @@ from market.billing.bank.journal import (
 from market.billing.bank.order_lookup import orders_since
 from market.billing.bank.orders import Order, read_orders
 from market.billing.bank.set_off import set_off
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import damaged_invoice
 from market.billing.index import IN_LIST, Index, ask_index
 from market.billing.invoicing.home_documents import numbers_of
 from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, issued_numbers
@@ -198,4 +198,4 @@ def read_head(folder: Path, number: int) -> InvoiceHead:
     try:
         return msgspec.json.decode(file.read_bytes(), type=InvoiceHead)
     except (OSError, msgspec.MsgspecError) as error:
-        raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+        raise damaged_invoice(file, error) from error

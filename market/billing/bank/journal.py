@@ -17,9 +17,12 @@ from msgspec import UNSET, UnsetType, field, json
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode
 from identity import files
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, why_unreadable
 from market.billing.invoicing.numbering import BANK
 from wattloom.formats import read_stated
+from wattloom.messages import (
+    Message,
+)
 
 WITH_REPORTS: Final = 2
 """The format of a step that concerns an account report (camt.052); all other steps have format 1."""
@@ -260,7 +263,13 @@ def read_step(file: Path) -> JournalStep:
         found = file.stat()
         return _read_step(file, (found.st_mtime_ns, found.st_ctime_ns))
     except (OSError, MalformedRecord) as error:
-        raise BillingError(f"{file}: is damaged or missing: {error}; restore it from a backup") from error
+        raise BillingError(
+            Message(
+                "%(file)s: is damaged or missing: %(reason)s; restore it from a backup",
+                file=file,
+                reason=why_unreadable(error),
+            )
+        ) from error
 
 
 def append(folder: Path, step: JournalStep) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from xml.etree.ElementTree import ParseError, fromstring
 
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import damaged_file
 from market.billing.invoicing.numbering import BANK
 
 FILE: Final = re.compile(r"(?:debits|payouts)-\d+-\d+(?:-\d+)?|(?:again|refund)-\d+")
@@ -61,7 +61,7 @@ def _read(file: Path, _changed_ns: tuple[int, int]) -> tuple[Order, ...]:
     try:
         return parse_orders(file.name, file.read_bytes())
     except (OSError, ParseError, ValueError, ArithmeticError) as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
 
 
 def _orders(name: str, content: bytes) -> Iterator[Order]:

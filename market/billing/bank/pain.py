@@ -17,9 +17,12 @@ import stdnum.iban
 from market.billing.bank import checks, rules, swiss
 from market.billing.bank.addresses import country_of_address
 from market.billing.bank.checks import FieldFault
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, InvoicesRefused
 from market.billing.customers import Customer, Language, Utility
 from market.billing.invoicing.issued import IssuedInvoice
+from wattloom.messages import (
+    Message,
+)
 
 if TYPE_CHECKING:
     from xmlschema import XMLSchema
@@ -74,24 +77,29 @@ def faults_of(utility: Utility, it: Instruction, *, today: date, earlier: Earlie
     else:
         faults = checks.check_utility(utility, is_debit=is_debit) + checks.check_account(customer, utility)
     if not customer.iban:
-        faults.append(FieldFault("iban", "is missing; enter the customer's account"))
+        faults.append(FieldFault("iban", Message("is missing; enter the customer's account")))
     elif is_debit and customer.mandate is None:
-        faults.append(FieldFault("mandate", "is missing; enter a signed one, or ask for a transfer"))
+        faults.append(FieldFault("mandate", Message("is missing; enter a signed one, or ask for a transfer")))
     elif is_debit and customer.mandate is not None:
         last = earlier.get(customer.mandate.reference.upper())
         used_on = None if last is None else last.day
         faults += checks.check_mandate(customer.mandate, today=today, day=it.day, last_used_on=used_on)
     if is_debit and not utility.creditor_id:
-        faults.append(FieldFault("utility.creditor_id", "is missing; enter it to collect by direct debit"))
+        faults.append(
+            FieldFault("utility.creditor_id", Message("is missing; enter it to collect by direct debit"))
+        )
     if (
         not (in_francs or it.invoice.invoice.currency == rules.CURRENCY)
         or not 0 < abs(it.cents) <= rules.MAX_CENTS
     ):
-        faults.append(FieldFault("amount", "SEPA moves 0.01 to 999,999,999.99 EUR; settle it by hand"))
-    if it.day < (first := rules.earliest_day(today, is_debit=is_debit)) or not rules.is_banking_day(it.day):
         faults.append(
-            FieldFault("date", f"banks cannot pay on {it.day}; choose a banking day from {first} on")
+            FieldFault("amount", Message("SEPA moves 0.01 to 999,999,999.99 EUR; settle it by hand"))
         )
+    if it.day < (first := rules.earliest_day(today, is_debit=is_debit)) or not rules.is_banking_day(it.day):
+        what = Message(
+            "banks cannot pay on %(day)s; choose a banking day from %(first)s on", day=it.day, first=first
+        )
+        faults.append(FieldFault("date", what))
     return faults
 
 
@@ -115,12 +123,17 @@ def checked_file(
     message_id : empty: a hash of account and payments, so that a bank knows a file that it gets twice
     """
     wrong = [
-        f"invoice {each.invoice.number} of {each.invoice.home}: {fault}"
+        Message(
+            "invoice %(number)s of %(home)s: %(reason)s",
+            number=each.invoice.number,
+            home=each.invoice.home,
+            reason=fault.message,
+        )
         for each in instructions
         for fault in faults_of(utility, each, today=today, earlier=earlier or {})
     ]
     if wrong:
-        raise BillingError("\n".join(wrong))
+        raise InvoicesRefused(wrong)
     return draw_file(utility, instructions, today=today, earlier=earlier or {}, message_id=message_id)
 
 
@@ -134,9 +147,9 @@ def draw_file(
 ) -> bytes:
     """Build the SEPA XML file of payments that passed `faults_of`, and validate it against the schema."""
     if len({each.cents > 0 for each in instructions}) != 1:
-        raise BillingError("a bank file holds either debits or payouts, and at least one")
+        raise BillingError(Message("a bank file holds either debits or payouts, and at least one"))
     if len({each.reference for each in instructions}) != len(instructions):
-        raise BillingError("a bank file holds each payment once")
+        raise BillingError(Message("a bank file holds each payment once"))
     is_debit = instructions[0].cents > 0
     schema = DEBIT_SCHEMA if is_debit else TRANSFER_SCHEMA
     root = ET.Element("Document", xmlns=f"urn:iso:std:iso:20022:tech:xsd:{schema}")
@@ -162,7 +175,14 @@ def draw_file(
     ET.indent(root)
     content: bytes = ET.tostring(root, encoding="UTF-8", xml_declaration=True)
     if error := next(_schema(schema).iter_errors(content.decode()), None):
-        raise BillingError(f"the bank file breaks {schema} at {error.path}: {error.reason}")
+        raise BillingError(
+            Message(
+                "the bank file breaks %(schema)s at %(path)s: %(reason)s",
+                schema=schema,
+                path=error.path,
+                reason=error.reason,
+            )
+        )
     return content
 
 

@@ -20,18 +20,23 @@ from market import inventory
 from market.billing.bank.checks import FieldFault
 from market.billing.bank.orders import Order, parse_orders, read_file
 from market.billing.bank.pain import Instruction
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.numbering import BANK, remove_bank_file
 from wattloom.formats import read_stated
+from wattloom.messages import (
+    Message,
+)
 
 REGISTER: Final = "payouts.json"
 REGISTER_FORMAT: Final = 2
 
 NEEDS_APPROVAL: Final = FieldFault(
     "approval",
-    "the payouts to this IBAN exceed the limit; two people must approve them on the page Approvals, unless "
-    "the operator lifts this rule by removing all other staff accounts with `wattloom market remove-user`, "
-    "and any `approval_above` from market.toml",
+    Message(
+        "the payouts to this IBAN exceed the limit; two people must approve them on the page "
+        "Approvals, unless the operator lifts this rule by removing all other staff accounts "
+        "with `wattloom market remove-user`, and any `approval_above` from market.toml"
+    ),
 )
 
 
@@ -160,7 +165,13 @@ def store_bank_file(folder: Path, name: str, content: bytes, limit: PayoutLimit 
 def refuse_held(numbers: set[int]) -> None:
     """Raise `BillingError` if there are documents whose payouts need approval."""
     if numbers:
-        raise BillingError(f"the payment of invoice {min(numbers)} waits: {NEEDS_APPROVAL}")
+        raise BillingError(
+            Message(
+                "the payment of invoice %(number)s waits: %(reason)s",
+                number=min(numbers),
+                reason=NEEDS_APPROVAL.message,
+            )
+        )
 
 
 def payout_of(payment: Instruction) -> Payout:
@@ -191,7 +202,7 @@ def read_register(folder: Path) -> PayoutRegister:
         inventory.require(file, BillingError)
         return PayoutRegister()
     except (OSError, msgspec.DecodeError) as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
     return register if register.format == REGISTER_FORMAT else _from_format_1(register)
 
 

@@ -21,28 +21,39 @@ from market.billing.bank.order_lookup import last_debits
 from market.billing.bank.pain import Instruction, faults_of, last_collections
 from market.billing.bank.payout_limit import NEEDS_APPROVAL, PayoutLimit
 from market.billing.bank.waiting import read_waiting
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import damaged_invoice
 from market.billing.customers import Customer, Customers, MarketCustomers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import ISSUED, issued_numbers, last_banked
+from wattloom.messages import (
+    Message,
+    join_messages,
+)
 
 UNCOVERED: Final = FieldFault(
-    "account", "the home has spent or locked what the invoice pays out; it is paid once the money is back"
+    "account",
+    Message("the home has spent or locked what the invoice pays out; it is paid once the money is back"),
 )
 IN_DOUBT: Final = FieldFault(
-    "restore", "it may be in a file written after the backup; if the bank never got it, release the payment"
+    "restore",
+    Message("it may be in a file written after the backup; if the bank never got it, release the payment"),
 )
 MARKED: Final = FieldFault(
     "mark-paid",
-    "it pays back an invoice that was marked as paid by hand; release it if that money has really come",
+    Message(
+        "it pays back an invoice that was marked as paid by hand; release it if that money has really come"
+    ),
 )
 UNAPPROVED: Final = FieldFault(
-    "iban.new", "is not approved yet; ask a colleague to approve it on the page Changes"
+    "iban.new", Message("is not approved yet; ask a colleague to approve it on the page Changes")
 )
 ERASED: Final = FieldFault(
-    "erased", "the approvals of the IBAN are erased with the home; check it, and pay from your online banking"
+    "erased",
+    Message("the approvals of the IBAN are erased with the home; check it, and pay from your online banking"),
 )
-NO_CUSTOMER: Final = FieldFault("customer", "is missing, so nobody can approve the IBAN; enter it again")
+NO_CUSTOMER: Final = FieldFault(
+    "customer", Message("is missing, so nobody can approve the IBAN; enter it again")
+)
 
 
 class HeldPayment(NamedTuple):
@@ -52,9 +63,18 @@ class HeldPayment(NamedTuple):
     faults: list[FieldFault]
     cents: int = 0
 
+    @property
+    def message(self) -> Message:
+        """The payment with all its faults."""
+        return Message(
+            "%(home)s: the payment of invoice %(number)s waits: %(reason)s",
+            home=self.invoice.home,
+            number=self.invoice.number,
+            reason=join_messages(fault.message for fault in self.faults),
+        )
+
     def __str__(self) -> str:
-        why = "; ".join(map(str, self.faults))
-        return f"{self.invoice.home}: the payment of invoice {self.invoice.number} waits: {why}"
+        return str(self.message)
 
 
 @dataclass(slots=True)
@@ -259,5 +279,5 @@ def read_invoices(folder: Path, numbers: Iterable[int]) -> list[IssuedInvoice]:
         try:
             found.append(decode(file.read_bytes(), IssuedInvoice))
         except (OSError, MalformedRecord) as error:
-            raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+            raise damaged_invoice(file, error) from error
     return found

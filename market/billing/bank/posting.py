@@ -35,6 +35,12 @@ from market.endpoint import LedgerClient
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 from market.units import money
 from network.client import Refused, whole
+from wattloom.messages import (
+    Message,
+    Text,
+    message_of,
+    prefixed,
+)
 
 COUNTED: Final = "counted.json"
 """Kept outside `bank/`, so that a later copy of that folder cannot overwrite it after a restore."""
@@ -165,7 +171,7 @@ async def learn(books: Receivables, client: LedgerClient, today: date) -> None:
         _write_tallies(books.folder, tallies)
 
 
-async def count(books: Receivables, client: LedgerClient, parties: MarketParties | None = None) -> list[str]:
+async def count(books: Receivables, client: LedgerClient, parties: MarketParties | None = None) -> list[Text]:
     """Post the journal's new payments, and return a message for each refusal. Call `learn` first.
 
     With `parties`, the utility's paid revenue leaves the ledger.
@@ -179,7 +185,7 @@ async def count(books: Receivables, client: LedgerClient, parties: MarketParties
         await remove_revenue(client, parties, [each.next_posting() for each in due])
     if not due:
         return []
-    waiting: list[str] = []
+    waiting: list[Text] = []
     try:
         for start in range(0, len(due), AT_ONCE):
             some = (_count(client, each) for each in due[start : start + AT_ONCE])
@@ -250,9 +256,10 @@ async def debts_on_ledger(books: Receivables, client: LedgerClient) -> list[Debt
     return debts
 
 
-async def _count(client: LedgerClient, debt: Debt) -> str:
+async def _count(client: LedgerClient, debt: Debt) -> Text:
     """Post a debt's outstanding difference to the ledger; return the reason if the ledger refuses."""
-    wanted_nano, why = debt.wanted_nano, "the account has no more free; the service tries again each day"
+    wanted_nano = debt.wanted_nano
+    why = Message("the account has no more free; the service tries again each day")
     try:
         if (more_nano := wanted_nano - debt.tally.counted_nano) > 0:
             await _pay(client, "accounts:mint", debt, more_nano)
@@ -265,14 +272,21 @@ async def _count(client: LedgerClient, debt: Debt) -> str:
             except Refused as refusal:
                 if refusal.code != UnknownFunction.code:
                     raise
-                why = "rules 1 take nothing from a home's credit; upgrade the network"
+                why = Message("rules 1 take nothing from a home's credit; upgrade the network")
                 await _pay(client, "accounts:burn", debt, max(more_nano, -account.own_nano))
     except Refused as refusal:
-        why = str(refusal)
+        why = message_of(refusal)
     if left_nano := wanted_nano - debt.tally.counted_nano:
-        verb = "counted" if left_nano > 0 else "taken back"
-        home = split_party(debt.party_id)[1]
-        return f"{home}: {money(to_cents(abs(left_nano)))} is not {verb} on the ledger yet: {why}"
+        amount = money(to_cents(abs(left_nano)))
+        if left_nano > 0:
+            left = Message(
+                "%(amount)s is not counted on the ledger yet: %(reason)s", amount=amount, reason=why
+            )
+        else:
+            left = Message(
+                "%(amount)s is not taken back on the ledger yet: %(reason)s", amount=amount, reason=why
+            )
+        return prefixed(split_party(debt.party_id)[1], left)
     debt.tally.wanted_nano = wanted_nano
     return ""
 

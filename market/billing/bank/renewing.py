@@ -23,11 +23,14 @@ from market.billing.bank.pain import Instruction, draw_file, last_collections
 from market.billing.bank.payout_limit import NEEDS_APPROVAL, PayoutLimit, store_bank_file
 from market.billing.bank.planning import Checker, HeldPayment, read_invoices
 from market.billing.bank.waiting import read_waiting, write_waiting
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, InvoicesRefused
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import BANK, issued_numbers
 from market.units import money
+from wattloom.messages import (
+    Message,
+)
 
 
 class DebitNotice(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,10 +42,21 @@ class DebitNotice(msgspec.Struct, frozen=True, kw_only=True):
     day: date
     mandate: str
 
+    @property
+    def message(self) -> Message:
+        """What the clerk must tell the customer."""
+        return Message(
+            "%(home)s: tell the customer that invoice %(number)s is collected on %(day)s under mandate "
+            "%(mandate)s; the amount is %(amount)s",
+            home=self.home,
+            number=self.number,
+            day=self.day,
+            mandate=self.mandate,
+            amount=money(self.cents),
+        )
+
     def __str__(self) -> str:
-        debit = f"invoice {self.number} is collected on {self.day} under mandate {self.mandate}"
-        debit += f"; the amount is {money(self.cents)}"
-        return f"{self.home}: tell the customer that {debit}"
+        return str(self.message)
 
 
 class BankFile(msgspec.Struct, frozen=True, kw_only=True):
@@ -132,9 +146,17 @@ def plan_renewal(
     books = Receivables(folder)
     orders = {each.number: each for each in books.orders.values() if each.file == name}
     if not orders:
-        raise BillingError(f"{name[:80]!r} is none of the files in {BANK}; name one such as debits-1-200.xml")
+        raise BillingError(
+            Message(
+                "%(name)s is none of the files in %(folder)s; name one such as debits-1-200.xml",
+                name=repr(name[:80]),
+                folder=BANK,
+            )
+        )
     if _is_booked(books, list(orders.values())):
-        raise BillingError(f"{name}: the bank has booked it; handing it in again would pay twice")
+        raise BillingError(
+            Message("%(name)s: the bank has booked it; handing it in again would pay twice", name=name)
+        )
     checker = Checker(folder, customers, today)
     renewal = RedatedFile(name, [], [], [], b"")
     checker.earlier = last_collections(each for each in orders_since(folder, date.min) if each.file != name)
@@ -156,10 +178,14 @@ def plan_renewal(
         renewal.waiting.append(HeldPayment(payment.invoice, [NEEDS_APPROVAL]))
     if held and name.startswith("refund"):
         raise BillingError(
-            f"{name}: no second person has approved this refund to the new IBAN; enter the earlier IBAN again"
+            Message(
+                "%(name)s: no second person has approved this refund to the new IBAN; enter the earlier "
+                "IBAN again",
+                name=name,
+            )
         )
     if renewal.waiting and not name.startswith(("debits", "payouts")):  # only first payments can wait
-        raise BillingError("\n".join(map(str, renewal.waiting)))
+        raise InvoicesRefused([each.message for each in renewal.waiting])
     if not renewal.ready:
         return renewal
     message_id = next(iter(orders.values())).message_id

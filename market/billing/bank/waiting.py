@@ -15,8 +15,11 @@ from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market import inventory
 from market.billing.bank.order_lookup import orders_of
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.numbering import BANK, state_format
+from wattloom.messages import (
+    Message,
+)
 
 WAITING: Final = "waiting.json"
 
@@ -49,7 +52,7 @@ def read_waiting(folder: Path) -> WaitingList:
         inventory.require(file, BillingError)
         return WaitingList()
     except (OSError, MalformedRecord) as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
 
 
 def write_waiting(folder: Path, waiting: WaitingList) -> None:
@@ -87,8 +90,11 @@ def release(folder: Path, numbers: set[int], *, returned: Set[int] = frozenset()
     cleared = numbers - waiting.in_doubt
     if others := cleared - returned:
         raise BillingError(
-            f"invoice {min(others)}: its payment is not held since a restore or a return, nor by mark-paid; "
-            "leave it out"
+            Message(
+                "invoice %(number)s: its payment is not held since a restore or a return, nor by "
+                "mark-paid; leave it out",
+                number=min(others),
+            )
         )
     waiting = replace(waiting, numbers=waiting.numbers | cleared, released=waiting.released | cleared)
     write_waiting(folder, replace(waiting, in_doubt=waiting.in_doubt - numbers))

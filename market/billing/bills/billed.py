@@ -24,6 +24,10 @@ from market.billing.bills.services import ServicePayment, read_served
 from market.billing.bills.statement import Statement, find_sums
 from market.endpoint import LedgerClient
 from network.client import Refused, list_all_async, whole
+from wattloom.messages import (
+    Message,
+    Text,
+)
 
 PAGE_HOMES, PAGE_SLOTS = 1_000, 24_000
 """Page size of ledger queries: homes, and slots of their trades."""
@@ -55,19 +59,25 @@ class BilledPeriod:
         """Return the period by the sums that its bill names, which are all that its home may learn."""
         return self if self.older_sums is None else replace(self, sums=self.older_sums, older_sums=None)
 
-    def mismatch(self) -> str:
+    def mismatch(self) -> Text:
         """Return why costs cannot be computed from the statement; empty if they can."""
         bill, statement = self.bill, self.statement
         if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
-            return "the ledger's bill is for other readings than the statement's; settle the day again"
+            return Message(
+                "the ledger's bill is for other readings than the statement's; settle the day again"
+            )
         if statement.two_way_wh and bill.private_digest != statement.private_digest:
-            return "the ledger's bill is for other registers than the statement's; settle the day again"
+            return Message(
+                "the ledger's bill is for other registers than the statement's; settle the day again"
+            )
         if statement.outside and bill.private_digest != statement.private_digest:
-            return "the ledger's bill counts the home as part of the market; settle the day again"
+            return Message("the ledger's bill counts the home as part of the market; settle the day again")
         if not statement.fits(self.period):
-            return f"the statement has not one number for each of the {self.period.slots} slots"
+            return Message(
+                "the statement has not one number for each of the %(count)s slots", count=self.period.slots
+            )
         if not self._is_within_surplus() and leave_out(self.sums, statement.energy(self.trades), self.period):
-            return "the ledger's sums leave out what the home had to spare; settle the day again"
+            return Message("the ledger's sums leave out what the home had to spare; settle the day again")
         return ""
 
     def _is_within_surplus(self) -> bool:

@@ -27,10 +27,19 @@ from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, WrongField
 from wattloom.logs import log
+from wattloom.messages import (
+    Message,
+    day_and_time,
+    joined,
+    system_reason,
+)
 from wattloom.yaml_form import read_form
 
 NANO_PER_WH_OF_CENT = 10_000
 """A cent per kWh in nano per Wh."""
+
+SAME_FORM: Final = "same-form"
+"""The page of a remedy for which the refused form has a box, so that it needs neither link nor command."""
 
 WAIT_S = 3 * DAY_S
 """How long after a period payment waits for its bills, s."""
@@ -38,6 +47,35 @@ WAIT_S = 3 * DAY_S
 
 class BillingError(WattloomError):
     """A key or readings cannot be billed."""
+
+
+class InvoicesRefused(BillingError):
+    """Some invoices cannot be handled as asked; `lines` has a message for each obstacle."""
+
+    def __init__(self, lines: Sequence[Message]) -> None:
+        super().__init__(joined(lines, "\n"))
+        self.lines = lines
+
+
+def why_unreadable(error: Exception) -> Message:
+    """Return why a stored file cannot be read, without the words of a parser."""
+    return system_reason(error) if isinstance(error, OSError) else Message("its content cannot be read")
+
+
+def damaged_file(file: Path, error: Exception) -> BillingError:
+    """Return the error for a stored file that cannot be read."""
+    reason = why_unreadable(error)
+    return BillingError(
+        Message("%(file)s: is damaged: %(reason)s; restore it from a backup", file=file, reason=reason)
+    )
+
+
+def damaged_invoice(file: Path, error: Exception) -> BillingError:
+    """Return the error for a stored invoice that cannot be read."""
+    reason = why_unreadable(error)
+    return BillingError(
+        Message("%(file)s: is not an invoice: %(reason)s; restore it from a backup", file=file, reason=reason)
+    )
 
 
 class NoGain(BillingError):
@@ -105,10 +143,14 @@ def read_key(file: Path) -> SharingKey:
 def _refuse_slips(key: SharingKey) -> None:
     if (Rule.FIXED in key.rounds) != bool(key.parts):
         raise WrongField(
-            "parts", "belong to rounds by `fixed` parts; give both or neither", other=("rounds",)
+            "parts", Message("belong to rounds by `fixed` parts; give both or neither"), other=("rounds",)
         )
     if len(key.parts) > MAX_HOMES:
-        what = f"has {len(key.parts):,} homes, and the ledger takes {MAX_HOMES:,}; share by `use` instead"
+        what = Message(
+            "has %(count)s homes, and the ledger takes %(most)s; share by `use` instead",
+            count=f"{len(key.parts):,}",
+            most=f"{MAX_HOMES:,}",
+        )
         raise WrongField("parts", what)
     require_rising("earlier_prices", [each.until for each in key.earlier_prices or ()])
     _refuse_wrong_price(key)
@@ -121,13 +163,17 @@ def _refuse_slips(key: SharingKey) -> None:
 
 def _refuse_wrong_price(key: SharingKey | EarlierPrice) -> None:
     if key.inside_cents_per_kwh and abs(key.inside_cents_per_kwh) > HIGHEST_CENTS:
-        what = f"is {key.inside_cents_per_kwh}; write cents per kWh, up to {HIGHEST_CENTS}"
+        what = Message(
+            "is %(cents)s; write cents per kWh, up to %(most)s",
+            cents=key.inside_cents_per_kwh,
+            most=HIGHEST_CENTS,
+        )
         raise WrongField("inside_cents_per_kwh", what)
     if key.inside_percent is not None:
         require_percent("inside_percent", key.inside_percent)
         if key.inside_cents_per_kwh is not None:
             raise WrongField(
-                "inside_percent", "cannot be combined with inside_cents_per_kwh; remove one of them"
+                "inside_percent", Message("cannot be combined with inside_cents_per_kwh; remove one of them")
             )
 
 
@@ -154,12 +200,18 @@ def make_period(
     start_s, end_s = (day_start_s(first + timedelta(days=number), tariff.zone) for number in (0, days))
     starts = range(start_s, end_s, slot_s)
     if len(starts) > MAX_SLOTS:
-        raise BillingError(f"{len(starts)} slots are too many for a period: take at most {MAX_SLOTS}")
+        raise BillingError(
+            Message(
+                "%(count)s slots are too many for a period: take at most %(max_slots)s",
+                count=len(starts),
+                max_slots=MAX_SLOTS,
+            )
+        )
     for doubt in no_prices(tariff):
         log.warning(doubt)
     if (day_key := key.on(first)) != key.on(first + timedelta(days=days - 1)):
         raise BillingError(
-            "the price of shared energy changes within the period; settle each price's days apart"
+            Message("the price of shared energy changes within the period; settle each price's days apart")
         )
     prices = narrowest_prices(tariff, starts, own_feed_in_nano_per_wh)
     highest = np.maximum(prices.utility - prices.neighbours, prices.feed_in)
@@ -200,7 +252,13 @@ def _require_gain(tariff: Tariff, starts: Sequence[int], inside: Ints, lowest: I
         low, paid, high = (Decimal(int(row[slot])) / NANO_PER_WH_OF_CENT for row in (lowest, inside, highest))
         when = local_time(starts[slot], tariff.zone)
         raise NoGain(
-            f"{when:%Y-%m-%d %H:%M}: a neighbour would be paid {paid} cents per kWh; the utility pays {low}, "
-            f"and energy from neighbours is worth {high} after its charges: choose inside_cents_per_kwh "
-            "or inside_percent between them"
+            Message(
+                "%(when)s: a neighbour would be paid %(paid)s cents per kWh; the utility pays %(low)s, "
+                "and energy from neighbours is worth %(high)s after its charges: choose "
+                "inside_cents_per_kwh or inside_percent between them",
+                when=day_and_time(when),
+                paid=paid,
+                low=low,
+                high=high,
+            )
         )

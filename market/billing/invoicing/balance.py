@@ -16,6 +16,10 @@ from market.billing.invoicing.home_month import DayFigures
 from market.local_time import local_time
 from market.tariffs.tariff import Tariff
 from market.units import WH_PER_KWH
+from wattloom.messages import (
+    Message,
+    Text,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +57,7 @@ def find_imbalances(
     billed: Iterable[BilledPeriod],
     homes: Mapping[str, Customer],
     by_tariff: Mapping[str, Container[date]] | None = None,
-) -> dict[date, list[str]]:
+) -> dict[date, list[Text]]:
     """Return the imbalances by the first day of each period, with the meters that cause them.
 
     Parameters
@@ -79,20 +83,28 @@ def _version(billed: BilledPeriod) -> int:
     return billed.statement.sums_to_invoice(billed.bill)
 
 
-def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[str]:
+def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[Text]:
     if missing := sorted(expected - {each.statement.home for each in billed}):
-        yield f"no bill of {', '.join(missing)}: bring the readings, and settle again"
+        yield Message("no bill of %(homes)s: bring the readings, and settle again", homes=", ".join(missing))
     if unusable := [each.statement.home for each in billed if each.mismatch()]:
-        yield f"the statements of {', '.join(unusable)} do not fit the ledger's bills: settle again"
+        yield Message(
+            "the statements of %(homes)s do not fit the ledger's bills: settle again",
+            homes=", ".join(unusable),
+        )
         return
     newest = max(billed, key=_version)
     if late := [each.statement.home for each in billed if _version(each) < _version(newest)]:
-        yield f"{', '.join(late)} are billed by older sums than the others: settle again with all homes"
+        yield Message(
+            "%(homes)s are billed by older sums than the others: settle again with all homes",
+            homes=", ".join(late),
+        )
     homes = [each.statement.energy(each.trades) for each in billed]
     recomputed = sum_up_homes(newest.period, homes, counted_as_missed(newest.sums))
     if not late and recomputed != replace(newest.sums, joint=UNSET):  # the ledger has checked that part
         billed_kwh, told_kwh = (sum(each.surplus_wh) / WH_PER_KWH for each in (newest.sums, recomputed))
-        yield (
-            f"homes had {billed_kwh} kWh to spare on the ledger, and {told_kwh} by their statements: "
-            "bring all statements of the day, or settle again"
+        yield Message(
+            "homes had %(billed_kwh)s kWh to spare on the ledger, and %(told_kwh)s by their "
+            "statements: bring all statements of the day, or settle again",
+            billed_kwh=billed_kwh,
+            told_kwh=told_kwh,
         )

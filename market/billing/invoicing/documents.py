@@ -14,7 +14,7 @@ import msgspec
 from chaincode.api.records import MalformedRecord, decode, encode, split_party
 from identity import files
 from identity.errors import KeyFileError
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import damaged_invoice
 from market.billing.index import ask_index
 from market.billing.invoicing.home_documents import numbers_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
@@ -23,6 +23,9 @@ from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, last_num
 from market.billing.invoicing.slot_table import EMPTY_TABLE, slots_table
 from market.billing.pdf.logo import logo_of
 from market.tariffs.tariff import Tariff
+from wattloom.messages import (
+    Message,
+)
 
 
 def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:
@@ -42,7 +45,7 @@ def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:
         try:
             issued = decode(file.read_bytes(), IssuedInvoice)
         except MalformedRecord as error:
-            raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+            raise damaged_invoice(file, error) from error
         if issued.months:
             latest[issued.home] = max(issued, latest.get(issued.home, issued), key=lambda each: each.number)
             deducted.update(each.corrects for each in issued.extras.instalments if each.month < since)
@@ -92,7 +95,7 @@ def invoiced_months(folder: Path) -> dict[str, set[date]]:
         try:
             head = decoder.decode(file.read_bytes())
         except msgspec.DecodeError as error:
-            raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+            raise damaged_invoice(file, error) from error
         if head.special.kind is DocumentKind.INVOICE:
             parts = head.special.months or (head,)
             found[split_party(head.party_id)[1]].update(each.first.replace(day=1) for each in parts)
@@ -133,7 +136,7 @@ def write_document(
     table = path.with_suffix(".csv")
     sent = folder / ISSUED / f"{issued.number}.json"
     if sent.exists():
-        raise KeyFileError(f"{sent}: exists already; make the month's invoices again")
+        raise KeyFileError(Message("%(file)s: exists already; make the month's invoices again", file=sent))
     state_format(folder)
     files.replace(table, slots or EMPTY_TABLE, mode=files.PRIVATE)
     logo = logo_of(issued.utility, logo_folder or folder.parent)

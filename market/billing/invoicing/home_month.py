@@ -40,6 +40,9 @@ from market.tariffs.invoice_lines import (
 )
 from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import SlotPrices, Tariff
+from wattloom.messages import (
+    Message,
+)
 
 MAX_ROUNDING_NANO = 2 * NANO_PER_CENT
 """Largest rounding difference: charges, VAT and income are each rounded by at most half a cent."""
@@ -246,7 +249,12 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod], own: Tariff | Non
     ]
     if not wrong and abs(reconciliation.rounding_nano) > MAX_ROUNDING_NANO:
         cents = reconciliation.rounding_nano / NANO_PER_CENT
-        wrong.append(f"the invoice has {cents:.1f} cents that neither the ledger nor the tariff explains")
+        wrong.append(
+            Message(
+                "the invoice has %(cents)s cents that neither the ledger nor the tariff explains",
+                cents=f"{cents:.1f}",
+            )
+        )
     estimated = {each.period.slot_start_s for each in billed if each.statement.estimated}
     signed = {each.period.slot_start_s for each in billed if each.bill.quality is Quality.SIGNED}
     peer_to_peer = {day.period.slot_start_s for day in billed if is_peer_to_peer(day.period)}
@@ -449,21 +457,30 @@ def with_changed_invoice(month: HomeMonth, invoice: Invoice, step: str) -> HomeM
     return replace(month, invoice=invoice, reconciliation=structs.replace(steps, **changes))
 
 
-def _faults(tariff: Tariff, billed: BilledPeriod, slots: ItemisedBills, expected: Ints) -> Iterator[str]:
+def _faults(tariff: Tariff, billed: BilledPeriod, slots: ItemisedBills, expected: Ints) -> Iterator[Message]:
     """Yield the inconsistencies between a period's bill, its statement and the tariff's prices."""
-    day = f"{local_time(billed.period.slot_start_s, tariff.zone):%Y-%m-%d}"
+    day = local_time(billed.period.slot_start_s, tariff.zone).date()
     as_billed = slots
     if billed.older_sums is not None:
         as_billed = itemised_bills(billed.period, billed.older_sums, billed.statement.energy(billed.trades))
     cost_nano = int(as_billed.cost_nano.sum())
     if billed.bill.amount_nano != cost_nano:
-        yield f"{day}: the ledger's bill is {billed.bill.amount_nano} nano, the readings make {cost_nano}"
+        yield Message(
+            "%(day)s: the ledger's bill is %(amount_nano)s nano, the readings make %(cost_nano)s",
+            day=day,
+            amount_nano=billed.bill.amount_nano,
+            cost_nano=cost_nano,
+        )
     agreed = np.array([slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh, slots.fee_nano_per_wh])
     named = (
         slice(None) if billed.period.sharing is not None else slice(2)
     )  # nobody pays the fee unless they share
     if (agreed[named] != expected[named]).any():
-        yield f"{day}: the ledger has other prices than the tariff {tariff.name}; name the tariff of that day"
+        yield Message(
+            "%(day)s: the ledger has other prices than the tariff %(name)s; name the tariff of that day",
+            day=day,
+            name=tariff.name,
+        )
 
 
 def _days_of(

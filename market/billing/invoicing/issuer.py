@@ -69,6 +69,9 @@ from market.billing.vat import charged_percent, credited_percent, is_taxed_other
 from market.tariffs.invoice_lines import NANO_PER_CENT, rounded_upwards, with_producer_vat
 from market.tariffs.invoice_share import VatRates
 from market.tariffs.tariff import Tariff
+from wattloom.messages import (
+    Text,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,8 +86,8 @@ class MonthOfInvoices:
     """
 
     new: list[NewInvoice]
-    wrong: dict[str, list[str]]
-    imbalances: dict[date, list[str]]
+    wrong: dict[str, list[Text]]
+    imbalances: dict[date, list[Text]]
     balance: MonthBalance
 
 
@@ -172,7 +175,7 @@ class Issuer:
         self._dated_on = dated_on
 
     def add(
-        self, month: Month, *, without: Container[str] = (), held: Mapping[str, list[str]] | None = None
+        self, month: Month, *, without: Container[str] = (), held: Mapping[str, list[Text]] | None = None
     ) -> MonthOfInvoices:
         """Create a month's invoices and corrections.
 
@@ -190,14 +193,14 @@ class Issuer:
         for billed in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
             by_home.setdefault(billed.statement.home, []).append(billed)
         count = len(self.new)
-        wrong = dict[str, list[str]]()
+        wrong = dict[str, list[Text]]()
         days = list[Sequence[DayFigures]]()
         shares = FeeShares.of(month, self._customers.homes, self.sent)
         meters = self._split_meters(month, by_home, held or {})
         if self._terms.span("", month.first, None)[1] <= self._through:  # report a meter that nobody pays for
             wrong |= {each: meters.obstacles[each] for each in month.other_meters if each in meters.obstacles}
 
-        def price(home: str, before: InvoicedMonth | None, late: LateMonth | None) -> HomeMonth | list[str]:
+        def price(home: str, before: InvoicedMonth | None, late: LateMonth | None) -> HomeMonth | list[Text]:
             customer = self._customers.homes.get(home)
             found = (held or {}).get(home) or bill_home(month, home, customer, by_home[home], before)
             if isinstance(found, HomeMonth):
@@ -250,7 +253,7 @@ class Issuer:
         self,
         late: LateMonth,
         before: InvoicedMonth | None,
-        price: Callable[[LateMonth | None], HomeMonth | list[str]],
+        price: Callable[[LateMonth | None], HomeMonth | list[Text]],
     ) -> tuple[bool, LateMonth | None]:
         """Return whether a month with late changes is invoiced now, and the changes if it may have them."""
         correction = late.correction
@@ -275,14 +278,14 @@ class Issuer:
 
     def _taxed(
         self, home: str, first: date, figures: HomeMonth, before: InvoicedMonth | None
-    ) -> HomeMonth | list[str]:
+    ) -> HomeMonth | list[Text]:
         """Round a month as its first invoice did, and apply the parties' VAT."""
         if has_earlier_rounding(before):
             figures = with_earlier_rounding(figures)
         return self_billed(figures, self._customer(home, first), self._customers.utility, first)
 
     def _split_meters(
-        self, month: Month, billed: Mapping[str, list[BilledPeriod]], held: Mapping[str, list[str]]
+        self, month: Month, billed: Mapping[str, list[BilledPeriod]], held: Mapping[str, list[Text]]
     ) -> MeterShares:
         shares = MeterShares(meters_of=self._meters_of)
         homes = self._customers.homes

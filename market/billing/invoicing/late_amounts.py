@@ -20,9 +20,13 @@ from market.billing.invoicing.late_readings import with_readings
 from market.billing.invoicing.off_ledger_days import TariffDay
 from market.tariffs.invoice_lines import NANO_PER_CENT, InvoiceLine
 from market.tariffs.tariff import Tariff
+from wattloom.messages import (
+    Message,
+    Text,
+)
 
 SETTLED: Final = "Already settled"
-NOT_INVOICED: Final = (
+NOT_INVOICED: Final = Message(
     "the market does not invoice this month; write a charge or credit, and mark this as settled"
 )
 
@@ -72,6 +76,7 @@ class LateCorrection(msgspec.Struct, frozen=True, kw_only=True):
     needs_clerk : whether a clerk must decide even if the month has no new readings of a day on the ledger
     is_move_in : whether the home had no day in the month before
     amounts : what the correction adds; None until it is computed, or while `problem` prevents that
+    message : the `problem` for pages; it no longer holds if its text is another
     is_never_invoiced : whether the `problem` is that no run invoices this month
     settled : the sum of the amounts that clerks have settled in another way
     decisions : how often a clerk has confirmed or settled it
@@ -92,6 +97,17 @@ class LateCorrection(msgspec.Struct, frozen=True, kw_only=True):
     decisions: int = 0
     keeps_gain: bool = False
     restored: RestoredDecision | None = None
+    message: Message | msgspec.UnsetType = msgspec.UNSET
+
+    def with_problem(self, problem: Text) -> "LateCorrection":
+        """Return a copy with another problem, or without any."""
+        message = problem if isinstance(problem, Message) else msgspec.UNSET
+        return change(self, problem=str(problem), message=message)
+
+    @property
+    def shown_problem(self) -> Text:
+        """The `problem` as a message, unless an earlier release has stored it."""
+        return self.message if self.message and str(self.message) == self.problem else self.problem
 
     @property
     def lacks_changes(self) -> bool:
@@ -124,14 +140,14 @@ class LateMonth:
 
     correction: LateCorrection
     readings: Mapping[date, TariffDay]
-    problem: str
+    problem: Text
     is_routine: bool
 
 
 def review(
     late: LateMonth,
     before: InvoicedMonth | None,
-    price: Callable[[LateMonth | None], HomeMonth | list[str]],
+    price: Callable[[LateMonth | None], HomeMonth | list[Text]],
     *,
     is_due: bool,
 ) -> LateCorrection:
@@ -153,7 +169,7 @@ def review(
 def _review(
     late: LateMonth,
     before: InvoicedMonth | None,
-    price: Callable[[LateMonth | None], HomeMonth | list[str]],
+    price: Callable[[LateMonth | None], HomeMonth | list[Text]],
     *,
     is_due: bool,
 ) -> LateCorrection:
@@ -162,8 +178,8 @@ def _review(
     if late.problem or (isinstance(now, list) and now):
         problem = late.problem or (now[0] if isinstance(now, list) else "")
         amounts = correction.amounts if correction.state is LateState.CONFIRMED else None
-        return change(correction, amounts=amounts, problem=problem)
-    done = change(correction, state=LateState.DONE, problem="")
+        return change(correction, amounts=amounts).with_problem(problem)
+    done = change(correction, state=LateState.DONE).with_problem("")
     if not isinstance(now, HomeMonth):
         return done
     if late.is_routine and _is_on_ledger(correction, before, now):
@@ -174,9 +190,9 @@ def _review(
         amounts = amounts.plus(without.invoice, -1)
     if amounts == LateAmounts():
         return done
-    waiting = change(correction, state=LateState.WAITING, amounts=amounts, problem="")
+    waiting = change(correction, state=LateState.WAITING, amounts=amounts).with_problem("")
     if is_first_invoice and is_due and not late.is_routine:
-        return change(waiting, problem=NOT_INVOICED, is_never_invoiced=True)
+        return change(waiting, is_never_invoiced=True).with_problem(NOT_INVOICED)
     return done if correction.state is LateState.CONFIRMED and correction.amounts == amounts else waiting
 
 

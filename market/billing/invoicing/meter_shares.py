@@ -20,7 +20,7 @@ from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_a
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_section import MeterShare, MetersOf, metered_of
 from market.billing.invoicing.meter_weights import Weights
-from market.billing.invoicing.months import Month, name_days
+from market.billing.invoicing.months import Month, on_days
 from market.tariffs.invoice_lines import (
     NANO_PER_CENT,
     Invoice,
@@ -30,8 +30,13 @@ from market.tariffs.invoice_lines import (
     rounded_upwards,
     with_charges,
 )
+from wattloom.messages import (
+    Message,
+    Text,
+    joined,
+)
 
-NOBODY_PAYS = "no member has a weight for this meter; enter one, or end the meter's days"
+NOBODY_PAYS = Message("no member has a weight for this meter; enter one, or end the meter's days")
 
 _Parts = Mapping[date, Mapping[str, Fraction]]
 """Each member's part of a meter on each day."""
@@ -47,13 +52,13 @@ class MeterShares:
     income_alone: dict[str, list[InvoiceLine]] = field(default_factory=lambda: defaultdict(list))
     meters: dict[str, list[MeterShare]] = field(default_factory=lambda: defaultdict(list))
     meters_of: MetersOf | None = None
-    obstacles: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    obstacles: dict[str, list[Text]] = field(default_factory=lambda: defaultdict(list))
 
     def split(
         self,
         month: Month,
         meter: str,
-        found: HomeMonth | list[str],
+        found: HomeMonth | list[Text],
         member_days: Mapping[str, Collection[date]],
         customer: Customer | None,
     ) -> None:
@@ -64,11 +69,11 @@ class MeterShares:
             unpaid = [
                 each.day for each in found.days if not parts[each.day] and _drawn_wh(each) + _fed_in_wh(each)
             ]
-            found = [f"{days}: {NOBODY_PAYS}" for days in name_days(unpaid)] or found
+            found = on_days(unpaid, NOBODY_PAYS) or found
         if not isinstance(found, HomeMonth):
             payers = [home for home in weights if member_days.get(home)]
             for home in (payers or [meter]) if found else ():
-                self.obstacles[home] += [f"{label}, {reason}" for reason in found]
+                self.obstacles[home] += [joined([label, reason]) for reason in found]
             return
         self._split_energy(month, meter, found, parts)
         whole = _without_fees(month, with_fixed_prices(found))
@@ -107,7 +112,7 @@ class MeterShares:
             )
             self.meters[home].append(share)
 
-    def added_to(self, home: str, month: HomeMonth) -> HomeMonth | list[str]:
+    def added_to(self, home: str, month: HomeMonth) -> HomeMonth | list[Text]:
         """Return a home's month with its shares, or the reasons why they are not known yet."""
         if obstacles := self.obstacles.get(home):
             return obstacles

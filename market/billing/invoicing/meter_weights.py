@@ -13,7 +13,7 @@ from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market import inventory
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.numbering import state_format
 from market.households.household import Household
 
@@ -45,7 +45,7 @@ def read_weights(folder: Path) -> list[MeterWeights]:
         inventory.require(file, BillingError)
         return []
     except MalformedRecord as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
 
 
 def add_weights(folder: Path, new: MeterWeights) -> None:

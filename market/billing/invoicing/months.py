@@ -1,6 +1,6 @@
 """The input of a month's invoices: each home's figures, or the reason why they are incomplete."""
 
-from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from itertools import groupby
@@ -19,13 +19,22 @@ from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no
 from market.local_time import local_time
 from market.local_time import name_days as name_days  # the other parts of invoicing import it from here
 from market.tariffs.tariff import NoPrice, Tariff
+from wattloom.messages import (
+    Message,
+    Text,
+    joined,
+    message_of,
+    prefixed,
+)
 
 DAY: Final = timedelta(days=1)
 
-NO_BILL: Final = "the ledger has no bill; settle these readings first"
-MOVE_WAITS: Final = "the ledger follows the move with the next morning's bills"
-NO_SPOT_PRICES: Final = "the market had no spot prices yet; let the home's tariff begin on a later day"
-NO_CUSTOMER: Final = "is billed on the ledger, but is not in the file of customers; add it"
+NO_BILL: Final = Message("the ledger has no bill; settle these readings first")
+MOVE_WAITS: Final = Message("the ledger follows the move with the next morning's bills")
+NO_SPOT_PRICES: Final = Message(
+    "the market had no spot prices yet; let the home's tariff begin on a later day"
+)
+NO_CUSTOMER: Final = Message("is billed on the ledger, but is not in the file of customers; add it")
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -56,18 +65,18 @@ class Month:
     tariff: Tariff
     billed: Sequence[BilledPeriod]
     by_tariff: Mapping[str, Mapping[date, TariffDay]] = field(default_factory=dict)
-    reasons: Mapping[date, str] = field(default_factory=dict)
+    reasons: Mapping[date, Text] = field(default_factory=dict)
     left_out: Container[date] = ()
     due: Container[date] = ()
     organisation: str = ""
     on_ledger: Tariff | None = None
-    by_split: Mapping[str, HomeMonth | list[str]] | None = None
+    by_split: Mapping[str, HomeMonth | list[Text]] | None = None
     moved_too_late: Container[str] = ()
     member_days: Mapping[str, Collection[date]] | None = None
     corrected: CorrectedPrices | None = None
     other_meters: Mapping[str, tuple[str, Weights]] = field(default_factory=dict)
     late: Mapping[str, LateMonth] = field(default_factory=dict)
-    awaited: Mapping[tuple[str, date], str] = field(default_factory=dict)
+    awaited: Mapping[tuple[str, date], Text] = field(default_factory=dict)
 
     def day(self, at_s: int) -> date:
         """Return the local day of a time."""
@@ -98,7 +107,7 @@ def bill_home(
     customer: Customer | None,
     periods: Sequence[BilledPeriod],
     before: InvoicedMonth | None,
-) -> HomeMonth | list[str]:
+) -> HomeMonth | list[Text]:
     """Compute a home's month from its ordered periods, or return the obstacles (empty if nothing is due).
 
     Raises
@@ -118,13 +127,13 @@ def _bill_home(
     customer: Customer | None,
     periods: Sequence[BilledPeriod],
     before: InvoicedMonth | None,
-) -> HomeMonth | list[str]:
+) -> HomeMonth | list[Text]:
     if month.by_split is not None:
         return month.by_split.get(home, [])
     try:
         tariff = month.tariff_of(customer)
     except NoPrice as error:
-        return [str(error)]
+        return [message_of(error)]
     if corrected := month.corrected:
         uncorrected = replace(month, tariff=corrected.before, corrected=None)
         billed = _bill_home(uncorrected, home, customer, periods, before)
@@ -151,7 +160,7 @@ def _bill_customer(
     days: Sequence[date],
     periods: Sequence[BilledPeriod],
     before: InvoicedMonth | None,
-) -> HomeMonth | list[str]:
+) -> HomeMonth | list[Text]:
     """Bill each of the customer's days from the ledger, or else from its readings by its `tariff`."""
     readings = month.by_tariff.get(home, {})
     own, outside = _divide_periods(month, periods, own_days=set(days) - readings.keys())
@@ -192,10 +201,10 @@ def _divide_periods(
     return own, outside
 
 
-def _lacking_spot_prices(month: Month, tariff: Tariff, days: Sequence[date]) -> list[str]:
+def _lacking_spot_prices(month: Month, tariff: Tariff, days: Sequence[date]) -> list[Text]:
     """Name the days for which a home was given a spot tariff that the market did not have yet."""
     lacking = [day for day in days if tariff.follows_spot(day) and not month.tariff.follows_spot(day)]
-    return [f"{named}: {NO_SPOT_PRICES}" for named in name_days(lacking)]
+    return on_days(lacking, NO_SPOT_PRICES)
 
 
 def _bill_own_periods(month: Month, tariff: Tariff, own: Sequence[BilledPeriod]) -> HomeMonth:
@@ -236,17 +245,32 @@ def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
     return days
 
 
-def _gaps(month: Month, home: str, lacking: Sequence[date]) -> Iterator[str]:
-    def reason_of(day: date) -> str:
+def named_days(days: Iterable[date]) -> list[Message]:
+    """Return each run of consecutive days, as `name_days` does, for a page."""
+    groups = groupby(enumerate(days), lambda at: at[1].toordinal() - at[0])
+    runs = ([day for _, day in run] for _, run in groups)
+    return [
+        Message("%(first)s to %(last)s", first=run[0], last=run[-1]) if run[1:] else joined(run)
+        for run in runs
+    ]
+
+
+def on_days(days: Iterable[date], reason: Text) -> list[Text]:
+    """Return a reason once for each run of consecutive days, after these days."""
+    return [prefixed(named, reason) for named in named_days(days)]
+
+
+def _gaps(month: Month, home: str, lacking: Sequence[date]) -> Iterator[Text]:
+    def reason_of(day: date) -> Text:
         return month.awaited.get((home, day)) or month.reasons.get(day, NO_BILL)
 
     for reason, days in groupby(lacking, reason_of):
-        yield from (f"{named}: {reason}" for named in name_days(list(days)))
+        yield from on_days(days, reason)
 
 
 def _faults(
     month: Month, own: Sequence[BilledPeriod], by_tariff: Sequence[TariffDay], outside: Sequence[BilledPeriod]
-) -> Iterator[str]:
+) -> Iterator[Text]:
     """Yield the faults that make a day unusable."""
     slots_s: list[tuple[date, int]] = [
         (month.day(each.period.slot_start_s), each.period.slot_s) for each in own
@@ -254,10 +278,9 @@ def _faults(
     slots_s += [(each.day, each.slots.step) for each in by_tariff]
     for day, slot_s in slots_s:
         if slot_s != slots_s[0][1]:
-            yield f"{day}: has slots of another length than earlier days"
+            yield Message("%(day)s: has slots of another length than earlier days", day=day)
     for billed in own:
         if mismatch := billed.mismatch():
-            yield f"{month.day(billed.period.slot_start_s)}: {mismatch}"
+            yield prefixed(month.day(billed.period.slot_start_s), mismatch)
     moved = [month.day(each.period.slot_start_s) for each in outside if not is_withdrawn(each)]
-    for named in name_days([day for day in moved if day in month.due]):
-        yield f"{named}: {MOVE_WAITS}"
+    yield from on_days([day for day in moved if day in month.due], MOVE_WAITS)

@@ -26,9 +26,13 @@ from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market import inventory
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from wattloom.file_locks import lock_file
 from wattloom.formats import FolderFormat
+from wattloom.messages import (
+    Message,
+    system_reason,
+)
 
 REMINDERS: Final = "reminders"
 ISSUED, BANK, GAP = "issued", "bank", "restored.json"
@@ -45,7 +49,9 @@ LOOK_AGAIN_S: Final = 0.05
 BANK_RECORD: Final = re.compile(r"(booked|owed)[-\d]+\.json|(debits|payouts|again|refund)[-\d]+\.xml")
 """Matches the files in `BANK` from which the open amounts are computed."""
 
-LOST: Final = "invoices that were sent are lost, so the market writes no more for it; correct it by hand"
+LOST: Final = Message(
+    "invoices that were sent are lost, so the market writes no more for it; correct it by hand"
+)
 
 
 class InvoicesHeld(BillingError):
@@ -53,28 +59,35 @@ class InvoicesHeld(BillingError):
 
     def __init__(self, folder: Path) -> None:
         super().__init__(
-            "invoices are held since the restore; name the last one that was sent: "
-            f"wattloom market resume-invoices {folder.parent} --last-invoice NUMBER"
+            Message(
+                "invoices are held since the restore; name the last one that was sent: wattloom market "
+                "resume-invoices %(folder)s --last-invoice NUMBER",
+                folder=folder.parent,
+            )
         )
 
 
 class InvoicesLost(BillingError):
     """Documents or bank files that were once in a market's invoice folder are now missing."""
 
-    def __init__(self, folder: Path, what: str) -> None:
-        super().__init__(f"{folder}: has lost {what}; put them back, or restore a backup")
+    def __init__(self, folder: Path, what: Message) -> None:
+        super().__init__(
+            Message(
+                "%(folder)s: has lost %(what)s; put them back, or restore a backup", folder=folder, what=what
+            )
+        )
 
     @classmethod
     def between(cls, folder: Path, first: int, last: int) -> "InvoicesLost":
         """Return the error that reports the invoices `first` to `last` as missing."""
-        return cls(folder, f"files of the invoices {first} to {last}")
+        return cls(folder, Message("files of the invoices %(first)s to %(last)s", first=first, last=last))
 
 
 class InvoicesBusy(BillingError):
     """Another process or thread writes in the folder of invoices."""
 
     def __init__(self) -> None:
-        super().__init__("invoices or bank files are being written; try again when that has ended")
+        super().__init__(Message("invoices or bank files are being written; try again when that has ended"))
 
 
 class Gap(Record, frozen=True, kw_only=True):
@@ -148,7 +161,11 @@ def writing(folder: Path, *, patience_s: float = 0) -> Iterator[None]:
                 raise InvoicesBusy from None
             time.sleep(LOOK_AGAIN_S)
         except OSError as error:
-            raise BillingError(f"{folder}: cannot be written ({error.strerror})") from error
+            raise BillingError(
+                Message(
+                    "%(folder)s: cannot be written (%(reason)s)", folder=folder, reason=system_reason(error)
+                )
+            ) from error
     with lock:
         yield
 
@@ -167,7 +184,7 @@ def read_gap(folder: Path) -> Gap:
     except FileNotFoundError:
         return Gap()
     except MalformedRecord as error:
-        raise BillingError(f"{folder / GAP}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(folder / GAP, error) from error
 
 
 def write_gap(folder: Path, gap: Gap) -> None:
@@ -202,7 +219,8 @@ def require_whole(folder: Path) -> None:
         missing = set(range(1, noted.number + 1)) - issued  # a restore may have skipped some of these
         raise InvoicesLost.between(folder, min(missing, default=1), max(missing, default=noted.number))
     if lost := sorted(noted.bank_records - _bank_records(folder)):
-        raise InvoicesLost(folder / BANK, f"files ({', '.join(lost[:5])}{', ...' if lost[5:] else ''})")
+        names = ", ".join(lost[:5]) + (", ..." if lost[5:] else "")
+        raise InvoicesLost(folder / BANK, Message("files (%(names)s)", names=names))
     for _, loss in inventory.lost(folder):
         raise BillingError(loss)
 

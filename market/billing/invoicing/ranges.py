@@ -14,11 +14,14 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_invoice
 from market.billing.customers import Utility
 from market.billing.index import ask_index
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, PrintedNumbers
 from market.billing.invoicing.numbering import ISSUED, read_gap
+from wattloom.messages import (
+    Message,
+)
 
 PRINTED: Final = re.compile(
     r"(?<![A-Z])([A-Z]{1,8})[ -]?(2[0-9]{3})[ -]?([0-9]{4,9})(?![0-9])", re.IGNORECASE
@@ -33,7 +36,12 @@ class UnknownNumber(BillingError):
     """A typed text names no document."""
 
     def __init__(self, typed: str) -> None:
-        super().__init__(f"there is no invoice {typed[:30]!r}; write a number such as 17 or RE-2026-0001")
+        super().__init__(
+            Message(
+                "there is no invoice %(typed)s; write a number such as 17 or RE-2026-0001",
+                typed=repr(typed[:30]),
+            )
+        )
 
 
 def printed_in(text: str) -> list[str]:
@@ -205,5 +213,5 @@ def _heads(folder: Path) -> list[_Head]:
         try:
             found.append(decoder.decode(file.read_bytes()))
         except msgspec.DecodeError as error:
-            raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+            raise damaged_invoice(file, error) from error
     return sorted(found, key=lambda each: each.number)

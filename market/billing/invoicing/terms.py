@@ -10,7 +10,7 @@ from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market import inventory
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.numbering import state_format
 
 TERMS: Final = "terms.json"
@@ -73,7 +73,7 @@ def read_terms(folder: Path, period: InvoicePeriod) -> InvoiceTerms:
         inventory.require(folder / TERMS, BillingError)
         return InvoiceTerms(period)
     except MalformedRecord as error:
-        raise BillingError(f"{folder / TERMS}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(folder / TERMS, error) from error
 
 
 def write_terms(folder: Path, homes: Mapping[str, HomeTerms]) -> None:

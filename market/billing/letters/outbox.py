@@ -10,7 +10,7 @@ import os
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import date
 from enum import StrEnum
 from functools import lru_cache
@@ -23,15 +23,21 @@ from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market.billing.bank.planning import read_invoices
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import issued_numbers
 from market.billing.letters.reminders import read_reminder, reminder_numbers
 from wattloom.file_locks import lock_file
 from wattloom.formats import read_stated
+from wattloom.messages import (
+    Message,
+    Text,
+)
 
 MAIL: Final = "mail"
 PRINTED: Final = f"{MAIL}/printed.json"
+RECORD_DAMAGED: Final = Message("its record is damaged")
+RESTORED: Final = Message("restored from a backup")
 DOCUMENT: Final = re.compile(r"(invoice|reminder)-([1-9][0-9]{0,8})")
 
 
@@ -92,7 +98,7 @@ class MailBusy(BillingError):
     """Another process or thread is sending."""
 
     def __init__(self) -> None:
-        super().__init__("e-mail is being sent; try again when that has ended")
+        super().__init__(Message("e-mail is being sent; try again when that has ended"))
 
 
 @contextmanager
@@ -146,9 +152,9 @@ def _read_mailing(file: Path) -> Mailing:
         read_stated(data := file.read_bytes(), file, known=1)
         return decode(data, Mailing)
     except MalformedRecord:  # a damaged record shows only that sending had begun
-        return Mailing(document=file.stem, state=MailState.UNSURE, reason="its record is damaged")
+        return Mailing(document=file.stem, state=MailState.UNSURE, reason=str(RECORD_DAMAGED))
     except OSError as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
 
 
 def written_on(folder: Path, kind: str, number: int) -> date:
@@ -161,7 +167,12 @@ def written_on(folder: Path, kind: str, number: int) -> date:
 def split_name(document: str) -> tuple[str, int]:
     """Return kind and number of a name such as invoice-17. May raise `BillingError`."""
     if (found := DOCUMENT.fullmatch(document)) is None:
-        raise BillingError(f"{document[:30]!r} names no document; write such as invoice-17 or reminder-3")
+        raise BillingError(
+            Message(
+                "%(document)s names no document; write such as invoice-17 or reminder-3",
+                document=repr(document[:30]),
+            )
+        )
     return found[1], int(found[2])
 
 
@@ -170,6 +181,22 @@ def record(folder: Path, mailing: Mailing) -> Mailing:
     files.replace(folder / MAIL / f"{mailing.document}.json", encode(mailing), mode=files.PRIVATE)
     files.sync_folder(folder / MAIL)
     return mailing
+
+
+def record_reason(folder: Path, document: str, reason: Message) -> None:
+    """Store why an e-mail has failed, for pages; apart, because earlier releases refuse a new field."""
+    files.replace(folder / MAIL / f"{document}.reason", msgspec.json.encode(reason), mode=files.PRIVATE)
+
+
+def read_reason(folder: Path, mailing: Mailing) -> Text:
+    """Return the `reason` of an e-mail as a message if that is stored, or else as it is."""
+    with suppress(OSError, msgspec.DecodeError):
+        stored = msgspec.json.decode(
+            (folder / MAIL / f"{mailing.document}.reason").read_bytes(), type=Message
+        )
+        if str(stored) == mailing.reason:
+            return stored
+    return mailing.reason
 
 
 def printed_documents(folder: Path) -> set[str]:
@@ -182,7 +209,7 @@ def printed_documents(folder: Path) -> set[str]:
     except FileNotFoundError:
         return set()
     except msgspec.DecodeError as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
     return {f"{kind}-{number}" for kind, numbers in printed.numbers.items() for number in numbers}
 
 
@@ -200,7 +227,4 @@ def doubt_unsent(folder: Path, since: date | None) -> None:
     """After a restore, mark pending e-mails as `UNSURE`, because the lost machine may have sent them."""
     for mailing in read_mailings(folder, since).values():
         if mailing.state is MailState.WAITING:
-            record(
-                folder,
-                Mailing(document=mailing.document, state=MailState.UNSURE, reason="restored from a backup"),
-            )
+            record(folder, Mailing(document=mailing.document, state=MailState.UNSURE, reason=str(RESTORED)))

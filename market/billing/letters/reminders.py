@@ -20,11 +20,14 @@ from market.billing.bank.planning import read_invoices
 from market.billing.bank.rules import banking_day
 from market.billing.bank.sepa import can_collect
 from market.billing.bank.waiting import read_waiting
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, why_unreadable
 from market.billing.customers import Customer, Customers, Utility
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import REMINDERS, last_banked, last_lost
 from wattloom.formats import read_stated
+from wattloom.messages import (
+    Message,
+)
 
 GRACE: Final = timedelta(days=7)
 """The grace period after a due date; also the maximum age of the bank statements behind a reminder."""
@@ -225,7 +228,13 @@ def read_reminder(folder: Path, number: int) -> Reminder:
         read_stated(data := file.read_bytes(), file, known=1)
         return decode(data, Reminder)
     except (OSError, MalformedRecord) as error:
-        raise BillingError(f"{file}: is not a reminder: {error}; restore it from a backup") from error
+        raise BillingError(
+            Message(
+                "%(file)s: is not a reminder: %(reason)s; restore it from a backup",
+                file=file,
+                reason=why_unreadable(error),
+            )
+        ) from error
 
 
 def read_reminders(folder: Path) -> list[Reminder]:

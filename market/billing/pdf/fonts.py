@@ -15,8 +15,6 @@ from typing import Final, NamedTuple
 import uharfbuzz as hb
 from fontTools.unicodedata import script, script_name
 
-REMEDY: Final = "install the Noto fonts (Debian and Ubuntu: apt install fonts-noto-core fonts-noto-cjk)"
-
 JOINERS: Final = frozenset("\N{ZERO WIDTH JOINER}\N{ZERO WIDTH NON-JOINER}")
 """Invisible, but part of the spelling in Persian and Indic scripts."""
 

@@ -11,7 +11,11 @@ import msgspec
 
 from market.billing.bank import swiss
 from market.billing.invoicing.issued import IssuedInvoice
-from wattloom.messages import Message, Remedy, Text
+from wattloom.messages import (
+    Message,
+    Remedy,
+    Text,
+)
 
 MAX_NAMED: Final = 5
 """Most homes or letters that one warning lists."""
@@ -63,23 +67,28 @@ def text_of(issued: IssuedInvoice) -> str:
     return msgspec.json.encode(written).decode()
 
 
-def missing_fonts(invoices: Sequence[IssuedInvoice]) -> str:
+def missing_fonts(invoices: Sequence[IssuedInvoice]) -> Text:
     """Return a warning on the letters of these invoices that no font has; empty if all can be printed."""
     texts = [(each.home, text) for each in invoices if not (text := text_of(each)).isascii()]
     if not texts:
         return ""
-    from market.billing.pdf.fonts import REMEDY, choose_fonts, printable  # loads slowly
+    from market.billing.pdf.fonts import choose_fonts, printable  # loads slowly
 
     if not (missing := choose_fonts("".join(text for _, text in texts)).missing):
         return ""
     homes = [home for home, text in texts if not missing.isdisjoint(printable(text))]
-    return (
-        f"no font has the letters {_some(sorted(missing))}, so the invoices of {_some(homes)} show codes "
-        f"such as [U+{ord(min(missing)):04X}]; {REMEDY}, then run `wattloom bill draw` for those written"
+    return Message(
+        "no font has the letters %(letters)s, so the invoices of %(homes)s show codes such as [U+%(code)s]; "
+        "install the Noto fonts (Debian and Ubuntu: apt install fonts-noto-core fonts-noto-cjk), then run "
+        "`wattloom bill draw` for those written",
+        letters=_some(sorted(missing)),
+        homes=_some(homes),
+        code=f"{ord(min(missing)):04X}",
     )
 
 
-def _some(names: Sequence[str]) -> str:
+def _some(names: Sequence[str]) -> Text:
     names = list(dict.fromkeys(names))
     more = len(names) - MAX_NAMED
-    return ", ".join(names[:MAX_NAMED]) + (f" and {more} more" if more > 0 else "")
+    named = ", ".join(names[:MAX_NAMED])
+    return Message("%(names)s and %(count)s more", names=named, count=more) if more > 0 else named

@@ -12,7 +12,7 @@ from market.devices.evcc_link import NO_CONTROL, Evcc, EvccBattery
 from market.devices.settings import EvccSettings
 from market.households.household import HomeBattery
 from market.households.kinds import LOADS
-from wattloom.form import WrongField
+from wattloom.form import WrongField, field_name
 from wattloom.terminal import warn
 
 QUESTIONS: Final = {
@@ -33,7 +33,7 @@ def with_evcc(
     try:
         link = EvccSettings(url=url, ca=given.get("ca", ""))
     except WrongField as wrong:
-        raise HomeError(f"--evcc: {str(wrong).removeprefix('url: ')}") from wrong
+        raise HomeError(f"--evcc: {wrong.what}") from wrong
     *_, found = Evcc(link, folder).state()
     battery = _battery(found, settings.battery, given, may_ask=may_ask) if found.is_controllable else None
     if battery is None:
@@ -60,4 +60,5 @@ def _battery(
     try:
         return battery_of(values)
     except WrongField as wrong:
-        raise HomeError(f"--set battery.{str(wrong).removeprefix('battery.')}") from wrong
+        place = wrong.place if wrong.place[:1] == ("battery",) else ("battery", *wrong.place)
+        raise HomeError(f"--set {field_name(place)}: {wrong.what}") from wrong

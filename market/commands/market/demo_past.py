@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from market.commands.market import example
+from market.office.invoice_runs.report import last_run
 from market.portal.tour.page import NEIGHBOUR_NAME, DemoState
 from market.portal.tour.steps import Milestone
 from market.replay.families import (
@@ -284,7 +285,9 @@ def _announce_invoices(markets: Sequence[Market], event: Event) -> None:
         if entry is None or entry.outcome == WAITS:
             return
         utility = f" ({market.settings.organisation})" if len(markets) > 1 else ""
-        lines.append(f"invoices are written for {entry.note.partition(';')[0]}{utility}")
+        run = last_run(market.town)
+        months = run.counts_by_month() if run else []
+        lines.append(f"invoices are written for {months[0] if months else entry.note}{utility}")
     tell("\n".join(lines))
 
 

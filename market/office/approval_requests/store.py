@@ -12,6 +12,9 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeLog, ChangeSubject, LoggedChange
 from market.units import money
 from wattloom.errors import WattloomError
+from wattloom.messages import (
+    Message,
+)
 
 
 class ApprovalNeeded(WattloomError):
@@ -19,8 +22,12 @@ class ApprovalNeeded(WattloomError):
 
     def __init__(self, town: Town, number: int) -> None:
         super().__init__(
-            f"nothing is booked yet, because a second person must approve this amount; a colleague can do "
-            f"that in the console, or with `wattloom market approvals {town.path} {number} --approve`"
+            Message(
+                "nothing is booked yet, because a second person must approve this amount; a colleague can do "
+                "that in the console, or with `wattloom market approvals %(folder)s %(number)s --approve`",
+                folder=town.path,
+                number=number,
+            )
         )
         self.number = number
 

@@ -28,7 +28,16 @@ def change_details(
     """Change cells of a home's customer in its own name, with the checks of a clerk's edit."""
     now_s = market_now_s(town, records)
     table = one_row(home, cells)
-    return import_homes(town, records, table, today=today, now_s=now_s, apply=apply, say=say, by=RESIDENT)
+    return import_homes(
+        town,
+        records,
+        table,
+        today=today,
+        now_s=now_s,
+        apply=apply,
+        say=lambda text: say(str(text)),
+        by=RESIDENT,
+    )
 
 
 def bank_cells(iban: str, holder: str, bic: str, *, mandate_on: date | None) -> dict[str, str]:

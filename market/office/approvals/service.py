@@ -67,10 +67,13 @@ from market.office.prices.price_corrections import CorrectionPlan, plan_correcti
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeWay
+from wattloom.messages import (
+    Message,
+)
 
 
 class ApprovalRefused(BillingError):
-    """A request cannot be approved; pages translate the sentence."""
+    """A request cannot be approved."""
 
 
 def _hold(town: Town, records: Records, by: ChangeAuthor, action: Action, preview: Preview) -> None:
@@ -259,7 +262,7 @@ class ApprovalService:
     def approve(self, request: ApprovalRequest) -> bool:
         """Carry out a request exactly as it was previewed; return False if it needs a further person."""
         if self.by.way is ChangeWay.TOKEN or is_own(self.records, self.by, request):
-            raise ApprovalRefused("This is your own request. Ask a colleague to approve it.")
+            raise ApprovalRefused(Message("This is your own request. Ask a colleague to approve it."))
         if needs_two_more(self.town, request):
             return self._approve_first(request)
         action = request.action
@@ -308,7 +311,7 @@ class ApprovalService:
         for current in waiting_requests(self.records):
             if current.number == request.number:
                 return self.approve(current)
-        raise ApprovalRefused("This request has been approved or rejected already.")
+        raise ApprovalRefused(Message("This request has been approved or rejected already."))
 
     def _pay_out(self, request: ApprovalRequest, action: Payouts) -> None:
         with writing(self.town.invoices, patience_s=TIMEOUT_S):
@@ -379,7 +382,7 @@ class ApprovalService:
 
     def _close(self, request: ApprovalRequest, decision: str) -> None:
         if not close_request(self.records, self.by, request, decision):
-            raise ApprovalRefused("This request has been approved or rejected already.")
+            raise ApprovalRefused(Message("This request has been approved or rejected already."))
 
     def _plan(self, action: CorrectedPrice) -> tuple[CorrectionPlan, Preview]:
         plan = plan_correction(self.town, self.records, action.cells, self.today)
@@ -405,5 +408,5 @@ class ApprovalService:
 
 def _outdated() -> ApprovalRefused:
     return ApprovalRefused(
-        "Amounts or bank accounts have changed since this request. Reject it, and ask again."
+        Message("Amounts or bank accounts have changed since this request. Reject it, and ask again.")
     )

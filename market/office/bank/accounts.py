@@ -13,7 +13,7 @@ from market.billing.bank.booking import claims_of
 from market.billing.bank.items import Claim, Receivables
 from market.billing.bank.journal import JournalStep, MovementSource, WriteOff
 from market.billing.bank.open_books import open_books
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import SAME_FORM, BillingError, InvoicesRefused
 from market.billing.invoicing.numbering import require_resumed, writing
 from market.office.bank.bank_files import TIMEOUT_S
 from market.office.changes.change_log import command_user, log_action
@@ -21,7 +21,12 @@ from market.office.customers.lookup import customers_of
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
-from wattloom.messages import Message, Remedy
+from wattloom.messages import (
+    Message,
+    Remedy,
+    Text,
+    joined,
+)
 
 LONGEST_NOTE: Final = 140
 
@@ -36,11 +41,16 @@ def plan_write_off(
     BillingError : names each invoice that cannot be written off, and why
     """
     if not 0 < len(note.strip()) <= LONGEST_NOTE or not note.isprintable():
-        raise BillingError(f"note: say why in at most {LONGEST_NOTE} characters, such as: insolvent")
+        raise BillingError(
+            Message("note: say why in at most %(most)s characters, such as: insolvent", most=LONGEST_NOTE)
+        )
     claims = claims_of(books, numbers)
     reasons = ((each.head.number, _hindrance(each, today, undo=undo)) for each in claims)
-    if wrong := [f"invoice {number}: {why}" for number, why in reasons if why]:
-        raise BillingError("\n".join(wrong))
+    wrong = [
+        Message("invoice %(number)s: %(reason)s", number=number, reason=why) for number, why in reasons if why
+    ]
+    if wrong:
+        raise InvoicesRefused(wrong)
     write_offs = (
         WriteOff(number=each.head.number, cents=-each.waived_cents if undo else each.open_cents, note=note)
         for each in claims
@@ -50,17 +60,24 @@ def plan_write_off(
     return step
 
 
-def _hindrance(claim: Claim, today: date, *, undo: bool) -> str:
+def _hindrance(claim: Claim, today: date, *, undo: bool) -> Text:
     if undo:
-        return "" if claim.waived_cents else "nothing of it is written off"
+        return "" if claim.waived_cents else Message("nothing of it is written off")
     if claim.open_cents <= 0:
         marks = [each.movement_id for _, each in claim.booked if each.source is MovementSource.CLERK]
         if claim.by_hand_cents > 0:
-            return f"is marked as paid; if no money came, set the movement {marks[-1]} aside first"
-        return "nothing of it is open"
+            return Message(
+                "is marked as paid; if no money came, set the movement %(movement)s aside first",
+                movement=marks[-1],
+            )
+        return Message("nothing of it is open")
     if claim.collecting_cents and not is_unanswered(claim.item(), today):
         order = claim.orders[-1]
-        return f"is being collected by {order.file} on {order.day}; hand in the statement of that day first"
+        return Message(
+            "is being collected by %(file)s on %(day)s; hand in the statement of that day first",
+            file=order.file,
+            day=order.day,
+        )
     return ""
 
 
@@ -84,7 +101,7 @@ def join(
     customers = customers_of(town, records).homes
     homes = list(dict.fromkeys(homes))
     if len(homes) < 2 - separate:
-        raise BillingError("name the homes, such as home0001 home0002; at least two to join them")
+        raise BillingError(Message("name the homes, such as home0001 home0002; at least two to join them"))
     with writing(folder, patience_s=TIMEOUT_S):
         require_resumed(folder)
         books = open_books(folder)
@@ -98,8 +115,13 @@ def join(
         names = sorted({customers[each].name for each in homes if each in customers})
         if len(names) > 1 and not (separate or anyway):
             raise BillingError(
-                f"the homes' customers are {' and '.join(names)}: each would see and pay the other's "
-                "invoices. Confirm that they are one customer (--anyway)"
+                Message(
+                    "the homes' customers are %(names)s and %(last)s: each would see and pay the "
+                    "other's invoices",
+                    names=joined(names[:-1]),
+                    last=names[-1],
+                    remedy=Remedy("confirm that they are one customer", place="--anyway", page=SAME_FORM),
+                )
             )
         tenancies = {books.tenancies.get(each, each) for each in homes}
         concerned = {each for home in homes for each in books.terms.homes_of(books.account_of(home))}

@@ -17,6 +17,7 @@ from market.billing.bank.renewing import BankFile
 from market.billing.invoicing.numbering import note_written, read_gap, require_resumed, writing
 from market.endpoint import Endpoint, LedgerClient
 from market.office.approval_requests.payout_requests import write_guarded
+from market.office.cells import Say
 from market.office.changes.change_log import log_bank_work
 from market.office.customers.lookup import customers_of, payout_limit_of
 from market.office.today import market_today
@@ -74,7 +75,9 @@ class Renewed(msgspec.Struct, frozen=True, kw_only=True):
     left_out: list[int]
 
 
-def state_of(town: Town, records: Records, today: date, *, with_notices: bool = True) -> BankFilesState:
+def state_of(
+    town: Town, records: Records, today: date, *, with_notices: bool = True, say: Say = str
+) -> BankFilesState:
     """List the bank files, and the payments that are in none, without the ledger; raise `BillingError`."""
     folder = town.invoices
     plan = (
@@ -86,7 +89,7 @@ def state_of(town: Town, records: Records, today: date, *, with_notices: bool = 
         today=today,
         files=renewing.list_files(folder, today=today, with_notices=with_notices),
         ready=_payments(plan.ready),
-        waiting=_waiting(plan.waiting),
+        waiting=_waiting(plan.waiting, say),
         is_held=read_gap(folder).held_since_s is not None,
     )
 
@@ -129,7 +132,15 @@ def release(town: Town, numbers: Iterable[int], *, by: str = "") -> None:
 
 
 async def renew(
-    town: Town, records: Records, client: LedgerClient, name: str, today: date, *, write: bool, by: str = ""
+    town: Town,
+    records: Records,
+    client: LedgerClient,
+    name: str,
+    today: date,
+    *,
+    write: bool,
+    by: str = "",
+    say: Say = str,
 ) -> Renewed:
     """Preview or rewrite a bank file that was never sent, with new dates; raises as `write_ready`."""
     folder = town.invoices
@@ -150,7 +161,7 @@ async def renew(
         name=name,
         is_written=write,
         payments=_payments(renewal.ready),
-        waiting=_waiting(renewal.waiting),
+        waiting=_waiting(renewal.waiting, say),
         left_out=renewal.left_out,
     )
 
@@ -179,8 +190,13 @@ def _payments(ready: Iterable[Instruction]) -> list[ReadyPayment]:
     ]
 
 
-def _waiting(found: Iterable[HeldPayment]) -> list[WaitingPayment]:
+def _waiting(found: Iterable[HeldPayment], say: Say) -> list[WaitingPayment]:
     return [
-        WaitingPayment(number=each.number, home=each.home, cents=cents or each.pay_cents, faults=[*faults])
+        WaitingPayment(
+            number=each.number,
+            home=each.home,
+            cents=cents or each.pay_cents,
+            faults=[(field, say(what)) for field, what in faults],
+        )
         for each, faults, cents in found
     ]

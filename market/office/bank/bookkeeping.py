@@ -29,12 +29,18 @@ from market.billing.invoicing.numbering import issued_numbers, last_banked, requ
 from market.endpoint import Endpoint, LedgerClient
 from market.office.bank.bank_files import TIMEOUT_S, as_bank
 from market.office.bank.deposits import stored_deposits
+from market.office.cells import Say
 from market.office.customers.home_table import write_table
 from market.town.folder import Town
 from network.client import ClientError
+from wattloom.messages import (
+    Message,
+)
 
 
-def export_month(town: Town, endpoint: Endpoint, first: date, *, whole_year: bool = False) -> Export:
+def export_month(
+    town: Town, endpoint: Endpoint, first: date, *, whole_year: bool = False, say: Say = str
+) -> Export:
     """Return the export of the month or year of `first`; an unreachable ledger is listed as a problem.
 
     Raises
@@ -46,8 +52,8 @@ def export_month(town: Town, endpoint: Endpoint, first: date, *, whole_year: boo
     require_whole(folder)  # without the newest journal file, all control sums would still be zero
     if not issued_numbers(folder):
         return replace(
-            make_export(first, [], Receivables(folder), None, deposits, whole_year=whole_year),
-            warnings=warnings,
+            make_export(first, [], Receivables(folder), None, deposits, whole_year=whole_year, say=say),
+            warnings=list(map(say, warnings)),
         )
     with writing(folder, patience_s=TIMEOUT_S):  # so that all figures are of one moment
         issued = read_issued(folder)
@@ -55,14 +61,19 @@ def export_month(town: Town, endpoint: Endpoint, first: date, *, whole_year: boo
         try:
             ledger, problems = as_bank(town, endpoint, lambda client: ask_ledger(issued, books, client))
         except ClientError as error:
-            ledger, problems = None, [f"ledger: is not checked, because it fails: {error}"]
-    export = make_export(first, issued, books, ledger, deposits, whole_year=whole_year)
-    return replace(export, problems=[*export.problems, *problems], warnings=[*export.warnings, *warnings])
+            ledger = None
+            problems = [Message("ledger: is not checked, because it fails: %(reason)s", reason=error)]
+    export = make_export(first, issued, books, ledger, deposits, whole_year=whole_year, say=say)
+    return replace(
+        export,
+        problems=[*export.problems, *map(say, problems)],
+        warnings=[*export.warnings, *map(say, warnings)],
+    )
 
 
 async def ask_ledger(
     issued: Sequence[IssuedInvoice], books: Receivables, client: LedgerClient
-) -> tuple[OnLedger, list[str]]:
+) -> tuple[OnLedger, list[Message]]:
     """Return the ledger's totals for all invoices, and a sentence for each difference from the books."""
     debts = await posting.debts_on_ledger(books, client)
     banked = last_banked(books.folder)
@@ -79,13 +90,16 @@ async def ask_ledger(
         if each.reference in taken_nano or (each.number <= banked and each.number not in waiting)
     ]
     problems = [
-        f"ledger: has counted another amount for invoice {each.claims[0].head.number} than is paid; the "
-        "service brings them in step each morning"
+        Message(
+            "ledger: has counted another amount for invoice %(number)s than is paid; the service "
+            "brings them in step each morning",
+            number=each.claims[0].head.number,
+        )
         for each in debts
         if each.wanted_nano != each.tally.counted_nano
     ]
     problems += [
-        f"ledger: lacks the payout of invoice {each.number}"
+        Message("ledger: lacks the payout of invoice %(number)s", number=each.number)
         for each in due
         if taken_nano.get(each.reference) != -each.payment.ledger_nano
     ]

@@ -22,6 +22,9 @@ from market.tariffs.invoice_lines import to_cents
 from market.town.folder import Town
 from market.town.read_model_lag import lag_of
 from wattloom.databases import DatabaseUnusable
+from wattloom.messages import (
+    Message,
+)
 
 PAID_IN, PAID_BACK = "deposit", "repaid"
 """How the ledger's references of deposits begin, which keeps them apart from those of invoices."""
@@ -29,7 +32,9 @@ PAID_IN, PAID_BACK = "deposit", "repaid"
 BY_HAND: Final = re.compile(r"by-hand-\d+")
 """Matches the references of adjustments for months billed by hand. These are not real deposits."""
 
-INCOMPLETE: Final = "deposits may be missing, because the read model is not up to date; start the service"
+INCOMPLETE: Final = Message(
+    "deposits may be missing, because the read model is not up to date; start the service"
+)
 
 
 def is_deposit(moved: AccountMovement) -> bool:
@@ -56,7 +61,7 @@ def read_deposits(town: Town, views: Views, homes: Iterable[str] | None = None) 
     ]
 
 
-def stored_deposits(town: Town) -> tuple[list[Deposit], list[str]]:
+def stored_deposits(town: Town) -> tuple[list[Deposit], list[Message]]:
     """Open the read model, and return all deposits, with a warning if some may be missing."""
     with closing(town.records()) as records:
         try:

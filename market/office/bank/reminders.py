@@ -23,6 +23,9 @@ from market.office.invoice_runs.single_documents import DocumentService
 from market.town.folder import Town
 from market.town.records import Records
 from market.units import money
+from wattloom.messages import (
+    Message,
+)
 
 MAX_FEE_CENTS: Final = 5_000
 """A higher fee is taken for a slip, such as cents typed as euros."""
@@ -110,11 +113,20 @@ def _choose(
     books: Receivables, due: Sequence[DueReminder], homes: Sequence[str], *, fee_cents: int, anyway: bool
 ) -> tuple[list[Reminder], list[ListedReminder]]:
     if not 0 <= fee_cents <= MAX_FEE_CENTS:
-        raise BillingError(f"fee: {money(fee_cents)} is too much; write at most {money(MAX_FEE_CENTS)}")
+        raise BillingError(
+            Message(
+                "fee: %(fee)s is too much; write at most %(most)s",
+                fee=money(fee_cents),
+                most=money(MAX_FEE_CENTS),
+            )
+        )
     owing = [(each, {books.heads[line.number].home for line in each.reminder.lines}) for each in due]
     if others := sorted(set(homes).difference(*(own for _, own in owing))):
         raise BillingError(
-            f"{others[0][:70]}: is no home that owes for over a week; see `wattloom market arrears`"
+            Message(
+                "%(home)s: is no home that owes for over a week; see `wattloom market arrears`",
+                home=others[0][:70],
+            )
         )
     due = [each for each, own in owing if not homes or own.intersection(homes)]
     passing = {None, Hindrance.STATEMENTS} if anyway else {None}

@@ -42,6 +42,7 @@ from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.table import DataError
 from market.endpoint import LedgerClient
 from market.office.bank.accounts import plan_write_off
+from market.office.cells import Say
 from market.office.changes.change_log import log_bank_work
 from market.office.customers.lookup import customers_in_file, customers_of, payout_limit_of
 from market.town.folder import Town
@@ -50,6 +51,11 @@ from market.units import money
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import (
+    Message,
+    Text,
+    message_of,
+)
 
 TIMEOUT_S: Final = 5.0
 """Timeout for the lock on the invoices, s."""
@@ -115,6 +121,7 @@ class BankService:
     today: date
     by: str = ""
     before_writing: Callable[[], Awaitable[None]] | None = None
+    say: Say = str
 
     @property
     def folder(self) -> Path:
@@ -125,7 +132,9 @@ class BankService:
         """Match bank statements, given as (name, content), to invoices; book them if `book`, else preview."""
         async with self._books(will_write=book) as books:
             if not books.heads:
-                raise BillingError("there is no invoice yet that a statement could pay; write invoices first")
+                raise BillingError(
+                    Message("there is no invoice yet that a statement could pay; write invoices first")
+                )
             written = customers_in_file(self.town)
             newest = books.heads[max(books.heads)]
             ibans = {each.utility.iban for each in books.heads.values()}
@@ -208,14 +217,14 @@ class BankService:
             books, numbers, customers, self.today, is_debit=False, anyway=anyway
         ).instructions
 
-    async def arrears(self) -> tuple[Arrears, str]:
+    async def arrears(self) -> tuple[Arrears, Text]:
         """Return the arrears, and an error message if the ledger could not be asked for its payments."""
         try:
             books = await catch_up(self.folder, self.client, self.today, count=False)
-            problem = ""
+            problem: Text = ""
         except (ClientError, WattloomError) as error:
             books = None
-            problem = str(error)
+            problem = message_of(error)
         return find_arrears(books or open_books(self.folder), self.today), problem
 
     @asynccontextmanager
@@ -260,12 +269,17 @@ class BankService:
             try:
                 waiting = await posting.count(books, self.client, parties_of(self.town, self.records))
             except ClientError as error:
-                waiting = [f"the ledger has stopped answering ({error}); the service counts the rest"]
+                waiting = [
+                    Message(
+                        "the ledger has stopped answering (%(reason)s); the service counts the rest",
+                        reason=error,
+                    )
+                ]
         lines = [line_of(books.journal.movements[each.movement_id], each) for each in step.decisions]
         numbers = _invoices_of(step, books.journal) | {each.number for each in step.write_offs}
         numbers |= {each.head.number for number in numbers for each in books.case_of(number)}
         items = [books.claims[each].item() for each in sorted(numbers)]
-        return BookingResult(is_booked=book, lines=lines, items=items, waiting=waiting)
+        return BookingResult(is_booked=book, lines=lines, items=items, waiting=list(map(self.say, waiting)))
 
 
 def _invoices_of(step: JournalStep, journal: Journal) -> set[int]:
@@ -311,7 +325,7 @@ async def catch_up(
         books = await asyncio.to_thread(open_books, folder)  # agents must tick meanwhile
         await posting.learn(books, client, today)
         for sentence in await posting.count(books, client, parties) if count else ():
-            log.warning("the ledger lacks a payment", reason=sentence)
+            log.warning("the ledger lacks a payment", reason=str(sentence))
         note_written(folder)
     return books
 
@@ -326,4 +340,4 @@ def _read_statements(files: list[tuple[str, bytes]], *, ibans: set[str], currenc
     except DataError as fault:
         raise StatementError(names, fault.problem) from fault
     except ReaderAway as away:
-        raise BillingError(str(away)) from away
+        raise BillingError(message_of(away)) from away

@@ -31,6 +31,7 @@ from market.town.records.change_log import (
 )
 from market.town.settings import MAIL_ADDRESS
 from wattloom import DAY_S
+from wattloom.messages import Message
 from wattloom.processes import check_stop
 
 FORMER_S: Final = 90 * DAY_S
@@ -141,7 +142,9 @@ def mark_posted(records: Records, numbers: Collection[int], by: ChangeAuthor) ->
         waiting = {each.number: each for each in log.notices([NoticeState.TO_POST])}
         for number in sorted(set(numbers)):
             if (notice := waiting.get(number)) is None:
-                raise BillingError(f"notice {number}: waits for no letter; look at the list again")
+                raise BillingError(
+                    Message("notice %(number)s: waits for no letter; look at the list again", number=number)
+                )
             log.set_state(notice, NoticeState.POSTED)
             fields = (FieldChange("address", "", notice.address),)
             subject = ChangeSubject.LETTER

@@ -3,12 +3,16 @@
 import msgspec
 
 from market.billing.bills.key import BillingError
+from market.office.cells import Say
 from market.office.changes.change_log import follow_files
 from market.office.customers.lookup import homes_customers
 from market.office.customers.second_person import waiting_for_approval
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeLog, ChangeNotice, ChangeSubject, LoggedChange
+from wattloom.messages import (
+    message_of,
+)
 
 LAST_NUMBER = 2**63 - 1
 """The largest number that a database compares."""
@@ -41,7 +45,7 @@ def is_known(records: Records, home: str) -> bool:
 
 
 def list_changes(
-    town: Town, records: Records, *, home: str | None, before: int | None, most: int
+    town: Town, records: Records, *, home: str | None, before: int | None, most: int, say: Say = str
 ) -> ChangesList:
     """Log any changes to the files, then return up to `most` rows of each list, for one home or all."""
     follow_files(town, records)
@@ -50,7 +54,7 @@ def list_changes(
         problem = ""
     except BillingError as error:
         customers = records.customers()
-        problem = str(error)
+        problem = say(message_of(error))
     before = None if before is None else max(0, min(before, LAST_NUMBER))
     waiting = waiting_for_approval(records, customers)
     unapproved = [each for each in waiting if home in (None, each.home)][:most]

@@ -12,13 +12,22 @@ from market.town.records.log_chain import BEFORE_FIRST, fits
 from network.client import AsyncClient, Refused, list_all_async
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
+from wattloom.messages import (
+    Message,
+)
 
 
 class LogTampered(WattloomError):
     """The change log is not as it was written."""
 
-    def __init__(self, number: int, what: str) -> None:
-        super().__init__(f"entry {number} of the change log {what}; compare the log with that of a backup")
+    def __init__(self, number: int, what: Message) -> None:
+        super().__init__(
+            Message(
+                "entry %(number)s of the change log %(what)s; compare the log with that of a backup",
+                number=number,
+                what=what,
+            )
+        )
 
 
 class VerifiedLog(msgspec.Struct, frozen=True, kw_only=True):
@@ -101,7 +110,9 @@ def verify_log(records: Records, heads: Sequence[RecordedLogHead]) -> VerifiedLo
         elif later := [e.number for e in restores if e.number <= head.number and e.at_s > head.entry_s]:
             lossy.add(later[0])
         else:
-            raise LogTampered(head.number, "is not as the ledger has recorded it, or an earlier one is not")
+            raise LogTampered(
+                head.number, Message("is not as the ledger has recorded it, or an earlier one is not")
+            )
     return VerifiedLog(
         entries=len(digests),
         erased=marks.erased,
@@ -115,13 +126,13 @@ def _chained(rows: Iterable[SealedRow]) -> Iterable[tuple[SealedRow, LoggedChang
     previous = BEFORE_FIRST
     for number, row in enumerate(rows, 1):
         if row.number != number:
-            raise LogTampered(number, "is missing")
+            raise LogTampered(number, Message("is missing"))
         try:
             entry = msgspec.json.decode(row.entry, type=LoggedChange)
         except (msgspec.DecodeError, UnicodeError):
-            raise LogTampered(number, "cannot be read") from None
+            raise LogTampered(number, Message("cannot be read")) from None
         if not fits(previous, row.entry, row.seal) or (entry.number, entry.home) != (number, row.home):
-            raise LogTampered(number, "has been changed")
+            raise LogTampered(number, Message("has been changed"))
         previous = row.seal.digest
         yield row, entry
 
@@ -147,6 +158,10 @@ class _Marks:
 
     def require_logged(self) -> None:
         if self._erasures:
-            raise LogTampered(min(self._erasures.values()), "has lost its texts, but no erasure is logged")
+            raise LogTampered(
+                min(self._erasures.values()), Message("has lost its texts, but no erasure is logged")
+            )
         if self._approvals:
-            raise LogTampered(min(self._approvals.values()), "counts as approved, but no approval is logged")
+            raise LogTampered(
+                min(self._approvals.values()), Message("counts as approved, but no approval is logged")
+            )

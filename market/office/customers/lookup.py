@@ -25,6 +25,7 @@ from market.office.customers.second_person import (
 from market.tariffs.tariff import Tariff
 from market.town.folder import Town
 from market.town.records import Records
+from wattloom.messages import Message, system_reason
 
 CUSTOMERS: Final = "customers.yaml"
 """The file with the utility's invoice details and hand-kept customers; no invoice is written without it."""
@@ -40,7 +41,10 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
     written = customers_in_file(town)
     if written is None:
         raise BillingError(
-            f"{town.path / CUSTOMERS}: does not exist; write the utility's name, address and IBAN into it"
+            Message(
+                "%(path)s: does not exist; write the utility's name, address and IBAN into it",
+                path=town.path / CUSTOMERS,
+            )
         )
     stored = records.customers()
     households = records.households()
@@ -125,7 +129,9 @@ def customers_in_file(town: Town) -> Customers | None:
         with file.open("rb") as content:
             digest = hashlib.file_digest(content, "sha256").digest()
     except OSError as error:
-        raise BillingError(f"{file}: cannot be read: {error.strerror}") from error
+        raise BillingError(
+            Message("%(file)s: cannot be read: %(reason)s", file=file, reason=system_reason(error))
+        ) from error
     return _read(file, digest)
 
 

@@ -30,6 +30,7 @@ from market.town.records.change_log import (
     LoggedChange,
 )
 from wattloom.databases import DatabaseUnusable, read_once
+from wattloom.messages import Message
 
 _ACCOUNTS: Final = table(
     "accounts", column("name"), column("role"), column("permissions"), column("invited_by")
@@ -149,9 +150,13 @@ def approve(records: Records, numbers: Collection[int], by: ChangeAuthor) -> lis
         authorship = Authorship(log)
         for number in sorted(set(numbers)):
             if (entry := waiting.get(number)) is None:
-                raise BillingError(f"change {number}: waits for no approval; look at the list again")
+                raise BillingError(
+                    Message("change %(number)s: waits for no approval; look at the list again", number=number)
+                )
             if by.way is ChangeWay.TOKEN or authorship.is_own(by, entry.by, number):
-                raise BillingError(f"change {number}: is your own; ask a colleague to approve it")
+                raise BillingError(
+                    Message("change %(number)s: is your own; ask a colleague to approve it", number=number)
+                )
             log.mark_approved(entry)
             approvals.append(
                 LoggedChange(

@@ -1,13 +1,15 @@
 """Send invoices and reminders by e-mail, each once. Only a clerk sends one again."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from market.billing.bills.key import BillingError
+from identity.errors import KeyFileError
+from market.billing.bills.key import SAME_FORM, BillingError
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.numbering import issued_numbers, require_resumed
 from market.billing.invoicing.ranges import find_number, printed_in
@@ -32,7 +34,11 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeSubject
 from market.town.settings import MailSettings
 from wattloom import DAY_S
-from wattloom.messages import Message, Remedy
+from wattloom.messages import (
+    Message,
+    Remedy,
+    message_of,
+)
 from wattloom.processes import check_stop
 
 RETRY_AFTER_S: Final = 1_800
@@ -62,6 +68,12 @@ def document_name(town: Town, typed: str) -> str:
     )
 
 
+def _unknown(kind: str, number: int) -> Message:
+    if kind == "reminder":
+        return Message("there is no reminder %(number)s; compare the number with the list", number=number)
+    return Message("there is no invoice %(number)s; compare the number with the list", number=number)
+
+
 @dataclass
 class PostRoom:
     """Sends invoices and other documents; all of its work counts as done at the time `now_s`.
@@ -86,10 +98,11 @@ class PostRoom:
         for name in dict.fromkeys(document_name(self.town, each) for each in documents):
             kind, number = outbox.split_name(name)
             if number not in numbers[kind]:
-                raise BillingError(f"there is no {kind} {number}; compare the number with the list")
+                raise BillingError(_unknown(kind, number))
             if not again and name in known and known[name].state in {MailState.SENT, MailState.UNSURE}:
+                remedy = Remedy("confirm a second e-mail", place="--again", page=SAME_FORM)
                 raise BillingError(
-                    f"{name}: may have reached the customer; confirm a second e-mail (--again)"
+                    Message("%(name)s: may have reached the customer", name=name, remedy=remedy)
                 )
             found.append(Mailing(document=name))
         return found
@@ -116,7 +129,7 @@ class PostRoom:
                 if mailing.last_s and abs(self.now_s - mailing.last_s) < pause_s:
                     continue
                 if unanswered == MAX_UNANSWERED:
-                    raise NoMailServer("the mail server has ended the connection")
+                    raise NoMailServer(Message("the mail server has ended the connection"))
                 utility = self.dispatch.customers.utility
                 try:
                     letter = self._letter(mailing.document)
@@ -169,16 +182,19 @@ class PostRoom:
                 outbox.record(self.town.invoices, before)
                 raise
             except SenderRefused as error:  # no week ends this, because the address is not at fault
-                return replace(mailing, state=MailState.WAITING, reason=str(error))
+                return self._failed(mailing, MailState.WAITING, error)
             except NotSent as error:
                 is_over = self.now_s - mailing.first_s > GIVE_UP_AFTER_S
-                return replace(
-                    mailing, state=MailState.REFUSED if is_over else MailState.WAITING, reason=str(error)
-                )
+                return self._failed(mailing, MailState.REFUSED if is_over else MailState.WAITING, error)
             except MailError as error:
                 state = MailState.REFUSED if isinstance(error, MailRefused) else MailState.UNSURE
-                return replace(mailing, state=state, reason=str(error))
+                return self._failed(mailing, state, error)
         return replace(mailing, state=MailState.SENT)
+
+    def _failed(self, mailing: Mailing, state: MailState, error: MailError) -> Mailing:
+        with suppress(KeyFileError):  # the state matters more than its translation
+            outbox.record_reason(self.town.invoices, mailing.document, message_of(error))
+        return replace(mailing, state=state, reason=str(error))
 
     def _letter(self, document: str) -> _Letter:
         dispatch = self.dispatch

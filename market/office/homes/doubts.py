@@ -76,7 +76,9 @@ def doubts_of_customer(
     # Whether a known mandate has lapsed depends on the market's own debits; bank files check that.
     faults = check_account(customer, None) if has_old_mandate else check_customer(customer, today=today)
     for fault in faults:
-        yield _BANK_FAULTS.get(fault.field) or CellProblem(fault.what, fault.field.replace(".", "_"))
+        yield _BANK_FAULTS.get(fault.field) or CellProblem(
+            "%(fault)s", fault.field.replace(".", "_"), fault=fault.what
+        )
 
 
 def doubts_of_letter(

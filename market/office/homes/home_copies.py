@@ -19,6 +19,9 @@ from market.town.own_servers import HOLD_NODE, hold_node_path
 from wattloom.errors import WattloomError
 from wattloom.health import reason_of
 from wattloom.logs import log
+from wattloom.messages import (
+    Message,
+)
 
 
 @contextmanager
@@ -29,8 +32,12 @@ def hold_database(town: Town) -> Iterator[HoldDatabase]:
         with closing(node.database(migrate=False)) as database:
             yield database
     except SQLAlchemyError as error:
-        remedy = "see that the node runs, and is of this release"
-        raise HoldNodeUnusable(f"{node.path}: its database cannot be used; {remedy}") from error
+        raise HoldNodeUnusable(
+            Message(
+                "%(path)s: its database cannot be used; see that the node runs, and is of this release",
+                path=node.path,
+            )
+        ) from error
 
 
 def copy_homes(town: Town, households: Sequence[Household]) -> None:

@@ -21,7 +21,7 @@ from market.households.household import Household
 from market.office.approval_requests.actions import MemberPrices
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.approval_requests.store import ApprovalNeeded, store_request
-from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
+from market.office.cells import BadCells, CellProblem, Cells, Say, noting, rounded
 from market.office.changes.change_log import command_user, follow_files, log_homes, log_points
 from market.office.customers.customer_cells import cells_of, customer_from, doubts_of_email
 from market.office.customers.damage import PADDED
@@ -150,7 +150,7 @@ def import_homes(
     apply: bool = False,
     skip_bad_rows: bool = False,
     digest: str | None = None,
-    say: Say = in_english,
+    say: Say = str,
     by: ChangeAuthor | None = None,
     may_set_prices: bool = True,
     is_approved: bool = False,
@@ -162,7 +162,7 @@ def import_homes(
     now_s : start of validity of the new homes' certificates
     skip_bad_rows : take the good rows of a table with faults; else such a table changes nothing
     digest : the hash from a preview; nothing is stored if the changes now differ from it
-    say : translates remarks
+    say : turns the messages of remarks into text
     by : for the log of changes; None: the user of this process
     may_set_prices : whether rows may change the prices and tariffs of members
     is_approved : whether a second person has approved changes of the prices of invoiced months
@@ -579,9 +579,9 @@ class _ImportPlan:
             Remark(
                 line,
                 headings.get(each.column, each.column),
-                each.said(self._say),
-                home=each.values.get("home", "") if "remedy" in each.values else "",
-                remedy=each.values.get("remedy", ""),
+                self._say(each.message),
+                home=each.message.values.get("home", "") if each.remedy else "",
+                remedy=each.remedy,
             )
             for each in problems
         ]

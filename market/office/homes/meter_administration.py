@@ -114,7 +114,7 @@ def _read_certificate(file: Path) -> tuple[Sequence[bytes], str]:
         return chain, parse_device(chain[0]).serial
     except IdentityError:
         raise MeterRefused(
-            f"{file.name}: this is no genuine meter's certificate; use its meter.pem"
+            Message("%(name)s: this is no genuine meter's certificate; use its meter.pem", name=file.name)
         ) from None
 
 

@@ -30,6 +30,7 @@ from market.office.prices.price_kinds import Limits, read_number
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from wattloom.messages import Message
 
 WEIGHT: Final = Limits(1_000_000, 2, ("%", "\N{PER MILLE SIGN}", "m²", "m2"))
 TIMEOUT_S: Final = 5.0
@@ -66,7 +67,7 @@ def save_weights(
     ApprovalNeeded : the weights change invoiced months, and wait for a second person
     """
     if not town.mode.has_other_meters:
-        raise BillingError("only a community that supplies its members in full can split a meter")
+        raise BillingError(Message("only a community that supplies its members in full can split a meter"))
     with writing(town.invoices, patience_s=TIMEOUT_S):
         new = plan_weights(town, records, meter, cells, today=today)
         if not is_approved and new.since < first_month(town, records, meter) and has_four_eyes(town):

@@ -14,10 +14,14 @@ from market.billing.customers import Customer
 from market.billing.invoicing.numbering import BANK, ISSUED
 from market.households.household import Household
 from market.local_time import local_time
+from market.office.cells import Say
 from market.office.customers.lookup import homes_customers
 from market.office.customers.search import NOBODY, homes_with_points, searchable_home, select
 from market.town.folder import Town
 from market.town.records import Records
+from wattloom.messages import (
+    message_of,
+)
 
 
 class HomeState(StrEnum):
@@ -64,6 +68,7 @@ def find_homes(
     search: str = "",
     state: HomeState | None = None,
     with_people: bool = True,
+    say: Say = str,
 ) -> FoundHomes:
     """Return the homes whose pseudonym, meter IDs or customer match a search.
 
@@ -74,12 +79,12 @@ def find_homes(
     try:
         customers = homes_customers(town, records) if with_people else {}
     except BillingError as error:
-        problems.append(str(error))
+        problems.append(say(message_of(error)))
         customers = records.customers()
     try:
         owed: dict[str, int] | None = _open_cents(town.invoices)
     except BillingError as error:
-        problems.append(str(error))
+        problems.append(say(message_of(error)))
         owed = None
     read_s = records.last_read_days()
     ended_s = records.last_read_days(before_s=town.settings.slots_of(today).start)

@@ -17,6 +17,10 @@ from market.office.changes.change_log import author_of
 from market.office.invoice_runs.months import TownMonth
 from market.town.folder import Town
 from market.town.records import Records
+from wattloom.messages import (
+    Message,
+    Text,
+)
 
 
 def in_lost_period(customers: Customers, terms: InvoiceTerms, month: date, gap: Gap) -> set[str]:
@@ -74,7 +78,7 @@ def end_credit_requests(records: Records, copied: Iterable[IssuedInvoice], *, ha
     return ended
 
 
-def before_lost_moves(lost: Sequence[IssuedInvoice], records: Records, month: date) -> dict[str, list[str]]:
+def before_lost_moves(lost: Sequence[IssuedInvoice], records: Records, month: date) -> dict[str, list[Text]]:
     """Return the homes to hold back because a restore has lost a move, each with the remedy.
 
     These homes still have a meter that the `lost` invoices, up to `month`, bill to another home.
@@ -86,14 +90,18 @@ def before_lost_moves(lost: Sequence[IssuedInvoice], records: Records, month: da
         if each.days and each.metered and each.months[0] <= month
         for use in each.metered.meters
     }
-    found = {}
+    found = dict[str, list[Text]]()
     for home, meter, since, until in _meters(records) if billed else ():
         if meter in billed:
             other, use = billed[meter]
             if (since or date.min) < use.end.date() and use.start.date() <= (until or date.max):
                 found[home] = [
-                    f"invoice {other.printed_number} bills its meter to {other.home}, whom the backup lacks; "
-                    "enter that move again"
+                    Message(
+                        "invoice %(number)s bills its meter to %(home)s, whom the backup lacks; enter that "
+                        "move again",
+                        number=other.printed_number,
+                        home=other.home,
+                    )
                 ]
     return found
 

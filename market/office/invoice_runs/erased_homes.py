@@ -14,11 +14,15 @@ from market.data.splits.points import PointDirection
 from market.households.household import Household
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.town.records.points import MeteringPoint
+from wattloom.messages import (
+    Message,
+    Text,
+)
 
 
 def billed_to_erased(
     office: InvoiceRunContext, sent: Mapping[str, Sequence[IssuedInvoice]], month: date
-) -> dict[str, list[str]]:
+) -> dict[str, list[Text]]:
     """Return the homes whose meter was already billed to an erased home on one of their days.
 
     Each home comes with a message that names the remedy.
@@ -32,7 +36,7 @@ def billed_to_erased(
                 billed[use.meter] += [(day, standing.latest.printed_number, use) for day in days]
     if not billed:
         return {}
-    found = {}
+    found = dict[str, list[Text]]()
     points = office.records.points()
     for home in office.records.households():
         own = points.get(home.home, ())
@@ -46,8 +50,12 @@ def billed_to_erased(
         if twice:
             day, number = max(twice)
             found[home.home] = [
-                f"invoice {number} has billed its meter until {day}, to a home that is erased; "
-                "correct this home's days or meter"
+                Message(
+                    "invoice %(number)s has billed its meter until %(day)s, to a home that is erased; "
+                    "correct this home's days or meter",
+                    number=number,
+                    day=day,
+                )
             ]
     return found
 

@@ -26,6 +26,11 @@ from market.office.invoice_runs.uneven_accounts import evening_reference, find_u
 from market.tariffs.invoice_lines import to_cents
 from market.town.folder import Town
 from market.units import money
+from wattloom.messages import (
+    Message,
+    Text,
+    join_messages,
+)
 
 ROUNDING_CENTS: Final = 2
 """The difference that may remain in an account because corrections below one cent get no document."""
@@ -133,14 +138,14 @@ async def _warn_of_accounts(
     settled = differing.keys() - _with_open_payments(books, gap)
     uneven = await find_uneven(office, gap, books, {*settled, *withheld})
     for home in sorted(uneven):
-        run.warnings.append(_doubt(home, differing.get(home), withheld.get(home, 0), gap))
+        run.add_warning(_doubt(home, differing.get(home), withheld.get(home, 0), gap))
         run.uneven_accounts.append(home)
     payable = {}
     for home in sorted(settled - uneven):
         leftover = differing[home]
         payable[home] = min(leftover.credited_cents, max(leftover.held_cents, 0))
         for warning in _warnings(home, leftover, books):
-            run.warnings.append(warning)
+            run.add_warning(warning)
             run.uneven_accounts.append(home)
     return payable
 
@@ -152,30 +157,41 @@ def _with_open_payments(books: Receivables, gap: Gap) -> set[str]:
     return {books.heads[each].home for each in numbers if each in books.heads}
 
 
-def _doubt(home: str, leftover: _Leftover | None, withheld_cents: int, gap: Gap) -> str:
+def _doubt(home: str, leftover: _Leftover | None, withheld_cents: int, gap: Gap) -> Message:
     if leftover is None:
-        fact = f"{money(withheld_cents)} of its earnings stay in its account, which lacks the money"
+        fact = Message(
+            "%(amount)s of its earnings stay in its account, which lacks the money",
+            amount=money(withheld_cents),
+        )
     elif (cents := leftover.held_cents - leftover.credited_cents) > 0:
-        fact = f"has left, and its account has {money(cents)}"
+        fact = Message("has left, and its account has %(amount)s", amount=money(cents))
     else:
-        fact = f"has left, and its account lacks {money(-cents)}"
-    return (
-        f"{home}: {fact}; invoices from before a restore, or your own, may have settled that; "
-        "compare with them before you ask or pay; "
-        f"even the account out with `wattloom market deposit --reference {evening_reference(gap)}`"
+        fact = Message("has left, and its account lacks %(amount)s", amount=money(-cents))
+    return Message(
+        "%(home)s: %(fact)s; invoices from before a restore, or your own, may have settled that; "
+        "compare with them before you ask or pay; even the account out with `wattloom market "
+        "deposit --reference %(reference)s`",
+        home=home,
+        fact=fact,
+        reference=evening_reference(gap),
     )
 
 
-def _warnings(home: str, leftover: _Leftover, books: Receivables) -> Iterator[str]:
+def _warnings(home: str, leftover: _Leftover, books: Receivables) -> Iterator[Text]:
     if (own_cents := leftover.held_cents - leftover.credited_cents) > 0:
         written_off = sum(each.written_off_cents for each in books.claims.values() if each.head.home == home)
-        yield (
-            f"{home}: has left, and its account has {money(own_cents)} that no invoice pays out; "
-            + (f"it has not paid {money(written_off)} that you have written off; " if written_off else "")
-            + "pay it back with `wattloom market deposit --pay-back`"
+        kept = Message(
+            "%(home)s: has left, and its account has %(amount)s that no invoice pays out",
+            home=home,
+            amount=money(own_cents),
         )
+        unpaid = Message("it has not paid %(amount)s that you have written off", amount=money(written_off))
+        advice = Message("pay it back with `wattloom market deposit --pay-back`")
+        yield join_messages([kept, unpaid if written_off else "", advice])
     elif (lacking_cents := -leftover.held_cents) > ROUNDING_CENTS:
-        yield (
-            f"{home}: has left, and its account lacks {money(lacking_cents)} that no invoice asks for; "
-            "ask for a transfer, and book it with `wattloom market deposit`"
+        yield Message(
+            "%(home)s: has left, and its account lacks %(amount)s that no invoice asks for; ask for a "
+            "transfer, and book it with `wattloom market deposit`",
+            home=home,
+            amount=money(lacking_cents),
         )

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from identity import files
 from market import inventory
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.late_amounts import LateCorrection, LateState, RestoredDecision
 from market.billing.invoicing.meter_weights import read_weights, weights_in, with_next_tenants
@@ -26,13 +26,18 @@ from market.office.invoice_runs.report import ask_for_run
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.records import Records
+from wattloom.messages import (
+    Message,
+)
 
 DECISIONS: Final = "decisions.json"
 
 FIRST_FORMAT: Final = 10
 """The first format of the invoice folder that has the decisions."""
 
-LOST_CHANGES: Final = "a clerk has decided on readings or a move that the restore has lost; enter them again"
+LOST_CHANGES: Final = Message(
+    "a clerk has decided on readings or a move that the restore has lost; enter them again"
+)
 
 
 class Decision(msgspec.Struct, frozen=True, kw_only=True):
@@ -58,7 +63,7 @@ def read_decisions(folder: Path) -> list[Decision]:
         inventory.require(file, BillingError)
         return []
     except msgspec.DecodeError as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
 
 
 def has_decisions(folder: Path) -> bool:
@@ -134,7 +139,9 @@ def _restored(old: LateCorrection, decision: Decision, *, is_invoiced: bool) -> 
         amounts=None,
         restored=restored,
     )
-    return replace(waiting, problem=LOST_CHANGES if waiting.lacks_changes else "", is_never_invoiced=False)
+    return replace(waiting, is_never_invoiced=False).with_problem(
+        LOST_CHANGES if waiting.lacks_changes else ""
+    )
 
 
 def apply_restored_decisions(town: Town, records: Records) -> None:
@@ -146,7 +153,7 @@ def apply_restored_decisions(town: Town, records: Records) -> None:
     for old, digest in zip(waiting, _digests(town, records, waiting), strict=True):
         if old.restored and old.restored.readings == digest:
             state, amounts = old.restored.state, old.restored.amounts
-            pairs.append((old, replace(old, state=state, amounts=amounts, problem="", restored=None)))
+            pairs.append((old, replace(old, state=state, amounts=amounts, restored=None).with_problem("")))
     if pairs:
         ask_for_run(town)
         records.replace_corrections(pairs)

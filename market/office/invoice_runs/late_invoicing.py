@@ -19,10 +19,10 @@ from msgspec.structs import replace
 from identity import files
 from market import inventory
 from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.late_amounts import LateAmounts, LateCorrection, LateMonth, LateState
-from market.billing.invoicing.months import name_days
+from market.billing.invoicing.months import name_days, on_days
 from market.billing.invoicing.numbering import require_resumed
 from market.billing.invoicing.off_ledger_days import TariffDay
 from market.households.readings import Reading
@@ -37,12 +37,18 @@ from market.town.readings.day_readings import readings_of
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
 from market.units import money
+from wattloom.messages import (
+    Message,
+    joined,
+    prefixed,
+    year_and_month,
+)
 
 LATE_CORRECTIONS: Final = "late-corrections.json"
 """The file with the days that the ledger closed during a stop."""
 
-NO_READINGS: Final = "readings are missing; import them"
-HAS_CHANGED: Final = "these corrections have changed, or are decided already; check the list again"
+NO_READINGS: Final = Message("readings are missing; import them")
+HAS_CHANGED: Final = Message("these corrections have changed, or are decided already; check the list again")
 
 MAX_WARNINGS: Final = 20
 
@@ -56,7 +62,7 @@ def read_late_corrections(town: Town) -> set[date]:
         inventory.require(file, BillingError)
         return set()
     except msgspec.DecodeError as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
 
 
 def add_late_correction(town: Town, day: date) -> None:
@@ -147,7 +153,7 @@ def read_late_months(
                 readings[day] = _tariff_day(town, day, reading)
             else:
                 missing.append(day)
-        problem = f"{name_days(missing)[0]}: {NO_READINGS}" if missing else ""
+        problem = on_days(missing, NO_READINGS)[0] if missing else ""
         if corrections[home].lacks_changes:
             problem = LOST_CHANGES
         found[home] = LateMonth(corrections[home], readings, problem, home in routine)
@@ -167,21 +173,28 @@ def _tariff_day(town: Town, day: date, reading: Reading) -> TariffDay:
     )
 
 
-def waiting_warnings(corrections: Iterable[LateCorrection]) -> list[str]:
+def waiting_warnings(corrections: Iterable[LateCorrection]) -> list[Message]:
     """Return a sentence for each correction that waits for a clerk, up to `MAX_WARNINGS`."""
     waiting = [each for each in corrections if each.state is LateState.WAITING or each.problem]
-    warnings = [f"{each.home}, {each.month:%Y-%m}: {_status(each)}" for each in waiting[:MAX_WARNINGS]]
+    warnings = [
+        prefixed(joined([each.home, year_and_month(each.month)]), _status(each))
+        for each in waiting[:MAX_WARNINGS]
+    ]
     if len(waiting) > MAX_WARNINGS:
-        warnings.append(f"{len(waiting) - MAX_WARNINGS} more late corrections wait for a clerk")
+        warnings.append(
+            Message("%(count)s more late corrections wait for a clerk", count=len(waiting) - MAX_WARNINGS)
+        )
     return warnings
 
 
-def _status(correction: LateCorrection) -> str:
+def _status(correction: LateCorrection) -> Message:
     if correction.problem:
-        return f"a late correction cannot be invoiced: {correction.problem}"
+        return Message("a late correction cannot be invoiced: %(problem)s", problem=correction.shown_problem)
     if correction.amounts is None:
-        return "a late correction waits for a clerk"
-    return f"a late correction of {money(correction.amounts.total_cents)} waits for a clerk"
+        return Message("a late correction waits for a clerk")
+    return Message(
+        "a late correction of %(amount)s waits for a clerk", amount=money(correction.amounts.total_cents)
+    )
 
 
 def matching(
@@ -243,4 +256,4 @@ def _decided(correction: LateCorrection, *, is_settled: bool) -> LateCorrection:
     if not is_settled:
         return replace(decided, state=LateState.CONFIRMED)
     settled = correction.settled.plus(correction.amounts or LateAmounts())
-    return replace(decided, state=LateState.DONE, settled=settled, problem="")
+    return replace(decided, state=LateState.DONE, settled=settled).with_problem("")

@@ -21,7 +21,7 @@ from market.billing.bills.correction_deadline import CORRECT_S
 from market.billing.bills.services import read_served
 from market.billing.bills.statement import read_gain_cap
 from market.billing.invoicing.meter_weights import Weights, read_weights, weights_in, with_next_tenants
-from market.billing.invoicing.months import Month, days_of, months_later, name_days
+from market.billing.invoicing.months import Month, days_of, months_later, on_days
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn
 from market.data.curves.quality import Quality
 from market.endpoint import LedgerClient
@@ -40,11 +40,21 @@ from market.town.readings.day_readings import readings_of
 from market.town.readings.held import held_homes
 from market.town.records import Records
 from network.client import Refused, whole
+from wattloom.messages import (
+    Message,
+    Text,
+    message_of,
+    prefixed,
+)
 
-NOT_SHARED: Final = "readings are not billed yet; bill the days that wait"
-NOT_BILLED_YET: Final = "readings are not billed yet"
-HELD_FOR_CLERK: Final = "readings are held; accept or refuse them with `wattloom market held-readings`"
-NOT_FINAL: Final = "readings are provisional; import final ones, or switch off wait_for_final in market.toml"
+NOT_SHARED: Final = Message("readings are not billed yet; bill the days that wait")
+NOT_BILLED_YET: Final = Message("readings are not billed yet")
+HELD_FOR_CLERK: Final = Message(
+    "readings are held; accept or refuse them with `wattloom market held-readings`"
+)
+NOT_FINAL: Final = Message(
+    "readings are provisional; import final ones, or switch off wait_for_final in market.toml"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +120,7 @@ class TownMonth(NamedTuple):
 
     month: Month
     never_opened: list[date]
-    warnings: Sequence[str] = ()
+    warnings: Sequence[Text] = ()
 
 
 async def read_known_accounts(office: InvoiceRunContext, homes: Iterable[str]) -> dict[str, Account]:
@@ -152,7 +162,7 @@ async def read_month(
     to_open = await asyncio.to_thread(days_to_open_late, town, missed, office.today)
     exchange = ExchangeQuery(town, [*days.never_opened, *days.closed])
     by_tariff = defaultdict[str, dict[date, TariffDay]](dict)
-    reasons = dict[date, str]()
+    reasons = dict[date, Text]()
     for day in sorted([*days.never_opened, *days.closed]):
         reasons[day] = NO_READINGS
         if not (unbilled := days.unbilled_homes(day)) or (day in left_out and day not in invoiced):
@@ -164,7 +174,7 @@ async def read_month(
         try:
             await asyncio.to_thread(_require_prices, town, tariff, day, prices, exchange)
         except NoPrice as error:
-            reasons[day] = str(error)
+            reasons[day] = message_of(error)
             continue
         if day in to_open:
             reasons[day] = NOT_BILLED_YET
@@ -210,7 +220,7 @@ class _LedgerDays:
     closed: list[date]
     bills: dict[tuple[str, date], BilledPeriod]
     outdated: set[tuple[str, date]]
-    warnings: list[str]
+    warnings: list[Text]
 
     def unbilled_homes(self, day: date) -> list[str]:
         """Return the homes that take part on a day, and have no bill that still holds."""
@@ -265,10 +275,10 @@ async def _read_days(office: InvoiceRunContext, first: date, only: Collection[st
 
 def _awaited_bills(
     office: InvoiceRunContext, days: _LedgerDays, due: Iterable[date]
-) -> dict[tuple[str, date], str]:
+) -> dict[tuple[str, date], Text]:
     """Return the homes and days that have readings and wait for their bills, such as after a move."""
     reason = NOT_SHARED if office.town.mode.bills_days_on_request else NOT_BILLED_YET
-    found = dict[tuple[str, date], str]()
+    found = dict[tuple[str, date], Text]()
     for day in due:
         if unbilled := set(days.unbilled_homes(day)):
             homes = [each for each in days.homes if each.home in unbilled]
@@ -292,10 +302,10 @@ def _other_meters(office: InvoiceRunContext, first: date) -> dict[str, tuple[str
 
 def _outdated_days(
     office: InvoiceRunContext, days: Sequence[date], billed: Sequence[BilledPeriod]
-) -> tuple[set[tuple[str, date]], list[str]]:
+) -> tuple[set[tuple[str, date]], list[Text]]:
     """Return the (home, day) pairs to bill by new readings, and warnings for those that need a clerk."""
     outdated = set[tuple[str, date]]()
-    warnings = list[str]()
+    warnings = list[Text]()
     for day in days:
         marked = marked_homes(office.records, day)
         for period in outdated_bills(office.town, office.records, day, billed):
@@ -306,19 +316,23 @@ def _outdated_days(
                 outdated.add((home, day))
             else:  # an earlier release has left it to the clerk
                 warnings.append(
-                    f"{home}, {day}: new readings are not billed, because the day has private trades; "
-                    "write a charge or credit for the difference"
+                    Message(
+                        "%(home)s, %(day)s: new readings are not billed, because the day has private trades; "
+                        "write a charge or credit for the difference",
+                        home=home,
+                        day=day,
+                    )
                 )
     return outdated, warnings
 
 
-def awaiting_readings(office: InvoiceRunContext, month: Month) -> dict[str, list[str]]:
+def awaiting_readings(office: InvoiceRunContext, month: Month) -> dict[str, list[Text]]:
     """Return the homes whose invoice waits, because it would have an estimate in place of their readings."""
     town, records = office.town, office.records
     if not town.mode.has_daily_bills:
         return {}
     days = [day for day in days_of(month.first) if day not in month.left_out]
-    found = {home: [HELD_FOR_CLERK] for home in held_homes(town, records, days)}
+    found: dict[str, list[Text]] = {home: [HELD_FOR_CLERK] for home in held_homes(town, records, days)}
     estimated = defaultdict[date, set[str]](set)
     for period in month.billed:
         if period.statement.estimated and town.mode.estimates_readings:
@@ -327,7 +341,7 @@ def awaiting_readings(office: InvoiceRunContext, month: Month) -> dict[str, list
         homes = list(records.households_of(estimated[day]).values())
         for home, reading in readings_of(town, records, day, homes=homes).known.items():
             if not reading.is_estimated and day not in month.by_tariff.get(home, ()):
-                found.setdefault(home, []).append(f"{day}: {NOT_BILLED_YET}")
+                found.setdefault(home, []).append(prefixed(day, NOT_BILLED_YET))
     return found
 
 
@@ -344,13 +358,10 @@ def provisional_homes(town: Town, month: Month) -> dict[str, list[date]]:
     return {home: sorted(days) for home, days in found.items() if days}
 
 
-def awaiting_final(month: Month, days: Sequence[date]) -> list[str]:
+def awaiting_final(month: Month, days: Sequence[date]) -> list[Text]:
     """Return the reasons why an invoice waits for these days: they are not final, or not yet billed again."""
-    by_reason = {
-        NOT_FINAL: [day for day in days if day not in month.due],
-        NOT_SHARED: [day for day in days if day in month.due],
-    }
-    return [f"{named}: {reason}" for reason, own in by_reason.items() for named in name_days(own)]
+    not_final = on_days([day for day in days if day not in month.due], NOT_FINAL)
+    return not_final + on_days([day for day in days if day in month.due], NOT_SHARED)
 
 
 def _late_prices(office: InvoiceRunContext, first: date) -> dict[date, DayPrices]:

@@ -16,13 +16,18 @@ from market.billing.invoicing.terms import InvoiceTerms
 from market.office.invoice_runs.missed_days import first_closed_day
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.town.folder import SETTINGS
+from wattloom.messages import (
+    Message,
+    Text,
+    year_and_month,
+)
 
 
 class OldMonths(NamedTuple):
     """The homes to invoice by month, and a warning for each billed month that earlier runs passed over."""
 
     due: dict[date, set[str]]
-    warnings: list[str]
+    warnings: list[Text]
 
 
 def find_old_months(
@@ -55,9 +60,17 @@ def find_old_months(
             found.due[month] |= billed
         else:
             found.warnings.append(
-                f"{month:%Y-%m}: billed days of {len(billed)} homes, such as {min(billed)}, have no invoice. "
-                f"Under [day] in {SETTINGS}, write first_invoiced_month = {month} to invoice them, or "
-                f"{months_later(month, 1)} if you have billed them by hand"
+                Message(
+                    "%(month)s: billed days of %(count)s homes, such as %(home)s, have no invoice. Under "
+                    "[day] in %(file)s, write first_invoiced_month = %(this)s to invoice them, or %(next)s "
+                    "if you have billed them by hand",
+                    month=year_and_month(month),
+                    count=len(billed),
+                    home=min(billed),
+                    file=SETTINGS,
+                    this=str(month),
+                    next=str(months_later(month, 1)),
+                )
             )
     # A move that was entered late leaves bills that only an invoice can settle.
     for month, homes in found.due.items():

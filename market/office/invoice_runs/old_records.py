@@ -11,6 +11,10 @@ from identity import files
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeSubject
+from wattloom.messages import (
+    Message,
+    Text,
+)
 
 KNOWN_TO_RECORDS: Final = "known-to-records"
 
@@ -27,7 +31,7 @@ def note_last_invoice(town: Town, records: Records, number: int) -> None:
     files.replace(town.invoices / KNOWN_TO_RECORDS, str(number).encode(), mode=files.PRIVATE)
 
 
-def old_records_warning(town: Town, records: Records) -> str:
+def old_records_warning(town: Town, records: Records) -> Text:
     """Return a warning with its remedy if the records are older than the invoices; otherwise nothing."""
     file = town.invoices / KNOWN_TO_RECORDS
     in_folder = _read_number(file)  # first, because a writer may store a higher number meanwhile
@@ -37,10 +41,12 @@ def old_records_warning(town: Town, records: Records) -> str:
         in_records = int(log.seen(ChangeSubject.DOCUMENT).get("", {}).get("last_number", 0))
     if in_records >= in_folder:
         return ""
-    return (
-        f"records.db is older than invoice {in_folder}, so withdrawn mandates and old IBANs may be back; "
-        "hand in no bank file before you have put back the newest copy; "
-        f"without one, enter the lost changes again, and delete {file}"
+    return Message(
+        "records.db is older than invoice %(number)s, so withdrawn mandates and old IBANs may "
+        "be back; hand in no bank file before you have put back the newest copy; without one, "
+        "enter the lost changes again, and delete %(file)s",
+        number=in_folder,
+        file=file,
     )
 
 

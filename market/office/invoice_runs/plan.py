@@ -24,7 +24,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer, MonthOfInvoices, NewInvoice
 from market.billing.invoicing.late_amounts import NOT_INVOICED, LateCorrection, LateState
 from market.billing.invoicing.meter_weights import read_weights, weights_in
-from market.billing.invoicing.months import days_of, months_later, name_days
+from market.billing.invoicing.months import days_of, months_later, named_days
 from market.billing.invoicing.numbering import LOST, last_lost
 from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.whole_credits import CreditRule
@@ -64,6 +64,13 @@ from market.town.agenda import INCOMPLETE, Duty
 from market.town.folder import SETTINGS
 from market.town.modes import MONTHS
 from market.town.price_corrections import read_corrections, with_corrections
+from wattloom.messages import (
+    Message,
+    Text,
+    joined,
+    prefixed,
+    year_and_month,
+)
 
 BY_HAND: Final = "bill by hand the days on which the market was closed"
 """The words with which earlier releases asked the clerk, in the journal, to bill closed days by hand."""
@@ -221,7 +228,7 @@ class _Planner:
         found = await self._read_month(first, is_lost=is_lost, in_doubt=in_doubt)
         if is_lost:
             if found.month.billed or found.month.by_tariff or found.month.by_split:
-                plan.run.notes.append(f"{first:%Y-%m}: {LOST}")
+                plan.run.add_note(prefixed(year_and_month(first), LOST))
             self._note_late_corrections(found)
             return
         lost = after_restore.lost_on_ledger(issuer, found)
@@ -263,7 +270,9 @@ class _Planner:
             ):  # its payers have corrections of their own
                 new = replace(old, state=LateState.DONE)
             else:
-                left = replace(old, problem=late.problem or NOT_INVOICED, is_never_invoiced=not late.problem)
+                left = replace(old, is_never_invoiced=not late.problem).with_problem(
+                    late.problem or NOT_INVOICED
+                )
                 new = self._issuer.reviewed.get((home, old.month), left)
             self._plan.late.append((old, new))
 
@@ -310,31 +319,38 @@ class _Planner:
         }
         others = set() if first in scope.own_months else everybody - scope.homes_of(first)
         for home in sorted(in_doubt & no_first - others):
-            self._plan.run.notes.append(f"{first:%Y-%m}, {home}: {LOST}")
+            self._plan.run.add_note(prefixed(joined([year_and_month(first), home]), LOST))
         return no_first | others
 
-    def _held_homes(self, first: date) -> dict[str, list[str]]:
+    def _held_homes(self, first: date) -> dict[str, list[Text]]:
         """Return the homes that are held because of a lost move or an erased home, with the reasons."""
         held = after_restore.before_lost_moves(self._of_lost_homes, self._office.records, first)
         return held | billed_to_erased(self._office, self._issuer.sent, first)
 
     def _report_month(self, first: date, found: TownMonth, made: MonthOfInvoices, lost: set[str]) -> None:
         office, run = self._office, self._plan.run
-        run.held.extend(Held(home=home, month=first, reasons=reasons) for home, reasons in made.wrong.items())
+        for home, reasons in made.wrong.items():
+            run.held.append(Held(home=home, month=first, reasons=list(map(run.keep, reasons))))
         recent = max(self._scope.oldest_correctable, months_later(office.today, -MONTHS))
         if first >= recent:  # older statements may be erased
-            run.notes.extend(f"{day}: {reasons[0]}" for day, reasons in made.imbalances.items())
+            run.add_note(*(prefixed(day, reasons[0]) for day, reasons in made.imbalances.items()))
         if lost:
-            run.notes.append(
-                f"{first:%Y-%m}: the ledger lacks days of {len(lost)} invoices, which stay as they are"
+            run.add_note(
+                Message(
+                    "%(month)s: the ledger lacks days of %(count)s invoices, which stay as they are",
+                    month=year_and_month(first),
+                    count=len(lost),
+                )
             )
-        run.notes.extend(
-            _left_out(office, self._customers, self._issuer, found, is_by_hand=first in run.by_hand)
+        run.add_note(
+            *_left_out(office, self._customers, self._issuer, found, is_by_hand=first in run.by_hand)
         )
-        run.warnings.extend(found.warnings)
+        run.add_warning(*found.warnings)
         if due := [day for day in days_of(first) if day in found.month.due]:
-            run.warnings.append(
-                f"{', '.join(name_days(due))}: the next morning's bills may change these days"
+            run.add_warning(
+                Message(
+                    "%(days)s: the next morning's bills may change these days", days=joined(named_days(due))
+                )
             )
 
     async def finish(self) -> RunPlan:
@@ -376,26 +392,31 @@ class _Planner:
     async def _report_warnings(self) -> None:
         office, plan, run = self._office, self._plan, self._plan.run
         if warning := old_records_warning(office.town, office.records):
-            run.warnings.insert(0, warning)
+            run.warnings.insert(0, run.keep(warning))
         await report_former_homes(
             office, self._customers, self._issuer.sent, plan.accounts, run, unsettled=self._unsettled
         )
-        run.warnings.extend(self._scope.old.warnings)
+        run.add_warning(*self._scope.old.warnings)
         late = {(each.home, each.month): each for each in (*self._scope.late, *(new for _, new in plan.late))}
-        run.warnings.extend(waiting_warnings(late.values()))
+        run.add_warning(*waiting_warnings(late.values()))
         for home in sorted(self._provisional.keys() & {each.issued.home for each in plan.new}):
-            named = ", ".join(name_days(self._provisional[home]))
-            run.warnings.append(f"{home}, {named}: provisional readings are invoiced, and corrected later")
+            days = joined(named_days(self._provisional[home]))
+            run.add_warning(
+                Message(
+                    "%(home)s, %(days)s: provisional readings are invoiced, and corrected later",
+                    home=home,
+                    days=days,
+                )
+            )
         if plan.new and office.at_year_end:
-            run.warnings.append(DECEMBER_CHANGES)
+            run.add_warning(DECEMBER_CHANGES)
         if plan.new:
             by_tariff = map(office.town.mode.tariff_warnings, plan.tariffs.values())
-            run.warnings.extend(dict.fromkeys(one for each in by_tariff for one in each))
-            run.warnings.extend(
-                await asyncio.to_thread(logo_warnings, self._customers.utility, office.town.path)
+            run.add_warning(*{str(one): one for each in by_tariff for one in each}.values())
+            run.add_warning(
+                *await asyncio.to_thread(logo_warnings, self._customers.utility, office.town.path)
             )
-        for missing in await asyncio.to_thread(missing_particulars, [each.issued for each in plan.new]):
-            run.add_warning(missing)
+        run.add_warning(*await asyncio.to_thread(missing_particulars, [each.issued for each in plan.new]))
 
 
 async def _split_month(
@@ -427,7 +448,7 @@ async def _split_month(
         if settles:
             await settle_split(office, bills, issuer.has_account)
         issuer.charge_accounts(bills.moved_nano)
-    run.warnings.extend(bills.warnings)
+    run.add_warning(*bills.warnings)
     return TownMonth(bills.month, [])
 
 
@@ -447,7 +468,7 @@ def _months_by_hand(
 
 def _left_out(
     office: InvoiceRunContext, customers: Customers, issuer: Issuer, found: TownMonth, *, is_by_hand: bool
-) -> Iterator[str]:
+) -> Iterator[Message]:
     """Yield a note for the days that no invoice covers, with the reason."""
     month = found.month
     homes = office.records.households()
@@ -462,10 +483,16 @@ def _left_out(
     ]
     from_day = first_closed_day(office.town)
     if is_by_hand and (closed := [day for day in days if day >= from_day]):
-        yield f"{', '.join(name_days(closed))}: left out: an earlier release had them billed by hand"
+        yield Message(
+            "%(days)s: left out: an earlier release had them billed by hand",
+            days=joined(named_days(closed)),
+        )
     # A simulation has readings from before its start only for its forecasts.
     if standings and not office.town.is_simulated and (early := [day for day in days if day < from_day]):
-        yield (
-            f"{', '.join(name_days(early))}: not invoiced, because invoices begin on {from_day}; "
-            f"see bill_closed_days_from in {SETTINGS}"
+        yield Message(
+            "%(days)s: not invoiced, because invoices begin on %(first)s; see bill_closed_days_from in "
+            "%(file)s",
+            days=joined(named_days(early)),
+            first=from_day,
+            file=SETTINGS,
         )

@@ -34,6 +34,11 @@ from market.town.ledger import endpoint_of
 from network.client import Client, ClientError
 from wattloom.health import is_foreseen, reason_of
 from wattloom.logs import configure, log
+from wattloom.messages import (
+    Message,
+    message_of,
+    raised_message,
+)
 
 LOCK_TRIES: Final = 10
 """Attempts to lock a job: a page that only asks whether one runs holds the lock for an instant."""
@@ -68,7 +73,7 @@ class _PortalRequest(_Request, frozen=True, tag=True):
 
 class _Answer(msgspec.Struct, frozen=True):
     run: RunReport | None = None
-    problem: str = ""
+    problem: Message | None = None
     is_busy: bool = False
     lacks_ledger: bool = False
 
@@ -168,9 +173,12 @@ class Invoicing:
                 process.kill()
             await process.wait()
             raise
+        if code < 0:
+            raise BillingError(
+                Message("the process that writes invoices was killed, perhaps for lack of memory")
+            )
         if code:
-            cause = "was killed, perhaps for lack of memory" if code < 0 else "has failed; see the log"
-            raise BillingError(f"the process that writes invoices {cause}")
+            raise BillingError(Message("the process that writes invoices has failed; see the log"))
         answer = msgspec.json.decode(output, type=_Answer)
         if answer.run is None:
             raise InvoicesBusy if answer.is_busy else BillingError(answer.problem)
@@ -228,14 +236,16 @@ def _main() -> None:
             log.exception("a run of invoices fails")
         is_busy = isinstance(error, InvoicesBusy)
         lacks_ledger = isinstance(error, ClientError)
-        answer = _Answer(problem=reason_of(error), is_busy=is_busy, lacks_ledger=lacks_ledger)
+        problem = raised_message(error) or message_of(reason_of(error))
+        answer = _Answer(problem=problem, is_busy=is_busy, lacks_ledger=lacks_ledger)
     if isinstance(request, _ServiceRequest):
         sys.stdout.buffer.write(msgspec.json.encode(answer))
         return
     ended = msgspec.structs.replace(
         request.job,
         is_running=False,
-        problem=answer.problem,
+        problem=str(answer.problem or ""),
+        message=answer.problem or msgspec.UNSET,
         lacks_ledger=answer.lacks_ledger,
         preview=answer.run if request.job.is_preview else None,
     )

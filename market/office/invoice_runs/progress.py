@@ -16,6 +16,9 @@ from market.office.invoice_runs.plan import Progress
 from market.office.invoice_runs.report import RunReport
 from market.town.folder import Town
 from wattloom.file_locks import lock_file
+from wattloom.messages import (
+    Message,
+)
 
 JOB_FILE: Final = "run/invoices.json"
 
@@ -34,6 +37,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     done, of : the number of these invoices or months that are finished, and their total
     is_interrupted : whether its process ended before the job was finished
     problem, lacks_ledger : why it failed, and whether the cause was a ledger that did not answer
+    message : the `problem` for pages
     preview, after_number : the result of a preview, and the number of the last invoice at that time
     is_outdated : whether homes or customers have changed since the preview
     at_year_end : whether it dates the documents 31 December of last year
@@ -51,6 +55,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     after_number: int = 0
     is_outdated: bool = False
     at_year_end: bool = False
+    message: Message | msgspec.UnsetType = msgspec.UNSET
 
 
 def latest_job(town: Town) -> Job | None:

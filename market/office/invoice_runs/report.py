@@ -10,7 +10,7 @@ import msgspec
 
 from identity import files
 from market.billing.bank.sepa import PaymentWay, way_of
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, damaged_file
 from market.billing.index import stamp_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import months_later
@@ -19,7 +19,14 @@ from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, NoteKind
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.size_cache import SizeCache
-from wattloom.messages import Message, Text
+from wattloom.messages import (
+    Message,
+    Text,
+    join_messages,
+    joined,
+    prefixed,
+    year_and_month,
+)
 
 LAST_RUN: Final = "last-run.json"
 
@@ -136,7 +143,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     refunds : the credit of customers who have left, which no bank file pays out unless a clerk refunds it
     notes : days that are not invoiced, and sums that do not balance
     warnings : details that invoices lack, and days whose bills are about to change
-    messages : by their text, those of the `warnings` that pages can translate and link
+    messages : by their text, the notes, warnings and reasons that pages can translate and link
     uneven_accounts : homes whose account a clerk must even out; `warnings` say how
     payments_waiting : why payments are in no bank file
     payments_ready : of a preview, the numbers of the documents whose payments a run would put into bank files
@@ -169,11 +176,24 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     invoiced_later: int = 0
     bank_numbers: list[int] | msgspec.UnsetType = msgspec.UNSET
 
-    def add_warning(self, warning: Text) -> None:
-        """Add a warning as text, and keep its message for pages."""
-        self.warnings.append(str(warning))
-        if isinstance(warning, Message):
-            self.messages[str(warning)] = warning
+    def keep(self, text: Text) -> str:
+        """Return the English text for one of the report's lists, and keep its message for pages."""
+        english = str(text)
+        if isinstance(text, Message):
+            self.messages[english] = text
+        return english
+
+    def message_for(self, text: str) -> Text:
+        """Return the message of a text in the report; the text itself if an earlier release has stored it."""
+        return self.messages.get(text, text)
+
+    def add_warning(self, *warnings: Text) -> None:
+        """Add to the `warnings`."""
+        self.warnings.extend(map(self.keep, warnings))
+
+    def add_note(self, *notes: Text) -> None:
+        """Add to the `notes`."""
+        self.notes.extend(map(self.keep, notes))
 
     @property
     def to_collect_cents(self) -> int:
@@ -189,27 +209,38 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
         """Return the part of these sums that is paid in one `PaymentWay`, without its sign."""
         return sum(abs(each.by_bank_cents) for each in self.invoices if each.way == way)
 
-    def duty_result(self) -> DutyResult:
-        """Return the run's entry in the journal; it is incomplete if an invoice is held back."""
+    def counts_by_month(self) -> list[Message]:
+        """Return the number of invoices and corrections of each month that has any."""
         written = Counter(each.month for each in self.invoices)
         corrections = Counter(each.month for each in self.invoices if each.is_correction)
-        parts = [
-            f"{month:%Y-%m}: {count} invoices, {corrections[month]} of them corrections"
+        return [
+            Message(
+                "%(month)s: %(count)s invoices, %(corrections)s of them corrections",
+                month=year_and_month(month),
+                count=count,
+                corrections=corrections[month],
+            )
             for month, count in sorted(written.items())
         ]
-        parts += [f"{each.month:%Y-%m}, {each.home}: {each.reasons[0]}" for each in self.held]
+
+    def duty_result(self) -> DutyResult:
+        """Return the run's entry in the journal; it is incomplete if an invoice is held back."""
+        parts = list[Text](self.counts_by_month())
+        for held in self.held:
+            subject = joined([year_and_month(held.month), held.home])
+            parts.append(prefixed(subject, self.message_for(held.reasons[0])))
         if self.small:
-            parts.append(f"{len(self.small)} small differences wait for the next invoice")
-        if self.unpaid:
             parts.append(
-                f"have left, and have earnings to get: {', '.join(each.home for each in self.unpaid)}"
+                Message("%(count)s small differences wait for the next invoice", count=len(self.small))
             )
-        if self.refunds:
-            parts.append(f"have left, and need a refund: {', '.join(each.home for each in self.refunds)}")
-        if self.uneven_accounts:
-            parts.append(f"accounts need a clerk, see Invoices: {', '.join(self.uneven_accounts)}")
-        if not (note := "; ".join([*parts, *self.notes])):
-            return DutyResult("no invoices: nothing is new", kind=NoteKind.NO_INVOICES)
+        if homes := ", ".join(each.home for each in self.unpaid):
+            parts.append(Message("have left, and have earnings to get: %(homes)s", homes=homes))
+        if homes := ", ".join(each.home for each in self.refunds):
+            parts.append(Message("have left, and need a refund: %(homes)s", homes=homes))
+        if homes := ", ".join(self.uneven_accounts):
+            parts.append(Message("accounts need a clerk, see Invoices: %(homes)s", homes=homes))
+        if not (note := join_messages([*parts, *map(self.message_for, self.notes)])):
+            return DutyResult(Message("no invoices: nothing is new"), kind=NoteKind.NO_INVOICES)
         return DutyResult(note, INCOMPLETE if self.held else DONE)
 
 
@@ -221,7 +252,7 @@ def last_run(town: Town) -> RunReport | None:
     except FileNotFoundError:
         return None
     except msgspec.DecodeError as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+        raise damaged_file(file, error) from error
 
 
 class UnfinishedRun(NamedTuple):

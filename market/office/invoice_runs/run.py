@@ -7,6 +7,7 @@ that is interrupted has lost nothing: the next one writes what is missing, under
 import asyncio
 from collections.abc import Callable, Sequence
 from datetime import date
+from typing import Final
 
 from msgspec.structs import replace
 from sqlalchemy.exc import OperationalError
@@ -49,6 +50,13 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
 from wattloom.health import reason_of
 from wattloom.logs import log
+from wattloom.messages import (
+    Message,
+    joined,
+    prefixed,
+)
+
+FROM_CUT_RUN: Final = Message("is from a run that was interrupted; hand it in only once")
 
 Drafts = Callable[[Sequence[IssuedInvoice]], None]
 """A callback that gets the invoices of a preview."""
@@ -119,11 +127,12 @@ def _with_waiting_files(run: RunReport, town: Town) -> RunReport:
     if not names:
         return run
     shown = ", ".join(names[:3]) + (", ..." if len(names) > 3 else "")
-    warning = (
-        f"these files in readings/ are not imported yet: {shown}; "
-        "wait until the service has imported them, or upload them in the console"
+    warning = Message(
+        "these files in readings/ are not imported yet: %(files)s; wait until the service has "
+        "imported them, or upload them in the console",
+        files=shown,
     )
-    return replace(run, warnings=[warning, *run.warnings])
+    return replace(run, warnings=[run.keep(warning), *run.warnings])
 
 
 async def preview_run(
@@ -204,19 +213,16 @@ async def write_run(
         later = await write_guarded(town, office.records, office.bank, office.today, customers)
         note_written(folder)
         await _even_out_meters(office, through)
-        lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
+
         names += [file.name for file in later.written if file.suffix == ".xml"]
         listed = await asyncio.to_thread(renewing.list_files, folder, today=office.today) if names else []
-        run = replace(
-            await _with_payments(plan.run, office, customers, ()),
-            notes=[*plan.run.notes, *([lacking] if unbooked else [])],
-            bank_files=names,
-            warnings=[
-                *plan.run.warnings,
-                *(f"{name}: is from a run that was interrupted; hand it in only once" for name in unnamed),
-                *(str(one) for each in listed if each.name in names for one in each.notices),
-            ],
-        )
+        run = replace(await _with_payments(plan.run, office, customers, ()), bank_files=names)
+        if numbers := joined(unbooked):
+            run.add_note(
+                Message("accounts lack what these invoices have paid out: %(numbers)s", numbers=numbers)
+            )
+        run.add_warning(*(prefixed(name, FROM_CUT_RUN) for name in unnamed))
+        run.add_warning(*(one.message for each in listed if each.name in names for one in each.notices))
         keep_run(town, run)
         await asyncio.to_thread(note_invoiced, town, office.records, run.through)
         if plan.new:
@@ -286,6 +292,6 @@ async def _with_payments(
         replace(each, way=each.way.when_held) if each.way and each.number in held else each
         for each in run.invoices
     ]
-    waiting = [str(each) for each in plan.waiting]
+    waiting = [run.keep(each.message) for each in plan.waiting]
     ready = {each.invoice.number for each in plan.ready} - held if run.is_preview else set()
     return replace(run, invoices=invoices, payments_waiting=waiting, payments_ready=sorted(ready))

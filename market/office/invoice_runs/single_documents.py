@@ -43,6 +43,9 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
 from market.typed_numbers import PERCENT, parse_cents, parse_number
 from market.units import money
+from wattloom.messages import (
+    Message,
+)
 
 TIMEOUT_S: Final = 5.0
 MAX_TEXT: Final = 140
@@ -50,12 +53,10 @@ MAX_DAYS_BACK: Final = 3 * 366
 
 
 class DocumentRefused(BillingError):
-    """A clerk's entry cannot be used; pages translate the `sentence`, and fill in its `values`."""
+    """A clerk's entry cannot be used; the arguments are those of a `Message`."""
 
     def __init__(self, sentence: str, **values: object) -> None:
-        super().__init__(sentence % values)
-        self.sentence = sentence
-        self.values = values
+        super().__init__(Message(sentence, remedy=None, **values))
 
 
 class TermsOfHome(msgspec.Struct, frozen=True, kw_only=True):

@@ -28,7 +28,7 @@ from market.billing.bills.split_statement import MILLI_WH_PER_KWH, PointStatemen
 from market.billing.choices import chosen
 from market.billing.customers import Customers
 from market.billing.invoicing.home_month import HomeMonth
-from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of, name_days
+from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of, named_days
 from market.billing.invoicing.split_invoice import bill_split_month, with_discounts
 from market.billing.vat import charged_percent
 from market.data.curves.plausibility import OVER_CONNECTION, SPIKE_KW
@@ -49,23 +49,35 @@ from market.town.readings.split_months import (
 )
 from market.units import NANO
 from network.client import AsyncClient, Refused, list_all_async, whole
+from wattloom.messages import (
+    Message,
+    Text,
+    joined,
+    message_of,
+    prefixed,
+    year_and_month,
+)
 
 AT_ONCE, BILLS_AT_ONCE = 50, 250
 """Accounts that are opened together, and bills in one transaction."""
 
 
-NO_VALUES: Final = "values are missing; import the grid operator's file"
-TOO_OLD: Final = "the month began more than five years ago; set a later first_invoiced_month in market.toml"
-NOT_FINAL: Final = "values are provisional; import final ones, or set bill_provisional in market.toml"
-TOO_MUCH: Final = (
-    "values are far above what all others have shared; import a correct file or the missing members, "
-    "or state a large connection with `wattloom market change-home --connection-kw`"
+NO_VALUES: Final = Message("values are missing; import the grid operator's file")
+TOO_OLD: Final = Message(
+    "the month began more than five years ago; set a later first_invoiced_month in market.toml"
 )
-NO_CREDIT: Final = (
+NOT_FINAL: Final = Message(
+    "values are provisional; import final ones, or set bill_provisional in market.toml"
+)
+TOO_MUCH: Final = Message(
+    "values are far above what all others have shared; import a correct file or the missing "
+    "members, or state a large connection with `wattloom market change-home --connection-kw`"
+)
+NO_CREDIT: Final = Message(
     "the bill would pass the issuing limit; check its values and prices, or propose a higher limit"
 )
-TOO_DEAR: Final = "the bill is above the network's highest price; check its prices"
-KEPT_TARIFF: Final = (
+TOO_DEAR: Final = Message("the bill is above the network's highest price; check its prices")
+KEPT_TARIFF: Final = Message(
     "keeps the tariff by which it was billed; give new prices a later first day, or correct the billed price"
 )
 
@@ -87,10 +99,10 @@ class SplitBills:
     values: SplitMonth
     tariff: Tariff
     organisation: str
-    figures: dict[str, HomeMonth | list[str]] = field(default_factory=dict)
+    figures: dict[str, HomeMonth | list[Text]] = field(default_factory=dict)
     new: list[tuple[SplitAmount, SplitStatement]] = field(default_factory=list)
     moved_nano: dict[str, int] = field(default_factory=dict)
-    warnings: list[str] = field(default_factory=list)
+    warnings: list[Text] = field(default_factory=list)
     member_days: dict[str, set[date]] = field(default_factory=dict)
 
     @property
@@ -150,7 +162,7 @@ async def make_split_bills(
     customers: Customers,
     first: date,
     is_due: Callable[[str], bool],
-    held: Mapping[str, list[str]],
+    held: Mapping[str, list[Text]],
 ) -> SplitBills:
     """Compute a past month's bills for the members that are due, without storing anything.
 
@@ -162,7 +174,7 @@ async def make_split_bills(
     """
     if (await _client(office).describe()).rules_version < OFFICIAL_SPLITS_BILLED:
         raise BillingError(
-            "bills by the official split need rules 3; let the network's members vote for them"
+            Message("bills by the official split need rules 3; let the network's members vote for them")
         )
     settings = office.town.settings
     start_s = settings.slots_of(first).start
@@ -200,7 +212,7 @@ async def settle_split(
             bills.figures[next(home for home in bills.figures if town.party(home) == party_id)] = [reason]
 
 
-async def _bill(office: InvoiceRunContext, start_s: int, amounts: list[SplitAmount]) -> dict[str, str]:
+async def _bill(office: InvoiceRunContext, start_s: int, amounts: list[SplitAmount]) -> dict[str, Message]:
     """Submit all bills that the ledger accepts, and return the reasons for the refused ones by party."""
     try:
         await _client(office).submit("metering:bill_split", BillSplit(slot_start_s=start_s, bills=amounts))
@@ -237,7 +249,7 @@ def _make(
     is_due: Callable[[str], bool],
     billed: Mapping[str, SplitBill],
     *,
-    held: Mapping[str, list[str]],
+    held: Mapping[str, list[Text]],
 ) -> SplitBills:
     town, records = office.town, office.records
     homes = {each.home: each for each in records.households()}
@@ -267,7 +279,7 @@ def _make(
         try:
             statement, found.figures[home] = pricing.price(home, own)
         except NoPrice as error:
-            found.figures[home] = [str(error)]
+            found.figures[home] = [message_of(error)]
             continue
         bill = statement.bill()
         if before is None or before.digest != bill.digest:
@@ -277,8 +289,12 @@ def _make(
         require_own_prices(town, tariff, first)
     is_first = town.settings.day.first_invoiced_month is None and records.value_months()[:1] == [start_s]
     if found.new and is_first and any((each.since or first) < first for each in stays.values()):
-        found.warnings.append(f"{first:%Y-%m}: earlier months have no values, and are not invoiced")
-    found.warnings += [f"{first:%Y-%m}: {each}" for each in _doubts(found, stated)]
+        found.warnings.append(
+            Message(
+                "%(month)s: earlier months have no values, and are not invoiced", month=year_and_month(first)
+            )
+        )
+    found.warnings += [prefixed(year_and_month(first), each) for each in _doubts(found, stated)]
     return found
 
 
@@ -294,17 +310,17 @@ def kept_tariff(town: Town, billed: Tariff | None, stated: Tariff, month: date) 
     return replace(billed, tariffs=tariffs, grid_prices=billed.grid_prices or stated.grid_prices)
 
 
-def _obstacles(values: SplitMonth, own: Sequence[OwnValues], *, takes_provisional: bool) -> Iterator[str]:
+def _obstacles(values: SplitMonth, own: Sequence[OwnValues], *, takes_provisional: bool) -> Iterator[Text]:
     faults = {Quality.MISSING: NO_VALUES} | ({} if takes_provisional else {Quality.ESTIMATED: NOT_FINAL})
     for point_values in own:
         for quality, reason in faults.items():
-            if days := name_days(point_values.days_of(quality, values.calendar)):
-                yield f"{point_values.point.point}, {', '.join(days)}: {reason}"
+            if days := named_days(point_values.days_of(quality, values.calendar)):
+                yield prefixed(joined([point_values.point.point, *days]), reason)
 
 
 def _too_much(
     values: SplitMonth, own: Sequence[OwnValues], others: Mapping[PointDirection, Ints], connection_kw: float
-) -> Iterator[str]:
+) -> Iterator[Text]:
     """Yield a message for each metering point with implausibly large values.
 
     A value is implausible if it exceeds both the limit for the member's connection and twice the sum of the
@@ -318,8 +334,8 @@ def _too_much(
             : len(point_values.slots)
         ]
         found = (point_values.shared_milli_wh > most_milli_wh) & (point_values.shared_milli_wh > 2 * opposite)
-        if days := name_days(point_values.days_with(found, values.calendar)):
-            yield f"{point_values.point.point}, {', '.join(days)}: {TOO_MUCH}"
+        if days := named_days(point_values.days_with(found, values.calendar)):
+            yield prefixed(joined([point_values.point.point, *days]), TOO_MUCH)
 
 
 def _priced(own: OwnValues, tariff: SlotPrices) -> PointStatement:
@@ -337,7 +353,7 @@ def _priced(own: OwnValues, tariff: SlotPrices) -> PointStatement:
     )
 
 
-def _doubts(found: SplitBills, stated: Tariff) -> Iterator[str]:
+def _doubts(found: SplitBills, stated: Tariff) -> Iterator[Text]:
     """Yield what the treasurer should know before the month's new bills are written."""
     days = [day.toordinal() for day in days_of(found.values.first)]
     days = [day for day in days if stated.covers(day) and found.tariff.covers(day)]
@@ -349,15 +365,21 @@ def _doubts(found: SplitBills, stated: Tariff) -> Iterator[str]:
         return
     quality = found.values.quality()
     if found.values.unassigned:
-        yield f"no member has {some_points(found.values.unassigned)} on some days, so that is not billed"
+        yield Message(
+            "no member has %(points)s on some days, so that is not billed",
+            points=some_points(found.values.unassigned),
+        )
     if quality.uneven_slots and not quality.missing:
-        kwh = [
-            f"{each / MILLI_WH_PER_KWH:.3f}" for each in (quality.received_milli_wh, quality.given_milli_wh)
-        ]
-        yield (
-            f"members have received {kwh[0]} kWh and given {kwh[1]} kWh, and {quality.uneven_slots} quarter "
-            "hours do not add up; see that the members and the files have all metering points"
+        yield Message(
+            "members have received %(received)s kWh and given %(given)s kWh, and %(count)s quarter hours do "
+            "not add up; see that the members and the files have all metering points",
+            received=f"{quality.received_milli_wh / MILLI_WH_PER_KWH:.3f}",
+            given=f"{quality.given_milli_wh / MILLI_WH_PER_KWH:.3f}",
+            count=quality.uneven_slots,
         )
     points = (point for _, statement in found.new for point in statement.points)
     if free := {(e.point, e.direction) for e in points if not any(e.nano_per_wh) and any(e.shared_milli_wh)}:
-        yield f"the price of {some_points(free)} is 0; if that is not meant, correct the tariff first"
+        yield Message(
+            "the price of %(points)s is 0; if that is not meant, correct the tariff first",
+            points=some_points(free),
+        )

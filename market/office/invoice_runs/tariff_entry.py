@@ -23,6 +23,9 @@ from market.town.folder import Town
 from market.town.own_prices import require_own_prices
 from wattloom.file_locks import lock_file
 from wattloom.logs import log
+from wattloom.messages import (
+    Message,
+)
 
 NEXT: Final = "next.json"
 
@@ -94,7 +97,7 @@ def _unpriced_since(noted: NextDays, today: date) -> date | msgspec.UnsetType:
     return msgspec.UNSET if has_paused else noted.unpriced_since
 
 
-def follow_tariff_file(town: Town, today: date) -> list[str]:
+def follow_tariff_file(town: Town, today: date) -> list[Message]:
     """Record any change in the tariff file, apply a pending change that is overdue, and return messages.
 
     A file with a mistake changes nothing.
@@ -141,7 +144,7 @@ def _with_file(town: Town, noted: NextDays, today: date) -> NextDays:
     return replace(noted, waiting=WaitingChange(stated, first_day(town, stated, noted.last_opened, today)))
 
 
-def _begin(town: Town, noted: NextDays, today: date) -> tuple[NextDays, list[str]]:
+def _begin(town: Town, noted: NextDays, today: date) -> tuple[NextDays, list[Message]]:
     """Add the pending tariff to the history if its first day has arrived but was never opened."""
     if noted.waiting is None or noted.waiting.tariff == town.tariffs.newest():
         return replace(noted, waiting=None), []
@@ -150,7 +153,7 @@ def _begin(town: Town, noted: NextDays, today: date) -> tuple[NextDays, list[str
     if first > today or first.toordinal() >= tariff.end:
         return noted, []
     town.tariffs.add(tariff, first)
-    return replace(noted, waiting=None), [f"the changed tariff holds from {first} on"]
+    return replace(noted, waiting=None), [Message("the changed tariff holds from %(first)s on", first=first)]
 
 
 @contextmanager

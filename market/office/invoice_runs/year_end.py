@@ -7,10 +7,11 @@ from typing import Final
 from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import issued_numbers, last_number
+from wattloom.messages import Message
 
-DECEMBER_CHANGES: Final = (
-    "the invoices are dated 31 December, so the bookkeeping of December and of that year changes; "
-    "export it again if you have handed it on"
+DECEMBER_CHANGES: Final = Message(
+    "the invoices are dated 31 December, so the bookkeeping of December and of that year "
+    "changes; export it again if you have handed it on"
 )
 
 
@@ -34,7 +35,9 @@ def require_year_end(folder: Path, today: date) -> date:
     """Return the result of `year_end`, or raise `BillingError`."""
     if (day := year_end(folder, today)) is None:
         raise BillingError(
-            "invoices can be dated 31 December only in January, and only until a document has a date in the "
-            "new year; write them with today's date"
+            Message(
+                "invoices can be dated 31 December only in January, and only until a document has a date "
+                "in the new year; write them with today's date"
+            )
         )
     return day

@@ -28,6 +28,7 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
+from market.portal.office.message_words import answer_text
 from market.portal.people import permissions
 from market.portal.people.access import PermissionMissing
 from market.portal.people.accounts import Account, Role
@@ -110,7 +111,7 @@ def review(number: int) -> PageResponse[ApprovalPage]:
     try:
         figures = ApprovalPage(request=waiting, preview=approval_desk().preview(waiting))
     except BillingError as error:
-        figures = ApprovalPage(request=waiting, problem=gettext(str(error)))
+        figures = ApprovalPage(request=waiting, problem=answer_text(error))
     if preview := figures.preview:
         note_visits({change.home for change in preview.changes or ()} - {""}, CUSTOMER)
     return show(
@@ -141,7 +142,7 @@ def decide(number: int) -> ResponseReturnValue:
         elif not desk.approve(waiting):
             return redirect(url_for(".review", number=number), 303)
     except BillingError as error:
-        raise ConsoleError(gettext(str(error)), 409) from None
+        raise ConsoleError(answer_text(error), 409) from None
     return redirect(url_for(".show", done=decision, kind=kind_of(waiting.action)), 303)
 
 

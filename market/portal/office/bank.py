@@ -17,7 +17,7 @@ from market.billing.bank.arrears import AGES, Arrears, MovementLine, lines_of
 from market.billing.bank.items import Receivables
 from market.billing.bank.reasons import reason_in_words
 from market.billing.bank.waiting import waiting_numbers
-from market.billing.bills.key import BillingError
+from market.billing.bills.key import BillingError, InvoicesRefused
 from market.billing.invoicing.ranges import UnknownNumber, find_number, find_numbers, name_invoices
 from market.office.approval_requests.store import awaiting_approval
 from market.office.approvals.service import GuardedBankDesk
@@ -27,11 +27,14 @@ from market.office.customers.search import Searchable, select
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.formats import money
-from market.portal.language import gettext, locale
+from market.portal.language import locale, translated
+from market.portal.office.message_words import answer_text
 from market.portal.office.uploads import uploaded
 from market.portal.paging import page_of
 from market.tariffs.invoice_lines import NANO_PER_CENT
-from wattloom.messages import raised_message
+from wattloom.messages import (
+    message_of,
+)
 
 T = TypeVar("T")
 
@@ -160,13 +163,13 @@ def bank_day(day: date) -> str:
 @bp.app_template_global()
 def return_reason(code: str) -> str:
     """Say why a bank has returned a payment."""
-    return gettext(reason_in_words(code))
+    return translated(reason_in_words(code))
 
 
 def _figures() -> Bank:
     arrears, problem = at_desk(BankService.arrears)
     waiting = waiting_numbers(the_portal().town.invoices)
-    return Bank(arrears=arrears, problem=problem, in_no_file=sorted(waiting))
+    return Bank(arrears=arrears, problem=answer_text(problem), in_no_file=sorted(waiting))
 
 
 def _book(act: Callable[[BankService], Awaitable[BookingResult]], **words: object) -> ResponseReturnValue:
@@ -189,7 +192,8 @@ def _order(*, is_debit: bool) -> ResponseReturnValue:
 
 def _refused(error: BillingError) -> ResponseReturnValue:
     """Show the Bank page again with the error's lines and status 422."""
-    refusal = [error] if raised_message(error) else str(error).replace(" (--anyway)", "").splitlines()
+    lines = error.lines if isinstance(error, InvoicesRefused) else [message_of(error)]
+    refusal = list(map(answer_text, lines))
     return render_template("bank.html", figures=_figures(), ages=AGES, refusal=refusal), 422
 
 
@@ -200,7 +204,9 @@ def at_desk(act: Callable[[BankService], Awaitable[T]]) -> T:
     today = portal.today()
     by = the_account().name
     return as_bank(
-        town, portal.ledger(), lambda bank: act(GuardedBankDesk(town, portal.records, bank, today, by))
+        town,
+        portal.ledger(),
+        lambda bank: act(GuardedBankDesk(town, portal.records, bank, today, by, say=answer_text)),
     )
 
 

@@ -24,9 +24,10 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
-from market.portal.office.importing import column_name
+from market.portal.office.message_words import answer_text, faulty_field_name
 
 bp = Blueprint("bank_files", __name__)
+bp.add_app_template_global(faulty_field_name)
 
 
 @bp.get("/office/bank-files", endpoint="show")
@@ -34,7 +35,7 @@ bp = Blueprint("bank_files", __name__)
 def bank_files() -> PageResponse[BankFilesState]:
     """Show the files for the bank, and the payments that are in none."""
     portal = the_portal()
-    figures = office.state_of(portal.town, portal.records, portal.today())
+    figures = office.state_of(portal.town, portal.records, portal.today(), say=answer_text)
     return answers.show("bank_files.html", figures, remedies=_remedies())
 
 
@@ -82,7 +83,14 @@ def renew(name: str) -> ResponseReturnValue:
         portal.town,
         portal.ledger(),
         lambda client: office.renew(
-            portal.town, portal.records, client, f"{name}.xml", portal.today(), write=is_sent, by=by
+            portal.town,
+            portal.records,
+            client,
+            f"{name}.xml",
+            portal.today(),
+            write=is_sent,
+            by=by,
+            say=answer_text,
         ),
     )
     if is_sent:
@@ -140,17 +148,9 @@ def export_of(month: str) -> Export:
     if not re.fullmatch(r"[12]\d{3}(-(0[1-9]|1[0-2]))?", month, re.ASCII):
         raise ConsoleError(gettext("Write the month as 2026-05."))
     first = date.fromisoformat(f"{month}-01-01"[:10])
-    return export_month(the_portal().town, the_portal().ledger(), first, whole_year="-" not in month)
-
-
-@bp.app_template_global()
-def faulty_field_name(field: str) -> str:
-    """Return the form's label of a field such as `mandate.signed_on`; empty if a fault is in no field."""
-    path = field.removeprefix("utility.")
-    for column in (path.replace(".", "_"), path.partition(".")[0]):
-        if (label := column_name(column)) != column:
-            return label
-    return {"mandate": gettext("Mandate"), "customer": gettext("Customer")}.get(column, "")
+    return export_month(
+        the_portal().town, the_portal().ledger(), first, whole_year="-" not in month, say=answer_text
+    )
 
 
 def _remedies() -> dict[str, str]:

@@ -22,6 +22,7 @@ from market.portal.office.customer import vat_treatments
 from market.portal.office.documents import document_kind
 from market.portal.office.importing import separator
 from market.portal.office.mail_settings import security_names
+from market.portal.office.message_words import answer_text
 from market.portal.office.users import permission_words, role_name
 from market.portal.people.accounts import Role
 from market.town.records.change_log import ChangeSubject, ChangeWay, LoggedChange, NoticeState
@@ -44,7 +45,7 @@ def changes() -> PageResponse[ChangesList]:
     if home is not None and not (home.isprintable() and is_known(portal.records, home)):
         raise ConsoleError(gettext("There is no home of this name."), 404)
     before = request.args.get("before", type=int)
-    found = list_changes(portal.town, portal.records, home=home, before=before, most=SHOWN)
+    found = list_changes(portal.town, portal.records, home=home, before=before, most=SHOWN, say=answer_text)
     shown = {each.home for each in found.changes} | {each.home for each in found.unapproved}
     note_visits((shown | {each.home for each in found.notices}) - {""}, CUSTOMER)
     erased = shown - portal.records.households_of(shown).keys()

@@ -26,7 +26,7 @@ from market.portal.answers import PageResponse, show
 from market.portal.console.words import day_of_text
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 
 bp = Blueprint("documents", __name__)
 
@@ -151,7 +151,7 @@ def _preview_or_write(
 
 def _refused(name: str, error: DocumentRefused | InvoicesBusy) -> ResponseReturnValue:
     if isinstance(error, DocumentRefused):
-        problem = gettext(error.sentence, **error.values)
+        problem = translated(error)
         status = 422
     else:
         problem = gettext("Somebody else has just started a run. Wait until it ends.")

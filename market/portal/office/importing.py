@@ -23,7 +23,9 @@ from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.permissions import PRICES
 from market.portal.remedy_links import link_to
 from market.town.readings.inbox import take_again
-from wattloom.messages import Remedy
+from wattloom.messages import (
+    Remedy,
+)
 
 bp = Blueprint("importing", __name__)
 
@@ -54,10 +56,10 @@ def upload() -> ResponseReturnValue:
         with sent.as_file() as file:
             table = read_home_table(file, by_point=the_portal().town.mode.has_metering_points)
     except (CellProblem, DataError) as fault:
-        why = fault.said(gettext) if isinstance(fault, CellProblem) else _unreadable(fault)
+        why = translated(fault.message) if isinstance(fault, CellProblem) else _unreadable(fault)
         return render_template("import.html", figures=ImportPage(), problem=f"{sent.name}: {why}"), 422
     except ReaderAway as away:
-        return render_template("import.html", figures=ImportPage(), problem=translated(str(away))), 503
+        return render_template("import.html", figures=ImportPage(), problem=translated(away)), 503
     result = preview_or_apply(table)
     page = render_template("import.html", figures=ImportPage(), result=result, upload=sent, most=SHOWN)
     return page, status_of(result)
@@ -103,7 +105,7 @@ def import_table(
         apply=apply,
         skip_bad_rows=skip_bad_rows,
         digest=digest,
-        say=gettext,
+        say=translated,
         by=the_author(),
         may_set_prices=PRICES.is_met_by(the_account().permissions),
     )

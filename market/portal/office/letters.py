@@ -1,10 +1,10 @@
 """The pages Reminders and E-mail; for staff."""
 
 from itertools import islice
-from typing import Final
+from typing import Final, cast
 
 import msgspec
-from flask import Blueprint, Response, redirect, render_template, request, url_for
+from flask import Blueprint, Response, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import BillingError
@@ -26,9 +26,13 @@ from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.office.bank import at_desk
+from market.portal.office.message_words import answer_text
 from market.portal.paging import page_of
+from wattloom.messages import (
+    Text,
+)
 
 bp = Blueprint("letters", __name__)
 
@@ -78,7 +82,7 @@ def remind() -> ResponseReturnValue:
         fee_cents = cents_of(request.form.get("fee", "").strip() or "0")
         anyway = "anyway" in request.form
     except DocumentRefused as error:
-        raise ConsoleError(gettext(error.sentence, **error.values), 422) from error
+        raise ConsoleError(translated(error), 422) from error
     run = at_desk(lambda desk: write_reminders(desk, homes, fee_cents=fee_cents, anyway=anyway))
     return render_template("reminders.html", figures=_reminders(), run=run)
 
@@ -146,9 +150,17 @@ def redraw() -> ResponseReturnValue:
     return redirect(url_for(".mail"), 303)
 
 
+@bp.app_template_global()
+def mail_reason(mailing: Mailing) -> Text:
+    """Return why one of the page's documents was not sent."""
+    return _dispatch().reason_of(mailing)
+
+
 def _dispatch() -> Dispatch:
-    portal = the_portal()
-    return Dispatch(portal.town, portal.records, portal.today())
+    if "dispatch" not in g:
+        portal = the_portal()
+        g.dispatch = Dispatch(portal.town, portal.records, portal.today())
+    return cast("Dispatch", g.dispatch)
 
 
 def _reminders() -> RemindersPage:
@@ -170,7 +182,7 @@ def _mail() -> MailPage:
         found = _dispatch().states()
         batches, problem = by_post.list_batches(town.invoices, found), ""
     except BillingError as error:  # a clerk can still send a document by its number
-        batches, problem = [], str(error)
+        batches, problem = [], answer_text(error)
     unsent = [each for each in reversed(found) if each.state not in {MailState.SENT, MailState.PRINTED}]
     page = page_of(sorted(unsent, key=lambda each: each.state in {MailState.BY_POST, MailState.OUTDATED}))
     return MailPage(

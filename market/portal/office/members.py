@@ -24,7 +24,7 @@ from market.office.homes.member_forms import (
 )
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.office.customer import opened_home, typed_cells
 from market.portal.office.importing import preview_or_apply, status_of, to_saved_home
 from market.town.records.points import MeteringPoint
@@ -138,7 +138,7 @@ def _preview_or_apply(rows: Callable[[], Sequence[Cells]]) -> ImportResult:
     try:
         table = form_table(rows(), by_point=the_portal().town.mode.has_metering_points)
     except CellProblem as problem:
-        return ImportResult(faults=[Remark(0, problem.column, problem.said(gettext))])
+        return ImportResult(faults=[Remark(0, problem.column, translated(problem.message))])
     return preview_or_apply(table)
 
 

@@ -13,7 +13,7 @@ from market.office.homes.roster import ImportRoster
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.people.access import sees_customer
 from market.town.refusals import ChangeRefused
 
@@ -122,7 +122,7 @@ def _answer(template: str, name: str, enter: Callable[[bool], ChangeResult]) -> 
     try:
         outcome = enter("save" in typed)
     except ChangeRefused as refusal:
-        problem = gettext(refusal.reason.value, **refusal.values)
+        problem = translated(refusal)
     except ConsoleError as slip:
         problem = str(slip)
     else:

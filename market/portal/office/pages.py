@@ -44,6 +44,7 @@ from market.portal.office import (
     tokens,
     users,
 )
+from market.portal.office.message_words import for_clerks
 from market.portal.office.uploads import is_upload, limit_request, too_large
 from market.portal.people.access import require_office
 from market.portal.people.permissions import CUSTOMER_DATA
@@ -51,7 +52,9 @@ from market.portal.remedy_links import link_to, with_remedy
 from market.town.records.points import MeteringPoint
 from network.client import ClientError
 from wattloom.errors import WattloomError
-from wattloom.messages import raised_message
+from wattloom.messages import (
+    message_of,
+)
 
 PAGES: Final[tuple[Blueprint, ...]] = (
     community.bp,
@@ -89,6 +92,7 @@ bp.before_request(require_office)
 bp.before_request(limit_request)
 bp.register_error_handler(ApprovalNeeded, approvals.show_request)
 bp.add_app_template_filter(with_remedy)
+bp.add_app_template_filter(for_clerks)
 bp.add_app_template_global(link_to)
 for page in PAGES:
     bp.register_blueprint(page)
@@ -130,7 +134,7 @@ def _ledger_away(error: ClientError) -> ResponseReturnValue:
 
 @bp.errorhandler(WattloomError)
 def _refused(error: WattloomError) -> ResponseReturnValue:
-    return refusal(raised_message(error) or str(error), 422)
+    return refusal(message_of(error), 422)
 
 
 @bp.errorhandler(ConsoleError)

@@ -12,7 +12,7 @@ from market.office.changes.change_log import log_invitations
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.office.approvals import require_confirmed
 from market.portal.people.accounts import Account, AccountError, Role
 from market.portal.people.inviting import end_misaddressed
@@ -89,7 +89,7 @@ def remove() -> ResponseReturnValue:
             request.form.get("user", ""), now_s=int(time.time()), fewest_staff=FEWEST_STAFF, save=is_confirmed
         )
     except AccountError as error:
-        raise ConsoleError(gettext(str(error)), 409) from None
+        raise ConsoleError(translated(error), 409) from None
     if not is_confirmed:
         has_keys = keeps_keys(portal.town, portal.records, removal.account)
         return render_template("user_removal.html", removal=removal, has_keys=has_keys)
@@ -128,7 +128,7 @@ def set_permissions() -> ResponseReturnValue:
     except AccountError as error:
         if (account := portal.accounts.account(name)) is None or account.role is not Role.STAFF:
             abort(404)
-        return _permissions_form(account, gettext(str(error))), 409
+        return _permissions_form(account, translated(error)), 409
     log_permissions(portal.records, the_author(), name, before.permissions, chosen)
     if name == the_account().name and Permission.ADMINISTRATION not in chosen:
         return redirect(url_for("account.show"), 303)
