@@ -9,6 +9,7 @@ import errno
 import shlex
 import socket
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Any, Final
@@ -177,6 +178,16 @@ def join_messages(texts: Iterable[Text]) -> Text:
 def prefixed(subject: object, text: Text | BaseException) -> Message:
     """Put what a text is about, such as a day or a file, before it."""
     return Message("%(subject)s: %(text)s", subject=subject, text=text)
+
+
+def with_values(message: Message, change: Callable[[str], str]) -> Message:
+    """Return a copy of a message with each value changed, also in its parts; a finished text is one value."""
+    changed = copy(message)
+    if not (message.values or message.days or message.parts):
+        changed.sentence = change(message.sentence)
+    changed.values = {name: change(value) for name, value in message.values.items()}
+    changed.parts = {name: with_values(part, change) for name, part in message.parts.items()}
+    return changed
 
 
 def day_and_time(at: datetime) -> Message:
