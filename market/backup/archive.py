@@ -37,6 +37,7 @@ from identity.backups.encryption import (
 from market.backup.encryption import keys_near
 from wattloom.errors import WattloomError
 from wattloom.formats import read_stated
+from wattloom.messages import Message
 
 MANIFEST: Final = "manifest.json"
 FORMAT: Final = 2
@@ -161,7 +162,9 @@ def pack(folder: Path, manifest: Contents, out: Path, *, encrypt_to: Sequence[st
     """
     listed = msgspec.json.encode(manifest)
     if len(listed) > MAX_MANIFEST_BYTES:  # no release can read a manifest of this size
-        raise BackupError("the market has too many files for a backup; move your own files out of its folder")
+        raise BackupError(
+            Message("the market has too many files for a backup; move your own files out of its folder")
+        )
     with TemporaryFile(dir=folder.parent) as plain:
         with tarfile.open(fileobj=plain, mode="w:gz", compresslevel=1) as archive:
             _add(archive, MANIFEST, io.BytesIO(listed), size=len(listed), at_s=int(time.time()))
@@ -254,8 +257,13 @@ def require_room(folder: Path, needed_bytes: int) -> None:
     free_bytes = shutil.disk_usage(folder).free
     if free_bytes < needed_bytes:
         raise BackupError(
-            f"{folder}: its disk has {free_bytes // 2**20} MiB free, and {needed_bytes // 2**20 + 1} MiB "
-            "are needed; make room, or choose another place"
+            Message(
+                "%(folder)s: its disk has %(free)s MiB free, and %(needed)s MiB are needed; make room, or "
+                "choose another place",
+                folder=folder,
+                free=free_bytes // 2**20,
+                needed=needed_bytes // 2**20 + 1,
+            )
         )
 
 

@@ -37,6 +37,7 @@ from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.moved import has_moved
 from network.state.errors import StorageDamaged, StorageFull
 from wattloom.file_locks import lock_file
+from wattloom.messages import Message, join_messages, message_of
 from wattloom.scratch import scratch_in
 
 PLAIN_COPY: Final = "backup.new"
@@ -53,7 +54,7 @@ The time for the first two copies does not count, because it grows with the mark
 
 
 class BackupResult(NamedTuple):
-    """A new backup; `problems` lists damage that the market already had.
+    """A new backup; `faults` lists damage that the market already had.
 
     `left_out` names each entry of the inbox that is not copied, with the reason. `warnings` names each
     lost file that can be generated again, with the command, and each earlier backup that is broken. `parts`
@@ -63,13 +64,27 @@ class BackupResult(NamedTuple):
 
     file: Path
     facts: MarketDescription
-    problems: list[str]
+    faults: list[Message]
     left_out: Sequence[str] = ()
     warnings: Sequence[str] = ()
     parts: Sequence[Part] = ()
     new_parts: Sequence[Part] = ()
     temporary_key: Path | None = None
     deleted: Sequence[Path] = ()
+
+    @property
+    def problems(self) -> list[str]:
+        """The `faults` in English."""
+        return list(map(str, self.faults))
+
+    @property
+    def damage(self) -> Message | None:
+        """The message that the market was damaged already; None if it is whole."""
+        if not self.faults:
+            return None
+        return Message(
+            "the market is damaged, and so is its backup: %(problems)s", problems=join_messages(self.faults)
+        )
 
 
 def back_up(
@@ -138,11 +153,11 @@ def _write(
         months = MonthlyParts(town.path, store, plain, scratch, recipients, tell) if monthly_parts else None
         made_at_s = _copy_at_one_moment(town, copy, left_out := set[str](), months, tell)
         tell("the ledger is copied")
-        problems: list[str] = []
+        problems: list[Message] = []
         try:
             _copy_ledger(town, copy)
         except (LedgerFolderError, StorageDamaged) as damage:  # the rest of the market is still worth saving
-            problems.append(str(damage))
+            problems.append(message_of(damage))
         tell("the copy is checked")
         facts = _facts_of(town, copy, made_at_s, months.last_invoice if months else 0)
         warnings = list(months.warnings) if months else []
@@ -151,7 +166,9 @@ def _write(
         parts = months.parts if months else []
         archive.pack(copy, Manifest.of(copy, facts, parts), packed, encrypt_to=recipients)
         if not earlier.is_intact(packed, codes):
-            raise BackupError(f"{folder}: does not return what was written to it; check its disk")
+            raise BackupError(
+                Message("%(folder)s: does not return what was written to it; check its disk", folder=folder)
+            )
         file = _free_name(folder, facts) if to.is_dir() else to
         _require_new(file)
         new_parts = months.move_to_store() if months else []
@@ -226,7 +243,10 @@ def named_elsewhere(town: Town) -> list[str]:
 def _folder_of(town: Town, to: Path) -> Path:
     if os.geteuid() == 0 and town.path.stat().st_uid != 0:
         raise BackupError(
-            f"{town.path}: root would leave files that the market cannot use; run it as the owner"
+            Message(
+                "%(folder)s: root would leave files that the market cannot use; run it as the owner",
+                folder=town.path,
+            )
         )
     folder = to if to.is_dir() else to.parent
     if not to.is_dir():
@@ -323,11 +343,15 @@ def _copy_at_one_moment(
             until_s = time.monotonic() + TIMEOUT_S
         time.sleep(LOOK_AGAIN_S)
     raise BackupError(
-        f"{town.path}: its files did not stop changing for {TIMEOUT_S // 60} minutes; try again"
+        Message(
+            "%(folder)s: its files did not stop changing for %(minutes)s minutes; try again",
+            folder=town.path,
+            minutes=TIMEOUT_S // 60,
+        )
     )
 
 
-def _problems_of(town: Town, copy: Path, months: MonthlyParts | None, warn: Tell) -> list[str]:
+def _problems_of(town: Town, copy: Path, months: MonthlyParts | None, warn: Tell) -> list[Message]:
     """Check the copy, and tell the health checks which files have faults."""
     if months is None:
         return problems_of(copy, note=partial(contents.note_faults, town), warn=warn)
@@ -359,7 +383,9 @@ def _copy_ledger(town: Town, copy: Path) -> None:
         try:
             store.copy_to(target)
         except StorageFull:
-            raise BackupError(f"{town.path}: has no room for the ledger; make room") from None
+            raise BackupError(
+                Message("%(folder)s: has no room for the ledger; make room", folder=town.path)
+            ) from None
     payloads = PayloadFiles(town.ledger().payloads_path)
     for payload_id in payloads.ids():  # some may have arrived since the market's files were copied
         payloads.copy_to(PayloadFiles(LedgerFolder(copy / "ledger").payloads_path), payload_id)

@@ -14,12 +14,14 @@ from market.billing.bank.journal import read_journal
 from market.billing.invoicing.numbering import last_number, require_whole
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.service.contents import all_faults, pdf_faults
+from market.tariffs.errors import with_values
 from market.town.folder import OFFICERS, Town
 from network.solo.folder import LedgerFolder
 from network.solo.moved import PUT_BACK, has_moved
 from network.solo.verify import verify_ledger
 from network.state.history import read_version
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, join_messages, message_of
 from wattloom.scratch import scratch_folder
 
 NAMED: Final = 20
@@ -48,7 +50,7 @@ def verify(
         facts = archive.unpack(file, folder, keys=keys).facts
         tell("keys, databases, invoices and ledger are opened")
         if problems := problems_of(folder, warn=warn):
-            raise archive.BackupDamaged(file, "; ".join(problems))
+            raise archive.BackupDamaged(file, str(join_messages(problems)))
         if replay and facts.is_solo and facts.height:
             verify_ledger(
                 LedgerFolder(folder / "ledger"),
@@ -64,7 +66,7 @@ def problems_of(
     note: Callable[[Iterable[str]], None] = lambda _: None,
     warn: Callable[[str], None] = lambda _: None,
     skips: Callable[[Path], bool] = lambda _: False,
-) -> list[str]:
+) -> list[Message]:
     """Return the problems of an unpacked backup; only the databases in the folder are opened.
 
     `note` is called with the names of the faulty files. A file that can be generated again does not count as
@@ -77,7 +79,7 @@ def problems_of(
         try:
             check(folder)
         except WattloomError as error:
-            found.append(str(error))
+            found.append(message_of(error))
     # If the market cannot be opened, the checks above have already reported that.
     with suppress(WattloomError):
         faults = all_faults(Town(folder), skips)
@@ -85,14 +87,17 @@ def problems_of(
         note(faults | pdfs)
         found += faults.values()
         for sentence in _shortened(pdfs.values(), folder):
-            warn(sentence)
+            warn(str(sentence))
     return _shortened(found, folder)
 
 
-def _shortened(sentences: Iterable[str], folder: Path) -> list[str]:
-    """Return the first `NAMED` different sentences, with paths relative to the folder."""
-    found = list(dict.fromkeys(each.replace(f"{folder}/", "") for each in sentences))
-    return found if len(found) <= NAMED else [*found[:NAMED], f"and {len(found) - NAMED} more"]
+def _shortened(messages: Iterable[Message], folder: Path) -> list[Message]:
+    """Return the first `NAMED` different messages, with paths relative to the folder."""
+    relative = (with_values(each, lambda value: value.replace(f"{folder}/", "")) for each in messages)
+    found = list({str(each): each for each in relative}.values())
+    if len(found) <= NAMED:
+        return found
+    return [*found[:NAMED], Message("and %(count)s more", count=len(found) - NAMED)]
 
 
 def height_of(ledger: LedgerFolder) -> int:
@@ -106,10 +111,10 @@ def height_of(ledger: LedgerFolder) -> int:
 
 def _check_databases(folder: Path) -> None:
     if Town(folder).has_served_homes() and not (folder / "records.db").exists():
-        raise BackupError("records.db: is missing, although the market has homes")
+        raise BackupError(Message("records.db: is missing, although the market has homes"))
     inventory.require(folder / inventory.ACCOUNTS, BackupError)
     if (folder / "keys" / "portal.key").exists() and not (folder / "accounts.db").exists():
-        raise BackupError("accounts.db: is missing, although the portal has run")
+        raise BackupError(Message("accounts.db: is missing, although the portal has run"))
 
 
 def _check_keys(folder: Path) -> None:
@@ -131,7 +136,7 @@ def _check_ledger(folder: Path) -> None:
         return
     seen = databases.ask(folder / "views.db", "SELECT height FROM generations")
     if max((row[0] for row in seen), default=0) > height_of(town.ledger()):
-        raise BackupError("ledger/data: lacks blocks that the read model has")
+        raise BackupError(Message("ledger/data: lacks blocks that the read model has"))
 
 
 def _check_settings(folder: Path) -> None:
@@ -141,7 +146,9 @@ def _check_settings(folder: Path) -> None:
     """
     town = Town(folder)
     if last_number(town.invoices) and customers_in_file(town) is None:
-        raise BackupError(f"{CUSTOMERS}: is missing, although the market has written invoices")
+        raise BackupError(
+            Message("%(file)s: is missing, although the market has written invoices", file=CUSTOMERS)
+        )
     if town.tariffs.first_days():
         for name, read in (
             (town.settings.tariff, town.stated_tariff),

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import Meta
 
 from wattloom.form import WrongField
+from wattloom.messages import Message
 
 SWING_K: Final = 0.5
 """How far rooms swing around a thermostat's target. Plans stay so far inside the comfort band."""
@@ -44,10 +45,16 @@ class Cooling(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
     def __post_init__(self) -> None:
         if not self.low_c < self.high_c:
-            raise WrongField("high_c", f"must be above low_c; write more than {self.low_c:g}")
+            raise WrongField(
+                "high_c", Message("must be above low_c; write more than %(low_c)s", low_c=f"{self.low_c:g}")
+            )
         if not self.low_c <= self.preferred_c <= self.high_c:
-            remedy = f"write a number from {self.low_c:g} to {self.high_c:g}"
-            raise WrongField("preferred_c", f"is outside the comfort band; {remedy}")
+            problem = Message(
+                "is outside the comfort band; write a number from %(low_c)s to %(high_c)s",
+                low_c=f"{self.low_c:g}",
+                high_c=f"{self.high_c:g}",
+            )
+            raise WrongField("preferred_c", problem)
 
     @property
     def coolest_c(self) -> float:

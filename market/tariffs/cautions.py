@@ -13,9 +13,10 @@ import numpy as np
 from market.tariffs.charges import ChargePart, EnergyFrom, Rate
 from market.tariffs.files import FEED_IN_SUFFIX, published_name
 from market.tariffs.marketable import weekly_prices
-from market.tariffs.mistakes import no_prices
+from market.tariffs.mistakes import Doubt, no_prices
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import TimeWindow, first_time
+from wattloom.messages import Message
 
 
 class Caution(NamedTuple):
@@ -84,17 +85,28 @@ def cannot_pay(when: str = "") -> Caution:
 
 
 def coarse_peak_caution(tariff: Tariff, measured_s: int, first: date, last: date) -> Caution | None:
-    """Return a caution if readings or slots of `measured_s` are too long for a peak charge of some days."""
+    """Return the `coarse_peak_warning` in English."""
+    doubt = coarse_peak_warning(tariff, measured_s, first, last)
+    return None if doubt is None else Caution(str(doubt.finding), str(doubt.advice))
+
+
+def coarse_peak_warning(tariff: Tariff, measured_s: int, first: date, last: date) -> Doubt | None:
+    """Return a warning if readings or slots of `measured_s` are too long for a peak charge of some days."""
     first_day, last_day = (nearest_day(tariff, day).toordinal() for day in (first, last))
     due = [peak for peak in tariff.peak if peak.first <= last_day and first_day < peak.end]
     if not any(peak.is_finer_than(measured_s) for peak in due):
         return None
     minutes = measured_s // 60
-    return Caution(
-        f"the peak charge may be too low, because the energy is known only for every {minutes} minutes",
-        f"use readings and slots of 15 minutes, or write interval_minutes: {minutes} in the tariff's peak "
-        "if it is billed that way",
+    finding = Message(
+        "the peak charge may be too low, because the energy is known only for every %(minutes)s minutes",
+        minutes=minutes,
     )
+    advice = Message(
+        "use readings and slots of 15 minutes, or write interval_minutes: %(minutes)s in the tariff's peak "
+        "if it is billed that way",
+        minutes=minutes,
+    )
+    return Doubt(finding, advice)
 
 
 def _grid_fee_cautions(tariff: Tariff, days: Sequence[int]) -> Iterator[Caution]:

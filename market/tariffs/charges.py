@@ -18,6 +18,7 @@ from msgspec import UNSET, Meta, UnsetType
 from market.local_time import Ints
 from market.tariffs.times import Bools, Calendar, TimeWindow, Validity
 from wattloom.form import WrongField
+from wattloom.messages import Message, join_messages
 
 CENT_PER_KWH = 10_000
 """A price of one cent per kWh, in nano per Wh."""
@@ -30,7 +31,7 @@ HIGHEST_CENTS = 10_000
 
 
 TIMES_OF_WEEK = ("months", "days", "hours")
-SEASONS = "remove it. For a season, give the line valid_from and valid_until"
+SEASONS = Message("remove it. For a season, give the line valid_from and valid_until")
 
 Name = Annotated[str, Meta(min_length=1, max_length=60)]
 Percent = Annotated[Decimal, Meta(description="a number such as 80, without the % sign")]
@@ -75,7 +76,9 @@ class Rate(TimeWindow, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if self.grid_percent is not UNSET:
             require_percent("grid_percent", self.grid_percent)
             if self.spot_factor is not None:
-                raise WrongField("grid_percent", "cannot be combined with spot_factor; remove one of them")
+                raise WrongField(
+                    "grid_percent", Message("cannot be combined with spot_factor; remove one of them")
+                )
 
     @property
     def nano_per_wh(self) -> int:
@@ -123,7 +126,10 @@ class Peak(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """
 
     REFUSED_FIELDS: ClassVar = dict.fromkeys(
-        TIMES_OF_WEEK, f"a tariff cannot express a peak charge that counts only at certain times; {SEASONS}"
+        TIMES_OF_WEEK,
+        join_messages(
+            [Message("a tariff cannot express a peak charge that counts only at certain times"), SEASONS]
+        ),
     )
 
     name: Name
@@ -137,7 +143,7 @@ class Peak(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
         whole_units("per_kw_month", self.per_kw_month, per_unit=10**6, highest=1_000)
         whole_units("least_kw", self.least_kw, per_unit=1_000, highest=100)
         if self.energy_from is EnergyFrom.NEIGHBOURS:
-            raise WrongField("energy_from", "is neighbours; write any, or utility")
+            raise WrongField("energy_from", Message("is neighbours; write any, or utility"))
 
     def interval_s(self, measured_s: int) -> int:
         """Return the interval by which energy in steps of `measured_s` is billed: the longer of the two."""
@@ -165,7 +171,9 @@ class Fixed(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     REFUSED_FIELDS: ClassVar = dict.fromkeys(
         TIMES_OF_WEEK,
-        f"a tariff cannot express a standing charge that is due only at certain times; {SEASONS}",
+        join_messages(
+            [Message("a tariff cannot express a standing charge that is due only at certain times"), SEASONS]
+        ),
     )
 
     name: Name
@@ -264,15 +272,27 @@ class NamedTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
 def whole_units(field: str, value: Decimal, *, per_unit: int, highest: int) -> None:
     """Raise `WrongField` unless a price is within its limit and a whole number of the smallest units."""
     if not value.is_finite() or abs(value) > highest:
-        raise WrongField(field, f"is {value}; write a number up to {highest}, in the unit that the name says")
+        raise WrongField(
+            field,
+            Message(
+                "is %(value)s; write a number up to %(highest)s, in the unit that the name says",
+                value=value,
+                highest=highest,
+            ),
+        )
     if value * per_unit % 1:
-        raise WrongField(field, f"is {value}; write at most {len(str(per_unit)) - 1} decimals")
+        raise WrongField(
+            field,
+            Message(
+                "is %(value)s; write at most %(count)s decimals", value=value, count=len(str(per_unit)) - 1
+            ),
+        )
 
 
 def require_percent(field: str, percent: Decimal) -> None:
     """Raise `WrongField` unless a percentage is from 0 to 100, and has at most two decimals."""
     if not percent.is_finite() or not 0 <= percent <= 100:
-        raise WrongField(field, f"is {percent}; write a percentage from 0 to 100")
+        raise WrongField(field, Message("is %(percent)s; write a percentage from 0 to 100", percent=percent))
     whole_units(field, percent, per_unit=100, highest=100)
 
 

@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from market.tariffs.times import Validity
 from wattloom.form import WrongField
+from wattloom.messages import Message
 
 Value = TypeVar("Value")
 
@@ -30,4 +31,7 @@ def require_rising(field: str, last_days: Sequence[date]) -> None:
     """Raise `WrongField` unless the entries of a history are in the order of their last days."""
     for at, (earlier, later) in enumerate(pairwise(last_days), 1):
         if later <= earlier:
-            raise WrongField((field, at, "until"), f"is not after {earlier}; write the oldest entry first")
+            raise WrongField(
+                (field, at, "until"),
+                Message("is not after %(day)s; write the oldest entry first", day=earlier),
+            )

@@ -5,7 +5,13 @@ TariffError  names the file, the line, the field and the remedy
     └── SourceUnavailable  a source of spot prices does not answer for now, and may have the prices
 """
 
+from collections.abc import Callable
+from copy import copy
+from datetime import date
+from typing import Self
+
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, Text
 
 
 class TariffError(WattloomError):
@@ -13,8 +19,27 @@ class TariffError(WattloomError):
 
 
 class NoPrice(TariffError):
-    """A tariff does not cover a time."""
+    """A tariff does not cover a time; `cause` says why a source of spot prices has not given a day."""
+
+    cause: Text = ""
+
+    @classmethod
+    def of_spot(cls, day: date, cause: Text) -> Self:
+        """Return the error for a day without spot prices."""
+        error = cls(Message("no spot prices for %(day)s: %(cause)s", day=day, cause=cause))
+        error.cause = cause
+        return error
 
 
 class SourceUnavailable(NoPrice):
     """A source of spot prices is rate-limited, has a fault, or cannot be reached; it may have the prices."""
+
+
+def with_values(message: Message, change: Callable[[str], str]) -> Message:
+    """Return a copy of a message with each value changed, also in its parts; a finished text is one value."""
+    changed = copy(message)
+    if not (message.values or message.days or message.parts):
+        changed.sentence = change(message.sentence)
+    changed.values = {name: change(value) for name, value in message.values.items()}
+    changed.parts = {name: with_values(part, change) for name, part in message.parts.items()}
+    return changed

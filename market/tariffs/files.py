@@ -10,6 +10,7 @@ from market.tariffs.mistakes import refuse_mistakes
 from market.tariffs.sources import PriceSource
 from market.tariffs.tariff import Tariff
 from wattloom.form import FieldError, read_text
+from wattloom.messages import Message, prefixed
 from wattloom.yaml_form import parse_form, parse_stored
 
 PUBLISHED = Path(__file__).parent / "published"
@@ -56,10 +57,14 @@ def read_tariff(name_or_file: str | Path, *, stored: bool = False) -> Tariff:
     file = tariff_file(name_or_file)
     if not file.is_file():
         known = ", ".join(published_names())
-        problem = f"is neither a file nor a published tariff; those are {known}"
+        problem = Message("is neither a file nor a published tariff; those are %(names)s", names=known)
         if "feed" in str(name_or_file):
-            problem += f". Only these names can end in {FEED_IN_SUFFIX}PRICE; a file has the field feed_in"
-        raise TariffError(f"{name_or_file}: {problem}")
+            problem = Message(
+                "%(problem)s. Only these names can end in %(suffix)sPRICE; a file has the field feed_in",
+                problem=problem,
+                suffix=FEED_IN_SUFFIX,
+            )
+        raise TariffError(prefixed(name_or_file, problem))
     try:
         text = read_text(file)
         if _has_feed_in_suffix(name_or_file):
@@ -80,8 +85,13 @@ def _with_feed_in(text: str, name: str) -> str:
     """Return a published tariff's text with the feed-in price in `name`, in place of any that it has."""
     published, _, cents = name.partition(FEED_IN_SUFFIX)
     if not re.fullmatch(r"-?[0-9]{1,3}(\.[0-9]{1,4})?", cents):
-        remedy = f"write the cents per kWh with a decimal point, such as {published}{FEED_IN_SUFFIX}7.8"
-        raise TariffError(f"{name}: {cents!r} is not a feed-in price; {remedy}")
+        problem = Message(
+            "%(text)s is not a feed-in price; write the cents per kWh with a decimal point, such as "
+            "%(example)s",
+            text=repr(cents),
+            example=f"{published}{FEED_IN_SUFFIX}7.8",
+        )
+        raise TariffError(prefixed(name, problem))
     others = re.sub(r"(?m)^feed_in:.*\n(  .*\n)*\n?", "", text)
     return f"{others}\nfeed_in:  # not from the source above\n  - {{cents_per_kwh: {cents}}}\n"
 

@@ -25,7 +25,7 @@ from market.tariffs.tariff import ALL_LINES, LINES, Tariff, TariffError
 from market.tariffs.times import Validity
 from wattloom import DAY_S
 from wattloom.form import MAX_FILE_BYTES
-from wattloom.messages import Message, Remedy
+from wattloom.messages import Message, Remedy, prefixed
 
 DAY: Final = timedelta(days=1)
 
@@ -47,7 +47,9 @@ class TariffHistory:
         try:
             return sorted(date.fromisoformat(file.stem) for file in copies)
         except ValueError as error:
-            raise TariffError(f"{self.path}: a file's name is no day ({error}); take it away") from error
+            raise TariffError(
+                Message("%(folder)s: a file's name is no day; take it away", folder=self.path)
+            ) from error
 
     def newest(self) -> Tariff | None:
         """Return the tariff that was added last, as it was stated."""
@@ -69,11 +71,16 @@ class TariffHistory:
                     Message("the tariff %(name)s is missing under tariffs", name=named.name, remedy=advice)
                 )
         if tariff.currency != kept.currency:
-            raise TariffError(f"{tariff.name}, currency: the accounts are in {kept.currency}; write that")
+            raise TariffError(other_currency(tariff, kept.currency))
         names_month = tariff.valid_from > kept.valid_from and tariff.valid_from.day == 1
         if tariff.vat_percent != kept.vat_percent and not names_month:
-            remedy = "set valid_from to the first day of the month from which the new rate holds"
-            raise TariffError(f"{tariff.name}, vat_percent: is {kept.vat_percent} so far; {remedy}")
+            problem = Message(
+                "%(tariff)s, vat_percent: is %(percent)s so far; set valid_from to the first day of the "
+                "month from which the new rate holds",
+                tariff=tariff.name,
+                percent=kept.vat_percent,
+            )
+            raise TariffError(problem)
 
     def add(self, tariff: Tariff, first: date) -> None:
         """Store a tariff as valid from the day `first`."""
@@ -101,7 +108,9 @@ class TariffHistory:
         inventory.require(file := self._file(first), TariffError)
         with suppress(OSError):  # `read_tariff` reports this error
             if (text := file.read_bytes()).startswith(FIRST_LINE) and LAST_LINE not in text:
-                raise TariffError(f"{file}: is cut off before its last line; restore it from a backup")
+                raise TariffError(
+                    Message("%(file)s: is cut off before its last line; restore it from a backup", file=file)
+                )
         return read_tariff(file, stored=True)
 
     def _file(self, first: date) -> Path:
@@ -123,7 +132,16 @@ def require_small_copy(tariff: Tariff) -> None:
     The copy can be larger than the original file.
     """
     if len(_copy_of(tariff)) > MAX_FILE_BYTES:
-        raise TariffError(f"{tariff.name}: is too large to be kept; shorten its texts")
+        raise TariffError(prefixed(tariff.name, Message("is too large to be kept; shorten its texts")))
+
+
+def other_currency(tariff: Tariff, currency: str) -> Message:
+    """Return the refusal of a tariff whose currency is not that of the accounts."""
+    return Message(
+        "%(tariff)s, currency: the accounts are in %(currency)s; write that",
+        tariff=tariff.name,
+        currency=currency,
+    )
 
 
 def followed_by(earlier: Tariff, later: Tariff, first: date) -> Tariff:
@@ -219,5 +237,11 @@ def require_clock(tariff: Tariff, zone: tzinfo) -> None:
     now_s = int(time.time())
     for at_s in range(now_s, now_s + 366 * DAY_S, DAY_S):
         if local_time(at_s, zone).utcoffset() != local_time(at_s, tariff.zone).utcoffset():
-            problem = f"goes by the clock of {tariff.time_zone}, and the market by that of {zone}"
-            raise TariffError(f"{tariff.name} {problem}; give both the same time_zone")
+            problem = Message(
+                "%(tariff)s goes by the clock of %(its_zone)s, and the market by that of %(zone)s; give both "
+                "the same time_zone",
+                tariff=tariff.name,
+                its_zone=tariff.time_zone,
+                zone=zone,
+            )
+            raise TariffError(problem)

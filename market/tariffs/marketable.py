@@ -10,11 +10,12 @@ from msgspec.structs import replace
 
 from chaincode.governance.records import MarketRules
 from market.local_time import Ints, day_start_s
-from market.tariffs.charges import CENT_PER_KWH, ChargePart, EnergyFrom, Rate, by_name
+from market.tariffs.charges import CENT_PER_KWH, ChargePart, EnergyFrom, Peak, Rate, by_name
 from market.tariffs.errors import TariffError
 from market.tariffs.spot import QUARTER_S
 from market.tariffs.tariff import SlotPrices, Tariff
 from market.tariffs.times import QUARTERS, Bools, Calendar, first_time
+from wattloom.messages import Message, prefixed
 
 HIGHEST_NANO_PER_WH: Final = MarketRules().highest_price_cap_nano_per_wh
 """The highest price that a ledger accepts, unless its members have voted for less."""
@@ -30,9 +31,8 @@ lines have None.
 def require_marketable(tariff: Tariff) -> None:
     """Raise `TariffError` if a market could not open, plan or trade a day under a tariff."""
     if day_start_s(max(tariff.valid_from, date(2000, 1, 1)) - timedelta(days=1), tariff.zone) % QUARTER_S:
-        raise TariffError(
-            f"{tariff.name}, time_zone: is off the quarter hours of UTC; write your zone's name"
-        )
+        problem = Message("is off the quarter hours of UTC; write your zone's name")
+        raise TariffError(prefixed(f"{tariff.name}, time_zone", problem))
     for name, own in tariff.with_names():
         _require_usable_prices(replace(own, name=", ".join(filter(None, (tariff.name, name)))))
 
@@ -41,31 +41,46 @@ def _require_usable_prices(tariff: Tariff) -> None:
     for day, prices in weekly_prices(tariff):
         peaks = [peak for peak in tariff.peak if peak.covers(day.toordinal())]
         per_kw = sum(peak.per_kw_month for peak in peaks)
-        if len({peak.energy_from for peak in peaks}) > 1 or per_kw < 0:
-            problem = "add up to less than zero" if per_kw < 0 else "differ in energy_from"
-            remedy = "leave the credit out" if per_kw < 0 else "write the same for all"
-            raise TariffError(
-                f"{tariff.name}, peak: {problem} from {day}, which homes cannot plan by; {remedy}"
-            )
-        if len({peak.interval_s(QUARTER_S) for peak in peaks}) > 1:
-            problem = f"differ in interval_minutes from {day}, which homes cannot plan by"
-            raise TariffError(f"{tariff.name}, peak: {problem}; write the same for all")
+        if problem := _peak_problem(peaks, day):
+            raise TariffError(prefixed(f"{tariff.name}, peak", problem))
         peak_nano_per_wh = int(per_kw * 100 * CENT_PER_KWH) * 3_600 // QUARTER_S
         highest = np.abs([prices.utility, prices.neighbours, prices.feed_in]).max(axis=0) + peak_nano_per_wh
-        faults = {
-            "the charges on neighbours' energy are below zero": (
-                prices.neighbours < 0,
-                "grant a discount by lowering a charge to zero at most",
-            ),
-            f"a kWh, with its peak charge, costs more than {HIGHEST_NANO_PER_WH // CENT_PER_KWH} cents": (
-                highest > HIGHEST_NANO_PER_WH,
-                "check the units",
-            ),
-        }
-        for fault, (times, remedy) in faults.items():
-            if times.any():
-                when = f"from {day}, such as {first_time(times.reshape(_WEEKS))}"
-                raise TariffError(f"{tariff.name}: {fault} {when}, which no market takes; {remedy}")
+        if (is_negative := prices.neighbours < 0).any():
+            problem = Message(
+                "the charges on neighbours' energy are below zero from %(day)s, such as %(time)s, which no "
+                "market takes; grant a discount by lowering a charge to zero at most",
+                day=day,
+                time=first_time(is_negative.reshape(_WEEKS)),
+            )
+        elif (is_too_high := highest > HIGHEST_NANO_PER_WH).any():
+            problem = Message(
+                "a kWh, with its peak charge, costs more than %(cents)s cents from %(day)s, such as "
+                "%(time)s, which no market takes; check the units",
+                cents=HIGHEST_NANO_PER_WH // CENT_PER_KWH,
+                day=day,
+                time=first_time(is_too_high.reshape(_WEEKS)),
+            )
+        if problem:
+            raise TariffError(prefixed(tariff.name, problem))
+
+
+def _peak_problem(peaks: Sequence[Peak], day: date) -> Message | None:
+    """Say why homes cannot plan by the peak charges of a day."""
+    if sum(peak.per_kw_month for peak in peaks) < 0:
+        return Message(
+            "add up to less than zero from %(day)s, which homes cannot plan by; leave the credit out", day=day
+        )
+    if len({peak.energy_from for peak in peaks}) > 1:
+        field = "energy_from"
+    elif len({peak.interval_s(QUARTER_S) for peak in peaks}) > 1:
+        field = "interval_minutes"
+    else:
+        return None
+    return Message(
+        "differ in %(field)s from %(day)s, which homes cannot plan by; write the same for all",
+        field=field,
+        day=day,
+    )
 
 
 def require_shared_only(tariff: Tariff) -> None:
@@ -79,10 +94,12 @@ def require_shared_only(tariff: Tariff) -> None:
     for each in tariff.tariffs or ():
         others += ["peak"] * bool(each.peak) + ["shares"] * (each.shares is False)
     if named := ", ".join(dict.fromkeys(others)):
-        raise TariffError(
-            f"{tariff.name}: the official split bills only shared energy and fixed fees; remove {named}, and "
-            "give each charge part: energy and energy_from: any"
+        problem = Message(
+            "the official split bills only shared energy and fixed fees; remove %(lines)s, and give each "
+            "charge part: energy and energy_from: any",
+            lines=named,
         )
+        raise TariffError(prefixed(tariff.name, problem))
 
 
 def require_no_split_lists(tariff: Tariff) -> None:
@@ -90,13 +107,19 @@ def require_no_split_lists(tariff: Tariff) -> None:
     lists = ("meter_fees", "joining_fees", "discounts", "grid_prices")
     owners = (tariff, *(tariff.tariffs or ()))
     if named := ", ".join(each for each in lists if any(getattr(owner, each, None) for owner in owners)):
-        raise TariffError(f"{tariff.name}: only the official split bills {named}; remove that")
+        raise TariffError(
+            prefixed(
+                tariff.name, Message("only the official split bills %(lists)s; remove that", lists=named)
+            )
+        )
 
 
 def require_no_shared_fees(tariff: Tariff) -> None:
     """Raise `TariffError` if a utility's tariff has a fee that is split among the members."""
     if tariff.shared_fees:
-        raise TariffError(f"{tariff.name}: only a community's market bills shared_fees; remove that")
+        raise TariffError(
+            prefixed(tariff.name, Message("only a community's market bills shared_fees; remove that"))
+        )
 
 
 def has_times_without_gain(tariff: Tariff) -> bool:

@@ -12,6 +12,7 @@ from market.tariffs.charges import EnergyFrom
 from market.tariffs.tariff import Tariff, TariffError
 from market.tariffs.times import Calendar
 from market.units import NANO, WH_PER_KWH
+from wattloom.messages import Message
 
 
 def lay_over(
@@ -32,10 +33,12 @@ def lay_over(
     prices = tariff.prices_at(calendar)
     peaks = tariff.peaks_in_month(date.fromordinal(int(calendar.day[0])))
     if len({peak.energy_from for peak in peaks}) > 1:
-        remedy = "write the same energy_from for all of them"
-        raise TariffError(
-            f"{tariff.name} has peaks of different energy, which cannot be planned with; {remedy}"
+        problem = Message(
+            "%(tariff)s has peaks of different energy, which cannot be planned with; write the same "
+            "energy_from for all of them",
+            tariff=tariff.name,
         )
+        raise TariffError(problem)
     least_kw = max((float(peak.least_kw) for peak in peaks), default=0.0)
     return SlotTariff(
         energy_price_per_kwh=_per_kwh(prices.utility),

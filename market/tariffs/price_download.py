@@ -163,7 +163,7 @@ class _Collector:
         return known
 
     def _note(self, error: NoPrice, days: Sequence[date]) -> None:
-        self._causes |= dict.fromkeys(days, str(error).partition(": ")[2])
+        self._causes |= dict.fromkeys(days, str(error.cause or error))
 
     def _load_cache(self) -> DailyPrices:
         try:

@@ -15,6 +15,7 @@ from market.tariffs.errors import TariffError
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import Validity
 from wattloom.form import WrongField
+from wattloom.messages import prefixed
 
 PER_KWH: Final = "cents_per_kwh"
 
@@ -170,7 +171,7 @@ def with_lists(tariff: Tariff, name: str, lists: dict[str, list[Validity]]) -> T
         changed = Tariff(**msgspec.structs.asdict(tariff) | changes)
         changed.named(name)
     except WrongField as error:
-        raise TariffError(f"{name or tariff.name}: {error}") from error
+        raise TariffError(prefixed(name or tariff.name, error)) from error
     return changed.with_spot(tariff.spot_prices)
 
 
@@ -192,7 +193,7 @@ def extended(tariff: Tariff, first: date, *, is_endless: bool = True) -> Tariff:
     try:
         return replace(changed, valid_from=min(first, tariff.valid_from), valid_until=last)
     except WrongField as error:
-        raise TariffError(f"{tariff.name}: {error}") from error
+        raise TariffError(prefixed(tariff.name, error)) from error
 
 
 def _merged(lines: Sequence[Validity]) -> tuple[Validity, ...]:

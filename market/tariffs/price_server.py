@@ -1,6 +1,7 @@
 """Download from a server of spot prices: URLs for several days, HTTP statuses, and rate limits."""
 
 import re
+import ssl
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -16,6 +17,7 @@ from urllib.parse import urlsplit
 from market.data.tables.table import DataError
 from market.local_time import local_time
 from market.tariffs.spot import is_loopback, quarters_of
+from wattloom.messages import Message, message_of, raised_message, system_reason
 from wattloom.timely import HttpClient, reason_of
 from wattloom.tls import client_context
 
@@ -24,26 +26,30 @@ RATE_LIMIT_PAUSE_S: Final = 60
 
 LONGEST_PAUSE_S: Final = 86_400
 
-EXPLANATIONS: Final[dict[int, tuple[str, str]]] = {
-    204: ("it has no prices for that time", "they may not be published yet"),
-    400: ("it does not understand the request", "check the URL's parameters"),
-    401: ("it does not accept the token", "check `token_file`, and {token} in the URL"),
-    403: ("it denies access", "check that your token or address may use this service"),
-    404: ("it has no prices for that time", "they may not be published yet; if no day works, check the URL"),
-    408: ("the request took too long", "try again later"),
-    410: ("this service has been shut down", "name another source"),
-    429: ("its rate limit is reached", "try again later"),
-    500: ("it has an internal error", "try again later"),
-    502: ("its gateway gets no valid answer", "try again later"),
-    503: ("it is overloaded or under maintenance", "try again later"),
-    504: ("its gateway gets no answer in time", "try again later"),
+_LATER: Final = Message("try again later")
+_CHECK_URL: Final = Message("check the URL")
+_NO_PRICES: Final = Message("it has no prices for that time")
+
+EXPLANATIONS: Final = {
+    204: (_NO_PRICES, Message("they may not be published yet")),
+    400: (Message("it does not understand the request"), Message("check the URL's parameters")),
+    401: (Message("it does not accept the token"), Message("check `token_file`, and {token} in the URL")),
+    403: (Message("it denies access"), Message("check that your token or address may use this service")),
+    404: (_NO_PRICES, Message("they may not be published yet; if no day works, check the URL")),
+    408: (Message("the request took too long"), _LATER),
+    410: (Message("this service has been shut down"), Message("name another source")),
+    429: (Message("its rate limit is reached"), _LATER),
+    500: (Message("it has an internal error"), _LATER),
+    502: (Message("its gateway gets no valid answer"), _LATER),
+    503: (Message("it is overloaded or under maintenance"), _LATER),
+    504: (Message("its gateway gets no answer in time"), _LATER),
 }
 """The meaning and the remedy of an HTTP status."""
 
 OTHER_EXPLANATIONS: Final = {
-    3: ("the prices are at another address", "name the URL to which it redirects"),
-    4: ("it refuses the request", "check the URL"),
-    5: ("it has a fault", "try again later"),
+    3: (Message("the prices are at another address"), Message("name the URL to which it redirects")),
+    4: (Message("it refuses the request"), _CHECK_URL),
+    5: (Message("it has a fault"), _LATER),
 }
 """The meaning and the remedy of all other HTTP statuses, by their first digit."""
 
@@ -120,16 +126,30 @@ def download(url: str, name: Path, *, most_bytes: int, timeout_s: float) -> tupl
     except (OSError, HTTPException, ValueError) as error:
         reason = reason_of(error)
         kind = DataError if isinstance(reason, ValueError) else ServerUnavailable
-        raise kind(file=name, problem=f"cannot be read ({reason})", remedy="check the URL") from None
+        problem = Message("cannot be read (%(reason)s)", reason=_said(reason))
+        raise kind(file=name, problem=problem, remedy=_CHECK_URL) from None
+
+
+def _said(reason: object) -> Message:
+    """Say why a request has failed, without a library's own words."""
+    if isinstance(reason, BaseException) and (own := raised_message(reason)):
+        return own
+    if isinstance(reason, ssl.SSLCertVerificationError):
+        return Message("the server's certificate is not trusted")
+    if isinstance(reason, ssl.SSLError):
+        return Message("no encrypted connection is possible")
+    if isinstance(reason, HTTPException):
+        return Message("the server gives no valid HTTP answer")
+    return system_reason(reason) if isinstance(reason, OSError) else message_of(str(reason))
 
 
 def _get(url: str, name: Path, most_bytes: int, timeout_s: float) -> bytes:
     """Return the content at a URL of spot prices, or raise an error that explains the HTTP status."""
     answer, body = download(url, name, most_bytes=most_bytes, timeout_s=timeout_s)
     status = answer.status
-    unexpected = "that is no list of prices", "check the URL"
+    unexpected = Message("that is no list of prices"), _CHECK_URL
     meaning, remedy = EXPLANATIONS.get(status) or OTHER_EXPLANATIONS.get(status // 100, unexpected)
-    problem = f"answers with HTTP status {status}: {meaning}"
+    problem = Message("answers with HTTP status %(status)s: %(meaning)s", status=status, meaning=meaning)
     if status in (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS) or status >= 500:
         unavailable = ServerUnavailable(file=name, problem=problem, remedy=remedy)
         unavailable.pause_s = min(_pause_s(answer), LONGEST_PAUSE_S)
@@ -164,9 +184,9 @@ def _body(answer: HTTPResponse, most_bytes: int, timeout_s: float) -> bytes:
     while part := answer.read1(65_536):
         body += part
         if len(body) > most_bytes:
-            raise ValueError(f"the answer takes more than {most_bytes} bytes")
+            raise ValueError(Message("the answer takes more than %(count)s bytes", count=most_bytes))
         if time.monotonic() > until_s:
-            raise TimeoutError(f"the answer takes more than {timeout_s} seconds")
+            raise TimeoutError(Message("the answer takes more than %(count)s seconds", count=timeout_s))
     if answer.length:
-        raise ConnectionError("the answer is cut short")
+        raise ConnectionError(Message("the answer is cut short"))
     return bytes(body)

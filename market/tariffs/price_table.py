@@ -35,13 +35,15 @@ from market.tariffs.series import (
     PriceSeries,
     Wanted,
     has_unit,
+    other_currency,
     series_of,
     to_nano,
     unit_in,
 )
+from wattloom.messages import Message, Text, day_and_time, message_of
 
-_HEADER: Final = "begin with a line such as start,eur_per_mwh or start,cents_per_kwh"
-_TIME: Final = "write such as 2026-06-01T13:00+02:00"
+_HEADER: Final = Message("begin with a line such as start,eur_per_mwh or start,cents_per_kwh")
+_TIME: Final = Message("write such as 2026-06-01T13:00+02:00")
 _MORE_TIMES: Final = re.compile(r"\b(zone|offset|uhr|utc|cet|mez)\b")
 _SMARD: Final = re.compile(r"(original|calculated|berechnete) ?(resolutions|auflosungen)")
 """Matches the end of price headings in SMARD downloads, whose times are German local time."""
@@ -65,7 +67,7 @@ class _Table:
     def __init__(self, file: Path, lines: Sequence[Line], wanted: Wanted) -> None:
         self._file = file
         self._wanted = wanted
-        self._doubt = ""  # why a time without an offset cannot be read
+        self._doubt: Text = ""  # why a time without an offset cannot be read
         place, first, self._names = _find_header(file, lines)
         self._titles = lines[:place]
         self._line = lines[place][0]
@@ -99,12 +101,16 @@ class _Table:
                     )
                 )
             elif price is not None:  # ENTSO-E's older downloads have an empty row for the skipped hour
-                problem = f"the clocks of {zone} skip {local_time(start.clock_s, UTC):%Y-%m-%d %H:%M}"
+                problem = Message(
+                    "the clocks of %(zone)s skip %(time)s",
+                    zone=zone,
+                    time=day_and_time(local_time(start.clock_s, UTC)),
+                )
                 raise self._fail(line, columns.start[-1], problem, _TIME)
         has_days = len(set(seasons(zone))) > 1  # exchanges' days are local ones
         return series_of(self._file, rows, zone if has_days else self._wanted.zone)
 
-    def _fail(self, line: int, column: int | None, problem: str, remedy: str) -> DataError:
+    def _fail(self, line: int, column: int | None, problem: Text, remedy: Text) -> DataError:
         name = None if column is None else self._names[column]
         return DataError(file=self._file, line=line, column=name, problem=problem, remedy=remedy)
 
@@ -112,20 +118,22 @@ class _Table:
         found = [at for at, name in enumerate(self._names) if has_unit(name)]
         found = [at for at in found if "intraday" not in self._names[at].lower()] or found
         if len(found) > 1:
-            problem = f"has {len(found)} columns of prices"
-            raise self._fail(self._line, None, problem, "keep that of your bidding zone")
+            problem = Message("has %(count)s columns of prices", count=len(found))
+            raise self._fail(self._line, None, problem, Message("keep that of your bidding zone"))
         currency = self._wanted.currency
         try:
             return found[0], unit_in(self._names[found[0]], currency)
         except ValueError as error:
-            raise self._fail(self._line, found[0], str(error), f"convert the prices to {currency}") from error
+            raise self._fail(self._line, found[0], message_of(error), _convert_to(currency)) from error
 
     def _require_cents(self, prices: Sequence[int | None]) -> None:
         """Refuse a column of cents that probably has euros. An exchange states such low prices per MWh."""
         highest = max(abs(price or 0) for price in prices)
         if self._unit == CENT_PER_KWH and 0 < highest < CENT_PER_KWH:
-            remedy = "write eur_per_kwh in the header if they are euros, and otherwise state them per MWh"
-            raise self._fail(self._line, self._price, "has only prices below one cent", remedy)
+            remedy = Message(
+                "write eur_per_kwh in the header if they are euros, and otherwise state them per MWh"
+            )
+            raise self._fail(self._line, self._price, Message("has only prices below one cent"), remedy)
 
     def _require_currency(self) -> None:
         """Refuse a row whose own cell names another currency than the header does."""
@@ -133,8 +141,8 @@ class _Table:
         for column in (at for at, name in enumerate(self._names) if fold(name) == "currency"):
             for line, cells in self._rows:
                 if re.fullmatch("[A-Z]{3}", cells[column]) and cells[column] != currency:
-                    problem = f"is in {cells[column]}, the tariff in {currency}"
-                    raise self._fail(line, column, problem, f"convert the prices to {currency}")
+                    problem = other_currency(cells[column], currency)
+                    raise self._fail(line, column, problem, _convert_to(currency))
 
     def _whole(self, rows: list[Line]) -> list[Line]:
         """Check that no row has too few or too many cells; a remark at the header's end is allowed."""
@@ -142,8 +150,12 @@ class _Table:
         least = min(width, max(self._price + 1, max((len(cells) for _, cells in rows), default=0)))
         for line, cells in rows:
             if len(cells) < least or any(cells[width:]):
-                problem = f"has {len(cells)} cells where the header has {width}"
-                remedy = "give every row one cell per column, and write decimals with a point between commas"
+                problem = Message(
+                    "has %(count)s cells where the header has %(width)s", count=len(cells), width=width
+                )
+                remedy = Message(
+                    "give every row one cell per column, and write decimals with a point between commas"
+                )
                 raise self._fail(line, None, problem, remedy)
         self._names = self._names[:least] if rows else self._names
         return rows
@@ -175,17 +187,17 @@ class _Table:
         for candidate in candidates:
             candidate.moments.sort()  # a later column may say when the price was published
         found = candidates[0].choose() or candidates[1].choose()
-        remedy = "give the start of each interval, with its time of day"
+        remedy = Message("give the start of each interval, with its time of day")
         if found is None and candidates[0].dates:
-            raise self._fail(self._line, candidates[0].dates[0], "has days without times", remedy)
+            raise self._fail(self._line, candidates[0].dates[0], Message("has days without times"), remedy)
         if found is None:
             return TimeColumns(tuple(named[:1]) or (0,))  # reading its cells shows what is wrong
         unused = [at for at in named if at in candidates[0].dates and at not in found.start]
         if len(self._rows) == 1 and unused:
-            raise self._fail(self._line, unused[0], "has days without times", remedy)
+            raise self._fail(self._line, unused[0], Message("has days without times"), remedy)
         closes_days = not is_said and not found.end and any(map(_DAY_END.search, samples[found.start[-1]]))
         if found.label is Label.END or closes_days:
-            raise self._fail(self._line, found.start[-1], "holds the ends of intervals", remedy)
+            raise self._fail(self._line, found.start[-1], Message("holds the ends of intervals"), remedy)
         return found
 
     def _zone(self, columns: TimeColumns, samples: Sequence[Sequence[str]]) -> tzinfo:
@@ -208,14 +220,14 @@ class _Table:
                 local_time(at_s, own).tzname() for at_s in (1_735_732_800, 1_751_371_200)
             }  # of both seasons
             foreign = {name for text in texts for name in _FOREIGN_ZONE.findall(text)} - known
-            self._doubt = f"the time zone {min(foreign)} is unknown" if foreign else ""
+            self._doubt = Message("the time zone %(zone)s is unknown", zone=min(foreign)) if foreign else ""
             return own
         text, stated = found
         zone = time_zone(stated.name)
         if stated.is_whole or not stated.is_fixed:  # exchanges write CET for what the clocks show
             return zone
         if min(seasons(own)) != min(seasons(zone)):
-            self._doubt = f"the time zone {text!r} leaves summer time open"
+            self._doubt = Message("the time zone %(zone)s leaves summer time open", zone=repr(text))
         return own
 
     def _cells(
@@ -237,10 +249,12 @@ class _Table:
                 )
             except ValueError as error:
                 remedy = (
-                    "write such as -12.5" if isinstance(error, NotANumber) else "check the unit in the header"
+                    Message("write such as -12.5")
+                    if isinstance(error, NotANumber)
+                    else Message("check the unit in the header")
                 )
                 raise self._fail(
-                    line, column, str(error), _TIME if isinstance(error, NotAMoment) else remedy
+                    line, column, message_of(error), _TIME if isinstance(error, NotAMoment) else remedy
                 ) from error
             yield start, length_s, price
 
@@ -265,8 +279,14 @@ class _Table:
         hours = np.unique(clock_s // 3_600)
         missing_s = (hours[:-1][np.diff(hours) == 2] + 1) * 3_600
         if missing_s.size and civil_times(missing_s, own).skipped.any():
-            problem = f"states the time zone {zone}, but its rows skip the hour that summer time skips"
-            raise self._fail(self._line, None, problem, f"name {own} in the header")
+            problem = Message(
+                "states the time zone %(zone)s, but its rows skip the hour that summer time skips", zone=zone
+            )
+            raise self._fail(self._line, None, problem, Message("name %(zone)s in the header", zone=own))
+
+
+def _convert_to(currency: str) -> Message:
+    return Message("convert the prices to %(currency)s", currency=currency)
 
 
 def _names_time(name: str) -> bool:
@@ -299,7 +319,7 @@ def _find_header(file: Path, lines: Sequence[Line]) -> tuple[int, int, list[str]
             )
     if not found:
         raise NoReadings(
-            file=file, problem="has no header with a start and the unit of a price", remedy=_HEADER
+            file=file, problem=Message("has no header with a start and the unit of a price"), remedy=_HEADER
         )
     # A title may look like a header, but no row follows it.
     return next((each for each in found if each[1] < len(lines) and _is_dated(lines[each[1]])), found[0])

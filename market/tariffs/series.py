@@ -15,6 +15,7 @@ from market.data.tables.table import DataError
 from market.local_time import local_time
 from market.tariffs.charges import CENT_PER_KWH, HIGHEST_CENTS
 from market.tariffs.spot import QUARTER_S
+from wattloom.messages import Message, day_and_time, message_of
 
 STEPS_S: Final = (900, 1_800, 3_600)
 
@@ -59,18 +60,36 @@ def has_unit(text: str) -> bool:
 def unit_in(text: str, currency: str) -> int:
     """Return the unit that a text names, in nano per Wh; raise `ValueError` unless it is in `currency`."""
     if not (unit := _UNIT.search(text.lower())):
-        raise ValueError(f"has the unit {text[:20]!r}, not one such as {currency}/MWh")
+        raise ValueError(
+            Message(
+                "has the unit %(unit)s, not one such as %(currency)s/MWh",
+                unit=repr(text[:20]),
+                currency=currency,
+            )
+        )
     money = _SIGNS.get(unit[2], currency) if unit[2] else unit[1].upper().replace("EURO", "EUR")
     in_cents = money in ("CT", "CENT", "CENTS")
     if not in_cents and money != currency:
-        raise ValueError(f"is in {money}, the tariff in {currency}")
+        raise ValueError(other_currency(money, currency))
     return PER_MWH * (1_000 if unit[3] == "k" else 1) // (100 if in_cents else 1)
+
+
+def other_currency(stated: str, wanted: str) -> Message:
+    """Return the problem that prices are not in the tariff's currency."""
+    return Message("is in %(stated)s, the tariff in %(wanted)s", stated=stated, wanted=wanted)
+
+
+def second_price(at_s: int) -> Message:
+    """Return the problem that a quarter hour has two different prices."""
+    return Message("gives a second price for %(time)s UTC", time=day_and_time(local_time(at_s, UTC)))
 
 
 def to_nano(price: Decimal, unit: int) -> int:
     """Convert a price to nano per Wh, rounding half away from zero; raise `ValueError` beyond the limit."""
     if not price.is_finite() or price.copy_abs() > HIGHEST_CENTS * CENT_PER_KWH // unit:
-        raise ValueError(f"{price} is beyond {HIGHEST_CENTS} cents per kWh")
+        raise ValueError(
+            Message("%(price)s is beyond %(highest)s cents per kWh", price=price, highest=HIGHEST_CENTS)
+        )
     return int((price * unit).to_integral_value(ROUND_HALF_UP))
 
 
@@ -78,7 +97,7 @@ def put(series: PriceSeries, start_s: int, end_s: int, nano_per_wh: int) -> None
     """Set the price of a time range; raise `ValueError` if part of it already has a different price."""
     for at_s in range(start_s, end_s, QUARTER_S):
         if series.setdefault(at_s, nano_per_wh) != nano_per_wh:
-            raise ValueError(f"gives a second price for {local_time(at_s, UTC):%Y-%m-%d %H:%M} UTC")
+            raise ValueError(second_price(at_s))
 
 
 def series_of(file: Path, rows: Sequence[PriceRow], zone: tzinfo) -> PriceSeries:
@@ -93,17 +112,22 @@ def series_of(file: Path, rows: Sequence[PriceRow], zone: tzinfo) -> PriceSeries
     for line, start_s, length_s, price in rows:
         lasts_s = length_s or steps_s.get(local_time(start_s, zone).toordinal(), QUARTER_S)
         if lasts_s not in STEPS_S or start_s % QUARTER_S:
-            problem = "is not an interval of 15, 30 or 60 minutes that begins at a quarter hour"
-            place = "" if line else f"the entry of {local_time(start_s, UTC):%Y-%m-%d %H:%M} UTC "
+            problem = Message("is not an interval of 15, 30 or 60 minutes that begins at a quarter hour")
+            if not line:
+                problem = Message(
+                    "the entry of %(time)s UTC is not an interval of 15, 30 or 60 minutes that begins at a "
+                    "quarter hour",
+                    time=day_and_time(local_time(start_s, UTC)),
+                )
             raise DataError(
-                file=file, line=line, problem=place + problem, remedy="give a row for each interval"
+                file=file, line=line, problem=problem, remedy=Message("give a row for each interval")
             )
         try:
             if price is not None:
                 put(series, start_s, start_s + lasts_s, price)
         except ValueError as error:
-            remedy = "leave one, of one bidding zone"
-            raise DataError(file=file, line=line, problem=str(error), remedy=remedy) from error
+            remedy = Message("leave one, of one bidding zone")
+            raise DataError(file=file, line=line, problem=message_of(error), remedy=remedy) from error
     return series
 
 

@@ -4,7 +4,7 @@ import io
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from datetime import UTC, date, timedelta, tzinfo
+from datetime import date, timedelta, tzinfo
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -18,12 +18,13 @@ from market.data.tables.table import DataError, NoReadings, Opener, lines_of, re
 from market.local_time import Ints, local_time
 from market.tariffs.bidding_zones import bidding_zone_in
 from market.tariffs.entsoe import read_entsoe
-from market.tariffs.errors import NoPrice, SourceUnavailable
+from market.tariffs.errors import NoPrice, SourceUnavailable, with_values
 from market.tariffs.price_json import read_json
 from market.tariffs.price_server import PriceServers, ServerUnavailable, fill_in, takes_ranges
 from market.tariffs.price_table import read_table
-from market.tariffs.series import COUPLED, MAX_PRICES, PriceSeries, Wanted, put
+from market.tariffs.series import COUPLED, MAX_PRICES, PriceSeries, Wanted, put, second_price
 from market.tariffs.spot import QUARTER_S, Spot, block_means, quarters_of
+from wattloom.messages import Message, joined, message_of, prefixed
 
 MAX_BYTES: Final = 32 * 1024 * 1024
 """Size limit of a file or response, also unpacked. A year of quarter hours is 1 MB as CSV, 5 MB as XML."""
@@ -51,11 +52,11 @@ MAX_CAUSES: Final = 3
 
 
 class LoadedPrices(NamedTuple):
-    """The prices of a source; and a sentence for each file that is faulty, or holds no prices."""
+    """The prices of a source; and a message for each file that is faulty, or holds no prices."""
 
     series: PriceSeries
-    problems: list[str]
-    passed_over: list[str]
+    problems: list[Message]
+    passed_over: list[Message]
 
 
 class PriceSource:
@@ -112,11 +113,13 @@ class PriceSource:
             try:
                 return self.second.of_day(day)
             except NoPrice as other:
-                cause = str(other).partition(": ")[2]
+                causes = Message(
+                    "%(first)s; second source: %(second)s",
+                    first=error.cause or error,
+                    second=other.cause or other,
+                )
                 is_open = isinstance(error, SourceUnavailable) or isinstance(other, SourceUnavailable)
-                raise (SourceUnavailable if is_open else NoPrice)(
-                    f"{error}; second source: {cause}"
-                ) from other
+                raise (SourceUnavailable if is_open else NoPrice).of_spot(day, causes) from other
 
     def has_read(self, day: date) -> bool:
         """Tell whether this source itself has given all prices of a day."""
@@ -145,7 +148,7 @@ class PriceSource:
             read = self._download(day, day) if self._spot.is_url else partial(self._read_files, quarters)
             found = read(self._wanted)
             if not all(at_s in found.series for at_s in quarters):
-                raise NoPrice(f"no spot prices for {day}: {self._cause(quarters, found, read)}")
+                raise NoPrice.of_spot(day, self._cause(quarters, found, read))
             self._series = found.series | self._series
         return self._prices(self._series, quarters)
 
@@ -164,7 +167,7 @@ class PriceSource:
                 days[day] = self._prices(found.series, quarters)
         if not days:
             cause = self._cause(quarters_of(first, self._zone), found, read)
-            raise NoPrice(f"no spot prices for {first}: {cause}")
+            raise NoPrice.of_spot(first, cause)
         return days
 
     def expected(self, day: date) -> Ints | None:
@@ -183,8 +186,13 @@ class PriceSource:
         for file in sorted(path.glob("[!.]*")) if path.is_dir() else [path]:
             is_no_file = file.exists() and not file.is_file()  # reading a pipe could wait for ever
             if file != path and (file.suffix.lower() not in SUFFIXES or is_no_file):
+                names = ", ".join(f"*{suffix}" for suffix in SUFFIXES)
                 whole.passed_over.append(
-                    f"{file}: is passed over; only files named *{', *'.join(SUFFIXES)} are read"
+                    Message(
+                        "%(file)s: is passed over; only files named %(names)s are read",
+                        file=file,
+                        names=names,
+                    )
                 )
                 continue
             stamp = _stamp(file)
@@ -198,27 +206,44 @@ class PriceSource:
                 for at_s in found.series if quarters is None else filter(found.series.__contains__, quarters):
                     put(whole.series, at_s, at_s + QUARTER_S, found.series[at_s])
             except ValueError as error:
-                return LoadedPrices(
-                    {}, [f"{file}: {error}, beside another file of the folder; leave one"], []
+                problem = Message(
+                    "%(file)s: %(problem)s, beside another file of the folder; leave one",
+                    file=file,
+                    problem=error,
                 )
+                return LoadedPrices({}, [problem], [])
         return whole
 
-    def _cause(self, quarters: range, found: LoadedPrices, read: Callable[[Wanted], LoadedPrices]) -> str:
+    def _cause(self, quarters: range, found: LoadedPrices, read: Callable[[Wanted], LoadedPrices]) -> Message:
         """Say why a day is not complete."""
         missing = [at_s for at_s in quarters if at_s not in found.series]
         causes, sequence = [*found.problems, *found.passed_over], self._wanted.sequence
         other = 2 if sequence == COUPLED else COUPLED
         if missing[0] in read(self._wanted._replace(sequence=other)).series and not found.problems:
-            problem = f"{self.name} has the auction of sequence {other}, but not that of sequence {sequence}"
-            causes.insert(0, f"{problem}; wait for it, or check `sequence`")
+            problem = Message(
+                "%(source)s has the auction of sequence %(other)s, but not that of sequence %(sequence)s; "
+                "wait for it, or check `sequence`",
+                source=self.name,
+                other=other,
+                sequence=sequence,
+            )
+            causes.insert(0, problem)
         elif len(missing) < len(quarters):
             first = local_time(missing[0], self._zone)
-            causes.insert(0, f"{self.name} lacks {len(missing)} quarter hours, from {first:%H:%M} on")
-        more = [f"{len(causes) - MAX_CAUSES} more files give no prices"] * (len(causes) > MAX_CAUSES)
+            problem = Message(
+                "%(source)s lacks %(count)s quarter hours, from %(time)s on",
+                source=self.name,
+                count=len(missing),
+                time=f"{first:%H:%M}",
+            )
+            causes.insert(0, problem)
+        shown = causes[:MAX_CAUSES] or [Message("%(source)s lacks that day", source=self.name)]
+        if len(causes) > MAX_CAUSES:
+            shown.append(Message("%(count)s more files give no prices", count=len(causes) - MAX_CAUSES))
         if found.passed_over and not found.problems and len(causes) == len(found.passed_over):
-            more.append("No other file has that day")
-        cause = ". ".join([*causes[:MAX_CAUSES], *more]) or f"{self.name} lacks that day"
-        return cause.encode(errors="replace").decode()  # a file name may not be valid UTF-8
+            shown.append(Message("No other file has that day"))
+        # A file name may not be valid UTF-8.
+        return with_values(joined(shown, ". "), lambda value: value.encode(errors="replace").decode())
 
     def token(self) -> str:
         """Return the text for `{token}`. May raise `DataError`."""
@@ -227,7 +252,11 @@ class PriceSource:
         file = self._folder / self._spot.token_file
         token = read_text(file).strip()
         if not re.fullmatch(r"[A-Za-z0-9._~-]{1,500}", token):
-            raise DataError(file=file, problem="is no token", remedy="write the token alone, on one line")
+            raise DataError(
+                file=file,
+                problem=Message("is no token"),
+                remedy=Message("write the token alone, on one line"),
+            )
         return token
 
     def _download_announced(self, first: date) -> None:
@@ -261,9 +290,9 @@ class PriceSource:
             url = fill_in(self._spot.prices, first, last, self._zone, token)
             body = self._servers.get(url, name, most_bytes=MAX_BYTES, timeout_s=TIMEOUT_S)
         except ServerUnavailable as error:
-            raise SourceUnavailable(f"no spot prices for {first}: {error}") from None
+            raise SourceUnavailable.of_spot(first, message_of(error)) from None
         except DataError as error:
-            failed = LoadedPrices({}, [str(error)], [])
+            failed = LoadedPrices({}, [message_of(error)], [])
             return lambda _: failed
         if is_secret := len(token) >= SECRET_LETTERS:
             body = body.replace(token.encode(), b"***")  # an answer may quote it, and messages quote answers
@@ -271,8 +300,10 @@ class PriceSource:
         def read(wanted: Wanted) -> LoadedPrices:
             series, problems, passed_over = _read(name, body, wanted)
             # Packed or in UTF-16, the token is not masked yet.
-            masked = [each.replace(token, "***") if is_secret else each for each in (*problems, *passed_over)]
-            return LoadedPrices(series, masked, [])
+            messages = [*problems, *passed_over]
+            if is_secret:
+                messages = [with_values(each, lambda value: value.replace(token, "***")) for each in messages]
+            return LoadedPrices(series, messages, [])
 
         return read
 
@@ -297,9 +328,9 @@ def _read(file: Path, body: bytes | None, wanted: Wanted) -> LoadedPrices:
     try:
         return read_apart(file, partial(_read_parts, file, content, wanted, MAX_BYTES), size_bytes=size_bytes)
     except DataError as error:
-        return LoadedPrices({}, [str(error)], [])
+        return LoadedPrices({}, [message_of(error)], [])
     except ReaderAway as away:  # raised, so that no cache keeps it
-        raise SourceUnavailable(f"{file}: {away}") from away
+        raise SourceUnavailable(prefixed(file, away)) from away
 
 
 def _read_parts(file: Path, content: Opener | None, wanted: Wanted, most_bytes: int) -> LoadedPrices:
@@ -312,17 +343,25 @@ def _read_parts(file: Path, content: Opener | None, wanted: Wanted, most_bytes: 
                 raise too_long(file, most_bytes)
             for part in parts_of(file, Intake(most_bytes, json=True), content):
                 if part.sheet and part.name != part.sheet:  # each could unpack to the limit once more
-                    raise DataError(file=file, problem="has a workbook in a zip file", remedy="unpack it")
+                    raise DataError(
+                        file=file,
+                        problem=Message("has a workbook in a zip file"),
+                        remedy=Message("unpack it"),
+                    )
                 series = _read_part(file / part.name, part, wanted, found)
                 if (count := count + len(series)) > max(MAX_PRICES, len(series)):
-                    raise DataError(file=file, problem="has more than ten years of prices", remedy="split it")
+                    raise DataError(
+                        file=file,
+                        problem=Message("has more than ten years of prices"),
+                        remedy=Message("split it"),
+                    )
                 if differing := [
                     at_s for at_s, price in series.items() if found.series.setdefault(at_s, price) != price
                 ]:
-                    problem = f"gives a second price for {local_time(differing[0], UTC):%Y-%m-%d %H:%M} UTC"
-                    raise DataError(file=file, part=part.name, problem=problem, remedy="leave one")
+                    problem = second_price(differing[0])
+                    raise DataError(file=file, part=part.name, problem=problem, remedy=Message("leave one"))
     except DataError as error:
-        return LoadedPrices({}, [str(error)], [])
+        return LoadedPrices({}, [message_of(error)], [])
     return found
 
 
@@ -331,7 +370,7 @@ def _read_part(name: Path, part: FilePart, wanted: Wanted, found: LoadedPrices) 
     try:
         if isinstance(part.content, NoReadings):
             raise NoReadings(
-                file=name, problem=part.content.problem, remedy="give prices as CSV, XML or JSON"
+                file=name, problem=part.content.problem, remedy=Message("give prices as CSV, XML or JSON")
             )
         if not isinstance(part.content, str):
             return read_table(name, list(lines_of(part.content)), wanted)
@@ -339,5 +378,5 @@ def _read_part(name: Path, part: FilePart, wanted: Wanted, found: LoadedPrices) 
             return read_entsoe(name, part.content, currency=wanted.currency, sequence=wanted.sequence)
         return read_json(name, part.content, wanted)
     except NoReadings as reason:
-        found.passed_over.append(str(reason))
+        found.passed_over.append(message_of(reason))
         return {}

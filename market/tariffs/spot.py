@@ -16,6 +16,7 @@ from market.tariffs.bidding_zones import NAMES, bidding_zone_in
 from market.tariffs.charges import CENT_PER_KWH, HIGHEST_CENTS, whole_units
 from market.tariffs.times import Calendar
 from wattloom.form import WrongField
+from wattloom.messages import Message
 
 QUARTER_S: Final = 900
 
@@ -68,17 +69,26 @@ class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         fallback = self.fallback_cents_per_kwh
         whole_units("fallback_cents_per_kwh", fallback, per_unit=CENT_PER_KWH, highest=HIGHEST_CENTS)
         if self.wait_until > LATEST_WAIT:
-            raise WrongField("wait_until", f"leaves no time for the session; write {LATEST_WAIT} or earlier")
+            raise WrongField(
+                "wait_until",
+                Message("leaves no time for the session; write %(time)s or earlier", time=LATEST_WAIT),
+            )
         places = {"prices": self.prices, "second_prices": self.second_prices or ""}
         for field, place in places.items():
             if "://" in place:
                 _check_url(field, place)
         first, second = map(bidding_zone_in, places.values())
         if first != second and {first, second} <= set(NAMES.values()):
-            problem = f"is of the bidding zone {second}, and prices of {first}"
-            raise WrongField("second_prices", f"{problem}; name the same zone")
+            problem = Message(
+                "is of the bidding zone %(second)s, and prices of %(first)s; name the same zone",
+                second=second,
+                first=first,
+            )
+            raise WrongField("second_prices", problem)
         if any("{token}" in place for place in places.values()) != bool(self.token_file):
-            raise WrongField("token_file", "belongs to {token} in the URL of prices; give both or neither")
+            raise WrongField(
+                "token_file", Message("belongs to {token} in the URL of prices; give both or neither")
+            )
 
     def sources(self) -> list["Spot"]:
         """Return one copy of this section per price source, in the order in which they are tried."""
@@ -150,14 +160,24 @@ def _check_url(field: str, url: str) -> None:
     for name in PLACEHOLDERS:
         plain = plain.replace(name, "0")
     if "{" in plain or "}" in plain:
-        raise WrongField(field, f"has an unknown placeholder; write {', '.join(PLACEHOLDERS)}")
+        raise WrongField(
+            field,
+            Message(
+                "has an unknown placeholder; write %(placeholders)s", placeholders=", ".join(PLACEHOLDERS)
+            ),
+        )
     try:
         parts = urlsplit(plain)
         is_whole = bool(parts.hostname) and parts.port != 0 and "@" not in parts.netloc
     except ValueError:
         is_whole = False
     if not is_whole or not all("!" <= letter <= "~" for letter in plain):
-        raise WrongField(field, "is no URL; write such as https://example.org/prices, without spaces")
+        raise WrongField(
+            field, Message("is no URL; write such as https://example.org/prices, without spaces")
+        )
     if parts.scheme != "https" and not (parts.scheme == "http" and is_loopback(plain)):
-        problem = "is not encrypted, so prices could be altered in transit"
-        raise WrongField(field, f"{problem}; write https://, or http:// for this machine")
+        problem = Message(
+            "is not encrypted, so prices could be altered in transit; "
+            "write https://, or http:// for this machine"
+        )
+        raise WrongField(field, problem)

@@ -40,6 +40,7 @@ from market.tariffs.errors import TariffError as TariffError
 from market.tariffs.spot import Spot, SpotPrices, in_slots
 from market.tariffs.times import DAY_NAMES, Calendar, TimeWindow, Validity, first_time
 from wattloom.form import WrongField
+from wattloom.messages import Message, Remedy, message_of
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -58,6 +59,10 @@ class SlotPrices:
     feed_in: Ints
 
 
+PRICES_PAGE = "office.prices.show"
+"""The page on which a treasurer mends a tariff."""
+
+
 class EarlierVat(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A rate of VAT that holds up to the last day of a month."""
 
@@ -67,9 +72,13 @@ class EarlierVat(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     def __post_init__(self) -> None:
         whole_units("percent", self.percent, per_unit=1_000, highest=100)
         if self.percent < 0:
-            raise WrongField("percent", f"is {self.percent}; write a percentage from 0 to 100")
+            raise WrongField(
+                "percent", Message("is %(percent)s; write a percentage from 0 to 100", percent=self.percent)
+            )
         if self.until.day != monthrange(self.until.year, self.until.month)[1]:
-            raise WrongField("until", f"is {self.until}; write the last day of a month")
+            raise WrongField(
+                "until", Message("is %(until)s; write the last day of a month", until=self.until)
+            )
 
 
 class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=True):
@@ -132,7 +141,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         try:
             time_zone(self.time_zone)
         except UnknownTimeZone as error:
-            raise WrongField("time_zone", str(error)) from error
+            raise WrongField("time_zone", message_of(error)) from error
         for rates in by_name(self.charges):
             self._refuse_overlaps("charges", rates)
         self._refuse_overlaps("feed_in", self.feed_in)
@@ -213,7 +222,10 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         if not name:
             return self
         if (found := self.find(name)) is None:
-            raise NoPrice(f"the tariff file has no tariff {name}; add it under tariffs, or correct the name")
+            add = Remedy(
+                "add it under tariffs, or correct the name", page=PRICES_PAGE, arguments={"new_tariff": name}
+            )
+            raise NoPrice(Message("the tariff file has no tariff %(name)s", name=name, remedy=add))
         return Tariff(**msgspec.structs.asdict(self) | found.lists()).with_sources_of(self)
 
     def with_names(self) -> list[tuple[str, "Tariff"]]:
@@ -238,9 +250,21 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         outside = np.flatnonzero((found.day < self.first) | (found.day >= self.end))
         if outside.size:
             day = date.fromordinal(int(found.day[outside[0]]))
-            until = f" until {self.valid_until}" if self.valid_until else ""
-            remedy = "use the tariff of that day, or add its prices and move valid_until"
-            raise NoPrice(f"{self.name} holds from {self.valid_from}{until}, not on {day}; {remedy}")
+            days: Message | date = self.valid_from
+            if self.valid_until:
+                days = Message("%(first)s until %(last)s", first=self.valid_from, last=self.valid_until)
+            remedy = Remedy(
+                "use the tariff of that day, or add its prices and move valid_until", page=PRICES_PAGE
+            )
+            raise NoPrice(
+                Message(
+                    "%(tariff)s holds from %(days)s, not on %(day)s",
+                    tariff=self.name,
+                    days=days,
+                    day=day,
+                    remedy=remedy,
+                )
+            )
         return self._with_grid_prices(self._with_spot_prices(found, starts_s, exact=True))
 
     def nearest(self, starts_s: Sequence[int] | Ints) -> Calendar:
@@ -279,8 +303,13 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         end = min(self.end, earlier.end, until.toordinal())
         for day in sorted({first, *self.changes(), *earlier.changes()}):
             if first <= day < end and self.lines_on(day) != earlier.lines_on(day):
-                remedy = "leave the old lines, and give new ones a valid_from that is still to come"
-                raise TariffError(f"{self.name} changes what was due on {date.fromordinal(day)}; {remedy}")
+                problem = Message(
+                    "%(tariff)s changes what was due on %(day)s; leave the old lines, and give new ones a "
+                    "valid_from that is still to come",
+                    tariff=self.name,
+                    day=date.fromordinal(day),
+                )
+                raise TariffError(problem)
 
     def lines_on(self, day: int) -> tuple[object, ...]:
         """Return all terms that determine a day's bill, for comparison."""
@@ -346,37 +375,50 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
             lacking &= ~rate.holds(calendar)
         if lacking.any():
             day = date.fromordinal(int(calendar.day[lacking][0]))
-            raise NoPrice(f"{self.name} has no grid price on {day}; add it under grid_prices")
+            add = Remedy("add it under grid_prices", page=PRICES_PAGE)
+            raise NoPrice(
+                Message("%(tariff)s has no grid price on %(day)s", tariff=self.name, day=day, remedy=add)
+            )
         return replace(calendar, grid=sum_of_rates([self.grid_prices or ()], calendar))
 
     def _require_spot(self) -> None:
         for part in ("charges", "feed_in"):
             for at, line in enumerate(getattr(self, part)):
                 if line.spot_factor is not None and self.spot is None:
-                    remedy = "add a section such as spot: {prices: prices.csv, fallback_cents_per_kwh: 10}"
-                    raise WrongField((part, at, "spot_factor"), f"has no prices to follow; {remedy}")
+                    problem = Message(
+                        "has no prices to follow; add a section such as "
+                        "spot: {prices: prices.csv, fallback_cents_per_kwh: 10}"
+                    )
+                    raise WrongField((part, at, "spot_factor"), problem)
                 if (
                     line.spot_factor is not None
                     and part == "charges"
                     and line.energy_from is not EnergyFrom.UTILITY
                 ):
-                    remedy = "write energy_from: utility"
-                    raise WrongField(
-                        (part, at, "spot_factor"), f"is for the utility's energy alone; {remedy}"
-                    )
+                    problem = Message("is for the utility's energy alone; write energy_from: utility")
+                    raise WrongField((part, at, "spot_factor"), problem)
 
     def _refuse_overlaps(self, part: str, rates: Sequence[Rate]) -> None:
         """Refuse overlapping lines that replace each other, except time windows with the same price."""
         if (pair := min(_overlaps(rates, self), default=None)) is None:
             return
         one, other = (rates[at] for at in pair)
-        problem = f"two prices for one time from {date.fromordinal(max(self.first, one.first, other.first))}"
+        day = date.fromordinal(max(self.first, one.first, other.first))
         if one.part_of_week:
-            when = first_time(one.week() & other.week())
-            problem += f", such as {when}; change months, days or hours so that one holds"
+            problem = Message(
+                "two prices for one time from %(day)s, such as %(time)s; change months, days or hours so "
+                "that one holds",
+                day=day,
+                time=first_time(one.week() & other.week()),
+            )
         else:
-            problem += "; give the older a valid_until, or one of them months, days or hours"
-        problem += ", or name them differently if both are due" if part == "charges" else ""
+            problem = Message(
+                "two prices for one time from %(day)s; give the older a valid_until, or one of them months, "
+                "days or hours",
+                day=day,
+            )
+        if part == "charges":
+            problem = Message("%(problem)s, or name them differently if both are due", problem=problem)
         first, second, *_ = (at for at, line in enumerate(getattr(self, part)) if line in (one, other))
         raise WrongField((part, second), problem, other=(part, first))
 
@@ -389,12 +431,13 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         for day in self.changes(energy):
             weeks = [charge.week() for charge in energy if charge.covers(day)]
             if (unpriced := ~np.any([np.zeros_like(TimeWindow().week()), *weeks], axis=0)).any():
-                problem = f"without a price at some hours from {date.fromordinal(day)}"
-                remedy = "add a charge with part: energy and energy_from: utility for the rest"
-                raise WrongField(
-                    "charges",
-                    f"leave the utility's energy {problem}, such as {first_time(unpriced)}; {remedy}",
+                problem = Message(
+                    "leave the utility's energy without a price at some hours from %(day)s, such as "
+                    "%(time)s; add a charge with part: energy and energy_from: utility for the rest",
+                    day=date.fromordinal(day),
+                    time=first_time(unpriced),
                 )
+                raise WrongField("charges", problem)
 
 
 def _overlaps(rates: Sequence[Rate], within: Validity) -> Iterator[tuple[int, int]]:

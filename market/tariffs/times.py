@@ -14,6 +14,7 @@ from msgspec import Meta
 
 from market.local_time import Ints, local_time
 from wattloom.form import WrongField
+from wattloom.messages import Message, joined
 
 Bools = npt.NDArray[np.bool_]
 
@@ -23,10 +24,19 @@ MONTH_NAMES = (
 )
 DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 KINDS_OF_DAY = {"weekdays": range(5), "weekend": range(5, 7)}
+_DAYS_IN_WORDS = (
+    *(Message("on Mondays"), Message("on Tuesdays"), Message("on Wednesdays"), Message("on Thursdays")),
+    *(Message("on Fridays"), Message("on Saturdays"), Message("on Sundays")),
+)
+_MONTHS_IN_WORDS = (
+    *(Message("in January"), Message("in February"), Message("in March"), Message("in April")),
+    *(Message("in May"), Message("in June"), Message("in July"), Message("in August")),
+    *(Message("in September"), Message("in October"), Message("in November"), Message("in December")),
+)
 EXAMPLES = {
-    "months": 'months such as apr-sep, dec, or "jan-mar, oct-dec"',
-    "days": 'weekdays, weekend, or days such as mon-fri, sun, or "mon, wed-fri"',
-    "hours": "quarter hours such as 14:00-20:00 or 22:00-06:00",
+    "months": Message('months such as apr-sep, dec, or "jan-mar, oct-dec"'),
+    "days": Message('weekdays, weekend, or days such as mon-fri, sun, or "mon, wed-fri"'),
+    "hours": Message("quarter hours such as 14:00-20:00 or 22:00-06:00"),
 }
 QUARTERS = 96
 """Quarter hours in a day; prices change only on the quarter hour."""
@@ -79,8 +89,12 @@ class Validity(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     def __post_init__(self) -> None:
         if self.valid_from and self.valid_until and self.valid_until < self.valid_from:
-            problem = f"{self.valid_until} is before valid_from {self.valid_from}"
-            raise WrongField("valid_until", f"{problem}; write the last day on which it holds")
+            problem = Message(
+                "%(last)s is before valid_from %(first)s; write the last day on which it holds",
+                last=self.valid_until,
+                first=self.valid_from,
+            )
+            raise WrongField("valid_until", problem)
 
     @property
     def first(self) -> int:
@@ -136,11 +150,13 @@ class TimeWindow(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True
         return np.asarray(in_span & self.week()[calendar.month, calendar.weekday, calendar.quarter])
 
 
-def first_time(week: Bools) -> str:
+def first_time(week: Bools) -> Message:
     """Describe the first true entry of a (12, 7, 96) mask, such as `on Saturdays in April at 22:00`."""
     month, weekday, quarter = map(int, np.argwhere(week)[0])
-    in_month = "" if week[:, weekday, quarter].all() else f" in {MONTH_NAMES[month].title()}"
-    return f"on {DAY_NAMES[weekday].title()}s{in_month} at {quarter // 4:02}:{quarter % 4 * 15:02}"
+    days = _DAYS_IN_WORDS[weekday]
+    if not week[:, weekday, quarter].all():
+        days = joined([days, _MONTHS_IN_WORDS[month]], " ")
+    return Message("%(days)s at %(time)s", days=days, time=f"{quarter // 4:02}:{quarter % 4 * 15:02}")
 
 
 @cache
@@ -171,8 +187,12 @@ def _named(field: str, text: str, names: Sequence[str], *, letters: int, kinds: 
         elif first in numbers and (last or first) in numbers:
             chosen |= _around(numbers[first], numbers[last or first] + 1, len(names))
         else:
-            raise WrongField(field, f"is {text[:60]!r}; write {EXAMPLES[field]}")
+            raise WrongField(field, _unreadable(field, text))
     return chosen
+
+
+def _unreadable(field: str, text: str) -> Message:
+    return Message("is %(text)s; write %(example)s", text=repr(text[:60]), example=EXAMPLES[field])
 
 
 def _plain(text: str) -> str:
@@ -191,6 +211,8 @@ def _hours(text: str) -> tuple[int, int]:
         or end % 15
         or first == end
     ):
-        several = ", and a line of its own for each span" if text.count(":") > 2 else ""
-        raise WrongField("hours", f"is {text[:60]!r}; write {EXAMPLES['hours']}{several}")
+        problem = _unreadable("hours", text)
+        if text.count(":") > 2:
+            problem = Message("%(problem)s, and a line of its own for each span", problem=problem)
+        raise WrongField("hours", problem)
     return first // 15, end // 15

@@ -9,7 +9,8 @@ from typing import Final, Literal
 from market.local_time import day_start_s, local_time
 from market.town.settings import MarketSettings, since_midnight
 from wattloom import DAY_S
-from wattloom.messages import Text, join_messages
+from wattloom.health import messages_in
+from wattloom.messages import Message, Text, join_messages
 
 
 class Duty(IntEnum):
@@ -23,6 +24,11 @@ class Duty(IntEnum):
     """Run the morning's steps, which bill the previous day."""
     INVOICES = 4
     """Write the invoices of a month that is over."""
+
+    @property
+    def label(self) -> Message:
+        """The duty's name within a message."""
+        return (Message("slot"), Message("session"), Message("bill"), Message("invoices"))[self - 1]
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -53,7 +59,7 @@ INCOMPLETE: Final = "incomplete"
 WAITS: Final = "waits"
 """The duty has failed, or waits for prices or the ledger. It is tried again after each other duty."""
 
-UNDER_WAY: Final = "are being written"
+UNDER_WAY: Final = Message("are being written")
 """The note of invoices that a live service has begun. Their status is `WAITS`, so a restart resumes them."""
 
 
@@ -88,9 +94,9 @@ class DutyResult:
     detail: str = ""
 
     @classmethod
-    def fault(cls, note: str, kind: NoteKind = NoteKind.HOMES_LEFT_OUT) -> "DutyResult":
+    def fault(cls, note: Message, kind: NoteKind = NoteKind.HOMES_LEFT_OUT) -> "DutyResult":
         """Return a note on who was left out of a session, which the health check repeats."""
-        return cls(note, kind=kind, detail=note)
+        return cls(Message("%(fault)s", fault=note), kind=kind, detail=str(note))
 
     @classmethod
     def join(cls, results: Iterable["DutyResult"]) -> "DutyResult":
@@ -105,6 +111,11 @@ class DutyResult:
         kind = next((each.kind for each in parts if each.kind), NoteKind.OTHER)
         detail = "; ".join(each.detail for each in parts if each.detail)
         return cls(join_messages(each.note for each in parts), worst, kind, detail)
+
+
+def faults_in(note: Text) -> list[Message]:
+    """Return the parts of a note that `DutyResult.fault` has marked."""
+    return [each.parts["fault"] for each in messages_in(note) if each.sentence == "%(fault)s"]
 
 
 AHEAD: Final = 7

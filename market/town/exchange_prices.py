@@ -14,6 +14,7 @@ from market.tariffs.spot import QUARTER_S, Spot, block_means
 from market.tariffs.stored_prices import DayPrices, Origin
 from market.town.folder import Town
 from market.town.own_prices import PricesUnconfirmed, in_place_of_example
+from wattloom.messages import Message
 from wattloom.processes import check_stop
 
 SOURCE_FIELDS: Final = ("prices", "second_prices", "token_file", "sequence")
@@ -57,7 +58,7 @@ class ExchangeQuery:
         spot = spot_of(self._town, day)
         tariff = town.tariffs.of_day(day) or town.stated_tariff()
         if spot is None:
-            raise NoPrice(f"{tariff.name} has no spot prices for {day}")
+            raise NoPrice(Message("%(tariff)s has no spot prices for %(day)s", tariff=tariff.name, day=day))
         if (source := self._sources.get((spot, tariff.currency))) is None:
             folder = (town.path / settings.tariff).parent
             source = self._sources[spot, tariff.currency] = PriceSource(

@@ -50,6 +50,7 @@ from wattloom.file_locks import is_locked, lock_file, locked
 from wattloom.form import WrongField, as_text
 from wattloom.formats import FolderFormat
 from wattloom.health import Part
+from wattloom.messages import Message
 from wattloom.toml_form import locate
 
 SETTINGS: Final = "market.toml"
@@ -156,10 +157,12 @@ class Town:
         SettingsError : the folder is not empty, or the settings are wrong
         """
         if path.exists() and any(path.iterdir()):
-            raise SettingsError(f"{path}: is not empty; name a new folder")
+            raise SettingsError(Message("%(path)s: is not empty; name a new folder", path=path))
         parsed = parse_settings(settings.encode(), path / SETTINGS)  # a refusal leaves no folder
         if membership is not None and not parsed.ledger.gateways:
-            raise SettingsError(f"{path / SETTINGS}: ledger.gateways: name the gateways of the network")
+            raise SettingsError(
+                Message("%(path)s: ledger.gateways: name the gateways of the network", path=path / SETTINGS)
+            )
         files.make_folder(path)
         path.chmod(0o700)  # it will hold readings and accounts, and may have been there before
         TOWN_FOLDER.write(path)
@@ -278,7 +281,10 @@ class Town:
         """Raise `DatabaseUnusable` if the portal's accounts database is unreachable or has been lost."""
         was_made = (entry := self.path / inventory.INVENTORY / inventory.ACCOUNTS).exists()
         if not read_once(self.accounts_url, text("SELECT 1")) and was_made:
-            reason = f"is lost; put it back from a backup, or delete {entry} and invite everybody again"
+            reason = Message(
+                "is lost; put it back from a backup, or delete %(entry)s and invite everybody again",
+                entry=entry,
+            )
             raise DatabaseUnusable(url=self.accounts_url, reason=reason)
 
     @property
@@ -351,7 +357,9 @@ class Town:
     def secret_of(self, subject: str) -> str:
         """Derive a secret for a subject from the salt key: 16 bytes, hexadecimal, the same on each call."""
         if len(secret := files.read_private(self.keys / SALT_KEY)) < SALT_BYTES:
-            raise KeyFileError(f"{self.keys / SALT_KEY}: is cut off; restore it from a backup")
+            raise KeyFileError(
+                Message("%(file)s: is cut off; restore it from a backup", file=self.keys / SALT_KEY)
+            )
         return hmac.new(secret, subject.encode(), hashlib.sha256).hexdigest()[:32]
 
     def session_of(self, day: date) -> str:

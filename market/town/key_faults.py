@@ -13,6 +13,7 @@ import msgspec
 from identity.errors import IdentityError, KeyFileError
 from market.town.folder import Town
 from market.town.heartbeat import file_of, read_note, write_note
+from wattloom.messages import Message, Text, message_of
 
 NOTE, REFUSED_NOTE = "key-faults", "refused-homes"
 
@@ -24,7 +25,7 @@ NEXT_OWN: Final = "next-own"
 the ID of the home's previous certificate.
 """
 
-UNREADABLE_KEY: Final = "a key file cannot be read"
+UNREADABLE_KEY: Final = Message("a key file cannot be read")
 """The reason that the journal gives when a home is left out because of an unreadable key."""
 
 
@@ -40,7 +41,7 @@ def noting_key_fault(town: Town, home: str) -> Iterator[None]:
         yield
     except IdentityError as fault:
         note_key_fault(town, home)
-        raise KeyFileError(str(fault)) from fault
+        raise KeyFileError(message_of(fault)) from fault
 
 
 def note_key_fault(town: Town, home: str) -> None:
@@ -65,13 +66,13 @@ def refused_homes(town: Town) -> frozenset[str]:
     return (read_note(file_of(town, REFUSED_NOTE), _Noted) or _Noted()).homes
 
 
-def key_fault(town: Town, home: str) -> str:
+def key_fault(town: Town, home: str) -> Text:
     """Return why a home's own key or its agent's cannot be read now; empty if both can."""
     try:
         town.member(home)
         town.agent(home)
     except IdentityError as fault:
-        return str(fault)
+        return message_of(fault)
     return ""
 
 

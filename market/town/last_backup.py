@@ -13,7 +13,7 @@ from market.town.folder import SALT_KEY, Town
 from market.town.size_cache import SizeCache
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
-from wattloom.messages import Message
+from wattloom.messages import Message, Remedy
 
 LAST_BACKUP: Final = "last-backup.json"
 
@@ -28,6 +28,13 @@ BACKUP: Final = CheckDefinition(
     "backup",
     "All homes: what came after the last backup is lost with this machine.",
     "Run `wattloom market backup` daily and after invoices, and keep the files on another machine.",
+)
+RECOVERY_CODE: Final = CheckDefinition(
+    Part.MARKET,
+    "backup",
+    "All homes: what came after the last backup is lost with this machine.",
+    "Print the code with `wattloom market recovery-code`, and type it back with `--confirm`.",
+    task=Remedy("confirm your recovery code", page="office.backup.show"),
 )
 RESTORE: Final = CheckDefinition(
     Part.MARKET,
@@ -59,7 +66,9 @@ def check_backup(town: Town, *, now_s: int, cache: SizeCache | None = None) -> I
     """Yield the check of the recovery code and the last backup's age, and any warning of held invoices."""
     yield BACKUP.run(lambda: _unconfirmed_code(town) or _age(town, now_s, cache or SizeCache()))
     if (since_s := read_gap(town.invoices).held_since_s) is not None:
-        yield RESTORE.warning("invoices are held since the restore", since_s=min(since_s, now_s))
+        yield RESTORE.warning(
+            Message("invoices are held since the restore"), since_s=min(since_s, now_s)
+        )
 
 
 def last_invoice(town: Town, cache: SizeCache) -> int:
@@ -80,26 +89,30 @@ def _unconfirmed_code(town: Town) -> Check | None:
     if not RecoveryCode(town.keys).awaits_confirmation() or (last is not None and last.has_own_key):
         return None
     sentence = Message("nobody has confirmed the recovery code, without which no backup can be restored")
-    remedy = Message(
-        "Print the code with `wattloom market recovery-code`, and type it back with `--confirm`."
-    )
-    return BACKUP.failing(sentence, remedy=str(remedy))
+    return RECOVERY_CODE.failing(sentence)
 
 
 def _age(town: Town, now_s: int, cache: SizeCache) -> Check:
     if (last := last_backup(town)) is None:
         founded_s = int((town.keys / SALT_KEY).stat().st_mtime)
         if now_s - founded_s < LATE_S or not (town.mode.runs_continuously or last_number(town.invoices)):
-            return BACKUP.ok("none yet; the market is new")
-        return BACKUP.warning("no backup is known", since_s=founded_s + LATE_S)
+            return BACKUP.ok(Message("none yet; the market is new"))
+        return BACKUP.warning(Message("no backup is known"), since_s=founded_s + LATE_S)
     age_s = now_s - last.made_at_s
     newest = last_invoice(town, cache)
-    sentence = f"the last one is {max(age_s, 0) // 3_600} hours old"
+    sentence = Message("the last one is %(hours)s hours old", hours=max(age_s, 0) // 3_600)
     # In other modes, nothing changes between invoice runs.
     if age_s >= TOO_LATE_S and town.mode.runs_continuously:
         return BACKUP.failing(sentence, since_s=last.made_at_s + TOO_LATE_S)
     if newest > last.last_invoice:
-        return BACKUP.warning(f"{sentence}, and lacks the invoices {last.last_invoice + 1} to {newest}")
+        return BACKUP.warning(
+            Message(
+                "%(age)s, and lacks the invoices %(first)s to %(last)s",
+                age=sentence,
+                first=last.last_invoice + 1,
+                last=newest,
+            )
+        )
     if age_s >= LATE_S and town.mode.runs_continuously:
         return BACKUP.warning(sentence, since_s=last.made_at_s + LATE_S)
     return BACKUP.ok(sentence)

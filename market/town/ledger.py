@@ -31,6 +31,7 @@ from network.state.history import read_version
 from wattloom import DAY_S
 from wattloom.health import Part, reason_of
 from wattloom.logs import log
+from wattloom.messages import Message
 from wattloom.rpc.server import ANY_PORT
 from wattloom.supervision import Supervisor, Task, running
 
@@ -90,7 +91,9 @@ async def running_ledger(
                 tasks.works(OWN_LEDGER)
             while engine.failure is None:
                 await asyncio.sleep(LOOK_S)
-            raise EngineStopped(f"the ledger has stopped: {reason_of(engine.failure)}")
+            raise EngineStopped(
+                Message("the ledger has stopped: %(failure)s", failure=reason_of(engine.failure))
+            )
 
         async with running(tasks.keep(OWN_LEDGER, partial(keep_running, tasks))) if tasks else nullcontext():
             yield _LocalEndpoint(*place, engine=engine) if asks_directly else Endpoint(*place)
@@ -150,7 +153,9 @@ def _require_blocks(town: Town) -> None:
             # last entry.
             is_lost = not folder.path.exists() or last.at_s > folder.genesis().genesis_time.seconds
     if is_lost:
-        raise LedgerFolderError(f"{folder.path}: has lost its blocks; put them back, or restore a backup")
+        raise LedgerFolderError(
+            Message("%(path)s: has lost its blocks; put them back, or restore a backup", path=folder.path)
+        )
 
 
 def _require_newest_blocks(town: Town, genesis_hash: bytes, height: int) -> None:
@@ -162,9 +167,14 @@ def _require_newest_blocks(town: Town, genesis_hash: bytes, height: int) -> None
         seen = highest_height(views, genesis_hash.hex())
     if height < seen:
         raise LedgerFolderError(
-            f"{town.ledger().path}: has lost its blocks after {height}, but the read model has block {seen}; "
-            "put the newest ones back, or restore the whole market from a backup; "
-            "to go on without them and their money, delete the read model"
+            Message(
+                "%(path)s: has lost its blocks after %(height)s, but the read model has block %(seen)s; "
+                "put the newest ones back, or restore the whole market from a backup; to go on without "
+                "them and their money, delete the read model",
+                path=town.ledger().path,
+                height=height,
+                seen=seen,
+            )
         )
 
 
@@ -187,9 +197,14 @@ async def earlier_ledger(town: Town, client: AsyncClient) -> EarlierLedger | Non
         seen = highest_height(views, earlier.genesis_hash)
     if seen > earlier.height:
         raise LedgerFolderError(
-            f"{folder.path}: the network continues from block {earlier.height}, but the market has worked "
-            f"here up to block {seen}; make a new network with `wattloom network from-solo`; "
-            "to go on without those blocks and their money, delete the read model"
+            Message(
+                "%(path)s: the network continues from block %(height)s, but the market has worked here "
+                "up to block %(seen)s; make a new network with `wattloom network from-solo`; to go on "
+                "without those blocks and their money, delete the read model",
+                path=folder.path,
+                height=earlier.height,
+                seen=seen,
+            )
         )
     return earlier
 

@@ -11,6 +11,7 @@ MailError         the message may have left: never send it again
 import re
 import smtplib
 import socket
+import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from email.headerregistry import Address
@@ -25,7 +26,7 @@ import idna
 from identity import files
 from market.town.settings import MAIL_ADDRESS, MailSettings
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Remedy, message_of
+from wattloom.messages import Message, Remedy, message_of, prefixed
 from wattloom.timely import answer_in_time
 from wattloom.tls import client_context
 
@@ -85,6 +86,9 @@ class SenderRefused(MailDeclined):
 
 class NoMailServer(NotSent):
     """The mail server cannot be used now."""
+
+
+_ENDED: Final = Message("the mail server has ended the connection")
 
 
 class _Server(smtplib.SMTP):
@@ -149,16 +153,35 @@ def connected(settings: MailSettings, folder: Path, *, is_awaited: bool = False)
             if settings.user:
                 password = files.read_private(folder / settings.password_file).strip()
                 if not (settings.user.isascii() and password.isascii()):
-                    raise WattloomError("user and password must be ASCII; choose others at the mail server")
+                    raise WattloomError(
+                        Message("user and password must be ASCII; choose others at the mail server")
+                    )
                 server.login(settings.user, password.decode())
         except smtplib.SMTPResponseException as error:
             answer = _answer(error.smtp_code, error.smtp_error, settings.sender)
-            raise NoMailServer(_with_settings(f"{host}:{port}: {answer}")) from error
+            raise NoMailServer(_with_settings(prefixed(f"{host}:{port}", answer))) from error
         except (OSError, UnicodeError, WattloomError) as error:
-            raise NoMailServer(_with_settings(f"{host}:{port}: {error}")) from error
+            raise NoMailServer(
+                _with_settings(prefixed(f"{host}:{port}", _connection_fault(error)))
+            ) from error
         yield server
         with suppress(OSError):
             server.quit()
+
+
+def _connection_fault(error: Exception) -> Message:
+    """Say why no connection is possible, without a library's own words."""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return Message("the server's certificate is not trusted")
+    if isinstance(error, ssl.SSLError):
+        return Message("no encrypted connection is possible")
+    if isinstance(error, smtplib.SMTPServerDisconnected):
+        return Message("timed out") if isinstance(error.__context__, TimeoutError) else _ENDED
+    if isinstance(error, smtplib.SMTPException):
+        return Message("the mail server does not offer this encryption, or no known way to sign in")
+    if isinstance(error, UnicodeError):
+        return Message("the host name is unknown")
+    return message_of(error)
 
 
 def ascii_address(address: str) -> str:
@@ -193,9 +216,9 @@ def send(
         not
     """
     if not (sender := ascii_address(sender)):
-        raise NoMailServer(_with_settings("the sender's domain is not valid"))
+        raise NoMailServer(_with_settings(Message("the sender's domain is not valid")))
     if not (to := ascii_address(to)):
-        raise MailRefused("the recipient's address is not valid")
+        raise MailRefused(Message("the recipient's address is not valid"))
     # The library decodes what looks like an encoded word (RFC 2047), even to line breaks and invalid text.
     message = EmailMessage()
     subject = subject.replace("=?", "= ?")
@@ -216,16 +239,16 @@ def send(
         reason = cast("bytes", error.smtp_error)
     except OSError as error:
         if isinstance(server, _Server) and not server.has_message:
-            raise NotSent("the mail server has ended the connection") from error
-        raise MailError("the mail server did not say whether it took the message") from error
+            raise NotSent(_ENDED) from error
+        raise MailError(Message("the mail server did not say whether it took the message")) from error
     if code != OK:
         _blame_sender(code, reason, sender, has_message=True)
         raise _error_of(code, reason)(_answer(code, reason, sender))
 
 
-def _answer(code: int, reason: bytes | str, sender: str) -> str:
+def _answer(code: int, reason: bytes | str, sender: str) -> Message:
     """Return a sentence with the server's reply."""
-    return f"the mail server answers {code}{_quoted(reason, sender)}"
+    return Message("the mail server answers %(reply)s", reply=f"{code}{_quoted(reason, sender)}")
 
 
 def _quoted(reason: bytes | str, sender: str) -> str:
@@ -241,13 +264,14 @@ def _blame_sender(code: int, reason: bytes, sender: str, *, has_message: bool) -
     # Exchange Online says this of every message while the sender's own mailbox is full.
     is_full = has_message and code == FAILED and re.match(rb"5\.2\.2\b(?!.*Deliver\.)", reason, re.DOTALL)
     if code >= PERMANENT and (is_full or SENDERS_FAULT.search(reason)):
-        raise SenderRefused(_with_settings(f"{_answer(code, reason, sender)}; the fault is the sender's"))
+        problem = Message("%(answer)s; the fault is the sender's", answer=_answer(code, reason, sender))
+        raise SenderRefused(_with_settings(problem))
 
 
-def _with_settings(problem: str) -> Message:
+def _with_settings(problem: Message) -> Message:
     """Add the remedy for a fault of the mail server. It names no file, because lists of e-mails store it."""
     remedy = Remedy("check the e-mail settings", page="office.mail_settings.show")
-    return Message("%(problem)s", problem=message_of(problem), remedy=remedy)
+    return Message("%(problem)s", problem=problem, remedy=remedy)
 
 
 def _error_of(code: int, reason: bytes) -> type[MailError]:
@@ -263,13 +287,16 @@ def _name_parties(server: smtplib.SMTP, sender: str, to: str) -> None:
     try:
         code, reason = server.mail(sender)
     except OSError as error:
-        raise NoMailServer("the mail server has ended the connection") from error
+        raise NoMailServer(_ENDED) from error
     if code != OK:
-        raise NoMailServer(f"the mail server refuses {sender} with {code}{_quoted(reason, sender)}")
+        reply = f"{code}{_quoted(reason, sender)}"
+        raise NoMailServer(
+            Message("the mail server refuses %(sender)s with %(reply)s", sender=sender, reply=reply)
+        )
     try:
         code, reason = server.rcpt(to)
     except OSError as error:
-        raise NotSent("the mail server has ended the connection") from error
+        raise NotSent(_ENDED) from error
     if code not in (OK, WILL_FORWARD):
         # At this stage a server also reports problems that its operator can fix, such as denied relaying or a
         # refused sender.

@@ -33,6 +33,7 @@ from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from wattloom.errors import WattloomError
 from wattloom.file_locks import lock_file
+from wattloom.messages import Message
 
 if TYPE_CHECKING:
     from identity.service.database import Database
@@ -88,7 +89,7 @@ def require_register(file: Path) -> None:
     if inventory.entered(file.parent, file.name):
         with closing(Database(f"sqlite:///{file.resolve()}")) as database:
             if database.is_empty():
-                raise IdentityError(f"{file}: is cut off; restore it from a backup")
+                raise IdentityError(Message("%(file)s: is cut off; restore it from a backup", file=file))
 
 
 def has_identity_service(town: Town) -> bool:
@@ -107,12 +108,14 @@ def trust_manufacturer(town: Town, root: bytes) -> str:
         name = verify_root(root)
     except IdentityError as error:
         raise MeterRefused(
-            f"this is no manufacturer's root certificate; ask for its ca.pem; {error}"
+            Message(
+                "this is no manufacturer's root certificate; ask for its ca.pem; %(reason)s", reason=error
+            )
         ) from None
     with lock_file(town.path / "keys.lock", wait=True):
         known = manufacturers_of(town).get(name)
         if known is not None and canonical_certificate(known) != canonical_certificate(root):
-            raise MeterRefused(f"another root certificate of {name} is trusted already")
+            raise MeterRefused(Message("another root certificate of %(name)s is trusted already", name=name))
         if not has_identity_service(town):
             _make_identity_folder(town)
         if known is None:
@@ -152,8 +155,11 @@ def genuine_meter(
         name = claimed_manufacturer(chain, lambda name: name in manufacturers or name == enrolled_under)
         if name not in manufacturers:
             raise MeterRefused(
-                f"the market does not trust the manufacturer {name}; "
-                "add its root certificate with `wattloom market trust-manufacturer`"
+                Message(
+                    "the market does not trust the manufacturer %(name)s; add its root certificate with "
+                    "`wattloom market trust-manufacturer`",
+                    name=name,
+                )
             )
         meter = verify_device(
             chain, manufacturers[name], manufactured_at_s=valid_from_s(chain), enrols_at_s=enrols_at_s
@@ -161,7 +167,9 @@ def genuine_meter(
         if enrols_at_s is not None and not enrolled_under:
             refuse_other_devices(chain[0])
     except IdentityError as error:
-        raise MeterRefused(f"this is no genuine meter's certificate; use its meter.pem; {error}") from None
+        raise MeterRefused(
+            Message("this is no genuine meter's certificate; use its meter.pem; %(reason)s", reason=error)
+        ) from None
     return meter
 
 
@@ -185,21 +193,35 @@ def enrol_meters(
         for home, chain in chains.items():
             if home not in homes:
                 raise MeterRefused(
-                    f"the market has no home named {home[:80]}; choose one of the market's homes"
+                    Message(
+                        "the market has no home named %(home)s; choose one of the market's homes",
+                        home=home[:80],
+                    )
                 )
             before = known.get(lfdi(chain[0])) if chain else None
             enrolled_under = before.manufacturer if before else ""
             found = genuine_meter(chain, manufacturers, enrols_at_s=now_s, enrolled_under=enrolled_under)
             meter_id = homes[home].meter
             if before is not None and before.revoked_s is not None:
-                raise MeterRefused(f"the meter {found.serial} is revoked for good; fit another one")
+                raise MeterRefused(
+                    Message("the meter %(serial)s is revoked for good; fit another one", serial=found.serial)
+                )
             if before is not None and before.meter != meter_id and before.meter in owners:
                 raise MeterRefused(
-                    f"the meter {found.serial} is that of {owners[before.meter]}; change its meter first"
+                    Message(
+                        "the meter %(serial)s is that of %(home)s; change its meter first",
+                        serial=found.serial,
+                        home=owners[before.meter],
+                    )
                 )
             if (other := in_use.get(meter_id)) is not None and other.lfdi != found.lfdi:
                 raise MeterRefused(
-                    f"{home} has the certified meter {other.serial}; enter a meter change, or revoke it first"
+                    Message(
+                        "%(home)s has the certified meter %(serial)s; enter a meter change, or revoke it "
+                        "first",
+                        home=home,
+                        serial=other.serial,
+                    )
                 )
             meter = before or CertifiedMeter(
                 lfdi=found.lfdi,
@@ -226,7 +248,11 @@ def revoke_meter(
     today = town.settings.calendar.day(now_s)
     if distrust_from is not None and not (first := earliest_day(today)) <= distrust_from <= today:
         raise MeterRefused(
-            f"the day {distrust_from} is not between {first} and today; earlier bills are final"
+            Message(
+                "the day %(day)s is not between %(first)s and today; earlier bills are final",
+                day=distrust_from,
+                first=first,
+            )
         )
     since_s = now_s if distrust_from is None else town.settings.slots_of(distrust_from).start
     void_from_s = min(since_s, now_s if meter.void_from_s is None else meter.void_from_s)
@@ -239,7 +265,9 @@ def meter_named(records: Records, name: str) -> CertifiedMeter:
     """Find a meter by its LFDI, or the newest one with a meter ID. May raise `MeterRefused`."""
     found = [each for each in records.certified_meters() if name in (each.lfdi, each.meter)]
     if not found:
-        raise MeterRefused(f"there is no certified meter {name[:80]}; name its meter ID or its LFDI")
+        raise MeterRefused(
+            Message("there is no certified meter %(name)s; name its meter ID or its LFDI", name=name[:80])
+        )
     return found[-1]
 
 

@@ -27,6 +27,7 @@ from market.town.countries import ON_DEMAND_TARIFF
 from market.town.on_demand import read_rounds
 from market.town.records import Records
 from market.town.settings import OFFICIAL_TARIFF, MarketSettings
+from wattloom.messages import Message, prefixed
 
 MONTHS: Final = 3
 """Number of past months that may still get corrections, within `CORRECTION_DAYS`."""
@@ -121,7 +122,7 @@ class BillingMode(ABC):
         """Raise `TariffError` unless this mode can use `tariff` as the next tariff after `history`."""
 
     @abstractmethod
-    def tariff_warnings(self, tariff: Tariff) -> list[str]:
+    def tariff_warnings(self, tariff: Tariff) -> list[Message]:
         """Return a sentence for each price that a tariff seems to lack."""
 
     @abstractmethod
@@ -161,11 +162,14 @@ class _FullSupply(BillingMode):
         require_no_split_lists(tariff)
         require_no_shared_fees(tariff)
         if tariff.earlier_vat:
-            remedy = "remove it, and set valid_from to the first day of the month from which a new rate holds"
-            raise TariffError(f"{tariff.name}, earlier_vat: is only for a treasurer's market; {remedy}")
+            problem = Message(
+                "is only for a treasurer's market; remove it, and set valid_from to the first day of the "
+                "month from which a new rate holds"
+            )
+            raise TariffError(prefixed(f"{tariff.name}, earlier_vat", problem))
         require_small_copy(tariff)
 
-    def tariff_warnings(self, tariff: Tariff) -> list[str]:
+    def tariff_warnings(self, tariff: Tariff) -> list[Message]:
         return no_prices(tariff)
 
     def first_free_day(self, town: MarketFolder, records: Records) -> date:
@@ -262,7 +266,7 @@ class OfficialSplit(BillingMode):
         history.require_fit(tariff)
         require_shared_only(tariff)
 
-    def tariff_warnings(self, tariff: Tariff) -> list[str]:
+    def tariff_warnings(self, tariff: Tariff) -> list[Message]:
         """Return no warnings, because such a tariff needs no prices for energy from the grid."""
         return []
 

@@ -14,6 +14,7 @@ from market.town.folder import SETTINGS, Town
 from market.town.settings import OFFICIAL_TEMPLATE, TEMPLATE, MarketKind, SettingsError
 from market.town.settings_template import NetworkParameters, ServerParameters
 from wattloom.file_locks import locked
+from wattloom.messages import Message
 
 LEDGER_ADDRESS: Final = "127.0.0.1:7460"
 
@@ -74,7 +75,13 @@ def write_example_prices(town: Town, country: CountryProfile | None, *, has_tari
 def require_empty(folder: Path) -> None:
     """Raise `SettingsError` if a folder holds anything but the draft of an interrupted set-up."""
     if folder.exists() and (names := sorted({each.name for each in folder.iterdir()} - _NO_CONTENT)):
-        raise SettingsError(f"{folder}: holds other files, such as {names[0]}; name a new or empty folder")
+        raise SettingsError(
+            Message(
+                "%(folder)s: holds other files, such as %(name)s; name a new or empty folder",
+                folder=folder,
+                name=names[0],
+            )
+        )
 
 
 @contextmanager
@@ -109,7 +116,9 @@ def finish_set_up(folder: Path) -> None:
         # The settings come last, so that no other command takes half a market for a whole one.
         for path in sorted(complete.iterdir(), key=lambda each: each.name == SETTINGS):
             if os.path.lexists(target := folder / path.name):
-                raise SettingsError(f"{target}: is in the way of the new market; move it elsewhere")
+                raise SettingsError(
+                    Message("%(target)s: is in the way of the new market; move it elsewhere", target=target)
+                )
             path.rename(target)
         complete.rmdir()
         files.sync_folder(folder)

@@ -9,6 +9,7 @@ import msgspec
 from identity import files
 from market import inventory
 from market.billing.bills.key import BillingError
+from wattloom.messages import Message
 
 ASKED: Final = "bills.asked"
 """The marker file by which a page or command requests bills; the service removes it when it is done."""
@@ -38,6 +39,7 @@ class BillingRounds(msgspec.Struct, frozen=True, kw_only=True):
 
     rounds: list[BillingRound] = []
     notes: list[str] = []
+    messages: list[Message] = []  # the notes with their values apart, for pages
     corrected: list[date] = []
 
     @property
@@ -64,7 +66,9 @@ def read_rounds(folder: Path) -> BillingRounds:
         inventory.require(folder / ROUNDS, BillingError)
         return BillingRounds()
     except msgspec.DecodeError as error:
-        raise BillingError(f"{folder / ROUNDS}: is damaged: {error}; restore it from a backup") from error
+        raise BillingError(
+            Message("%(file)s: is damaged; restore it from a backup", file=folder / ROUNDS)
+        ) from error
 
 
 def keep_rounds(folder: Path, rounds: BillingRounds) -> None:

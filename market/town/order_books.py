@@ -16,9 +16,10 @@ from chaincode.metering.records import GainCap, Period, PeriodRef
 from market.local_time import local_time
 from market.town.settings import MarketSettings
 from network.client import AsyncClient, Client, Refused, whole
+from wattloom.messages import Message, Text
 
 
-def find_misfit(client: Client, settings: MarketSettings, at_s: int) -> str:
+def find_misfit(client: Client, settings: MarketSettings, at_s: int) -> Text:
     """Return why homes cannot place orders for a time, with the remedy, or "" if they can.
 
     Raises `ClientError` if the ledger does not answer.
@@ -40,7 +41,7 @@ def find_misfit(client: Client, settings: MarketSettings, at_s: int) -> str:
     return _misfit(settings, market, tariff, at_s) or _cap_misfit(has_cap)
 
 
-async def ask_misfit(client: AsyncClient, settings: MarketSettings, at_s: int) -> str:
+async def ask_misfit(client: AsyncClient, settings: MarketSettings, at_s: int) -> Text:
     """Do the same as `find_misfit`, with an asynchronous client."""
     if settings.market_id == settings.organisation:
         return ""
@@ -73,12 +74,16 @@ def _days(settings: MarketSettings, market: Market | None, at_s: int) -> list[Pe
     return [PeriodRef(organisation=name, slot_start_s=start_s) for name in names]
 
 
-def _cap_misfit(has_cap: dict[str, bool]) -> str:
+def _cap_misfit(has_cap: dict[str, bool]) -> Text:
     if len(set(has_cap.values())) < 2:
         return ""
     without, capping = sorted(has_cap, key=has_cap.__getitem__)
-    remedy = f"{without} must upgrade its market, and the members must vote for the newest rules"
-    return f"only {capping} caps gains on that day; {remedy}"
+    return Message(
+        "only %(capping)s caps gains on that day; %(without)s must upgrade its market, and the members must "
+        "vote for the newest rules",
+        capping=capping,
+        without=without,
+    )
 
 
 @contextmanager
@@ -91,18 +96,35 @@ def _if_found() -> Iterator[None]:
             raise
 
 
-def _misfit(settings: MarketSettings, market: Market | None, tariff: Tariff | None, at_s: int) -> str:
+def _misfit(settings: MarketSettings, market: Market | None, tariff: Tariff | None, at_s: int) -> Text:
     """Return why our settings do not fit the order books, or ""; the time zone check needs a tariff."""
     name = settings.market_id
     day = settings.slots_of(settings.calendar.day(at_s))
     if market is None:
-        return f"the ledger has no order books of {name}; correct trading.market, or wait for its first start"
+        return Message(
+            "the ledger has no order books of %(market)s; correct trading.market, or wait for its first "
+            "start",
+            market=name,
+        )
     if market.slot_s != settings.slot_s:
-        return f"the order books of {name} need slot_minutes = {market.slot_s // 60}"
+        return Message(
+            "the order books of %(market)s need slot_minutes = %(minutes)s",
+            market=name,
+            minutes=market.slot_s // 60,
+        )
     if tariff is not None and (tariff.day_start_s, tariff.end_s) != (day.start, day.stop):
         begins, ends = (local_time(each, settings.zone) for each in (tariff.day_start_s, tariff.end_s))
-        return f"a day of {name} runs from {begins:%H:%M} to {ends:%H:%M} here; both need the same time_zone"
+        return Message(
+            "a day of %(market)s runs from %(begins)s to %(ends)s here; both need the same time_zone",
+            market=name,
+            begins=f"{begins:%H:%M}",
+            ends=f"{ends:%H:%M}",
+        )
     minutes = -((market.closes_s(at_s) - at_s) // 60)
     if minutes > settings.trading.gate_closure_minutes:
-        return f"the order books of {name} close earlier; set gate_closure_minutes = {minutes}"
+        return Message(
+            "the order books of %(market)s close earlier; set gate_closure_minutes = %(minutes)s",
+            market=name,
+            minutes=minutes,
+        )
     return ""

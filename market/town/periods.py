@@ -25,6 +25,7 @@ from market.town.refusals import ChangeTooLate as ChangeTooLate
 from market.town.refusals import MeterTaken as MeterTaken
 from market.town.refusals import NameTaken as NameTaken
 from market.units import WH_PER_KWH
+from wattloom.messages import Message, day_and_time
 
 LATE_DAYS: Final = CORRECTION_DAYS - 2
 """Number of past days whose bills a change can correct; it is billed only on the next morning."""
@@ -162,10 +163,10 @@ def require_own_meters(homes: Iterable[Household], calendar: SlotCalendar) -> No
         last[period.meter] = period.end_s, home
 
 
-def _shown_end(end_s: int, calendar: SlotCalendar) -> str:
+def _shown_end(end_s: int, calendar: SlotCalendar) -> date | Message:
     if calendar.place(end_s)[1] == 0:
-        return str(calendar.day(end_s - 1))
-    return f"{local_time(end_s, calendar.zone):%Y-%m-%d %H:%M}"
+        return calendar.day(end_s - 1)
+    return day_and_time(local_time(end_s, calendar.zone))
 
 
 def require_correctable(

@@ -20,6 +20,7 @@ from market.town.exchange_prices import ExchangeQuery
 from market.town.folder import Town
 from market.town.modes import MONTHS
 from market.town.own_prices import example_days, require_own_prices, tariff_without_example
+from wattloom.messages import Message
 
 CORRECTIONS: Final = "tariffs/corrections.json"
 
@@ -33,7 +34,7 @@ def read_corrections(folder: Path) -> list[PriceCorrection]:
         return []
     except msgspec.DecodeError as error:
         raise BillingError(
-            f"{folder / CORRECTIONS}: is damaged: {error}; restore it from a backup"
+            Message("%(file)s: is damaged; restore it from a backup", file=folder / CORRECTIONS)
         ) from error
 
 

@@ -42,6 +42,7 @@ from network.client import AsyncClient, Client, ClientError, NotAnswered, Refuse
 from network.proofs import Lineage, public_genesis
 from wattloom.health import Part, State
 from wattloom.logs import log
+from wattloom.messages import Message
 from wattloom.supervision import Supervisor, Task
 
 LINEAGE: Final = "validators.json"
@@ -164,7 +165,7 @@ def prove_split(town: Town, endpoint: Endpoint, home: str, month: date) -> Split
                 statement = records.split_statement(home, start_s, bill.digest)
                 return None if statement is None else SplitProof(statement=statement, state=state)
             time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
-    raise NotAnswered("the bill is being corrected, or the ledger makes no blocks; try again")
+    raise NotAnswered(Message("the bill is being corrected, or the ledger makes no blocks; try again"))
 
 
 def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:

@@ -6,9 +6,10 @@ from market.town.agenda import DONE, INCOMPLETE, Duty
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.size_cache import SizeCache
+from wattloom.messages import Message, day_and_time
 
 
-def lag_of(town: Town, records: Records, views: Views, cache: SizeCache | None = None) -> str | None:
+def lag_of(town: Town, records: Records, views: Views, cache: SizeCache | None = None) -> Message | None:
     """Describe how the read model lags behind the service's work; None if no lag is detected.
 
     This compares it with the records, so it works while the ledger is away. Blocks are applied in order, so
@@ -16,7 +17,7 @@ def lag_of(town: Town, records: Records, views: Views, cache: SizeCache | None =
     """
     if (standing := views.standing()) is None or not standing.time_s:
         has_worked = records.last_entry() is not None or town.has_billed_without_journal(records)
-        return "the read model is missing or empty" if has_worked else None
+        return Message("the read model is missing or empty") if has_worked else None
     if (morning := records.last_of(Duty.BILL)) is None:
         return None
     is_billed = morning.outcome in (DONE, INCOMPLETE)  # else its statements may not have reached the ledger
@@ -30,4 +31,8 @@ def lag_of(town: Town, records: Records, views: Views, cache: SizeCache | None =
         return None
     reached = local_time(standing.time_s, town.settings.zone)
     day = town.settings.calendar.day(day_s)
-    return f"the read model is behind: it ends at {reached:%Y-%m-%d %H:%M}, and lacks bills up to {day}"
+    return Message(
+        "the read model is behind: it ends at %(time)s, and lacks bills up to %(day)s",
+        time=day_and_time(reached),
+        day=day,
+    )

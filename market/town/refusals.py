@@ -4,7 +4,7 @@ from datetime import date
 from enum import StrEnum
 
 from market.town.settings import SettingsError
-from wattloom.messages import Message
+from wattloom.messages import Message, Text
 
 
 class RefusalReason(StrEnum):
@@ -50,7 +50,6 @@ class ChangeRefused(SettingsError):
     def __init__(self, reason: RefusalReason, **values: object) -> None:
         super().__init__(Message(reason.value, remedy=None, **values))
         self.reason = reason
-        self.values = values
 
 
 class NameTaken(ChangeRefused):
@@ -64,7 +63,7 @@ class NameTaken(ChangeRefused):
 class MeterTaken(ChangeRefused):
     """Two homes would have the same meter at the same time; `until` is empty if no end is known."""
 
-    def __init__(self, *, home: str, other: str, meter: str, until: str) -> None:
+    def __init__(self, *, home: str, other: str, meter: str, until: date | Text) -> None:
         reason = RefusalReason.METER_TAKEN if until else RefusalReason.METER_KEPT
         super().__init__(reason, home=home, other=other, meter=meter, until=until)
         self.home = home

@@ -27,6 +27,7 @@ from wattloom import ports
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
 from wattloom.logs import log
+from wattloom.messages import Message, join_messages, message_of, prefixed, system_reason
 from wattloom.toml_form import locate, parse_form
 
 ClockTime = Annotated[
@@ -101,7 +102,9 @@ class DatabaseSettings(_Section, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         named = list(filter(None, (self.records, self.views, self.accounts)))
         if len(set(named)) < len(named):
-            raise WrongField((), "records, views and accounts each need a database of their own; name three")
+            raise WrongField(
+                (), Message("records, views and accounts each need a database of their own; name three")
+            )
 
 
 class DaySettings(_Section, frozen=True, kw_only=True):
@@ -225,7 +228,9 @@ class MailSettings(_Section, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.security == "none" and self.host not in {"localhost", "127.0.0.1", "::1"}:
-            raise WrongField("security", '"none" is for a server on this machine; write "starttls" or "tls"')
+            raise WrongField(
+                "security", Message('"none" is for a server on this machine; write "starttls" or "tls"')
+            )
 
 
 Port = Annotated[int, Meta(ge=1, le=65_535)]
@@ -345,7 +350,7 @@ class SolarForecastSettings(_Section, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.api_key_file and self.url.startswith("http:") and not is_loopback(self.url):
-            raise WrongField("url", "would send the API key unencrypted; write https://")
+            raise WrongField("url", Message("would send the API key unencrypted; write https://"))
 
 
 class ReadingsSettings(_Section, frozen=True, kw_only=True):
@@ -442,12 +447,14 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
         if wrong := _unknown_zone(("time_zone",), self.time_zone):
             raise wrong
         if self.is_official and self.slot_minutes != 15:
-            raise WrongField("slot_minutes", "the official split comes in quarter hours; write 15")
+            raise WrongField("slot_minutes", Message("the official split comes in quarter hours; write 15"))
         if self.is_official and self.day.on_demand:
-            raise WrongField(("day", "on_demand"), "the official split is always billed on demand; remove it")
+            raise WrongField(
+                ("day", "on_demand"), Message("the official split is always billed on demand; remove it")
+            )
         is_peer_to_peer = self.trading.kind == "peer-to-peer"
         if (is_peer_to_peer or self.trading.private_trades) and not self.has_agenda:
-            what = "a market that bills on demand or by the official split cannot trade; remove it"
+            what = Message("a market that bills on demand or by the official split cannot trade; remove it")
             raise WrongField(("trading", "kind" if is_peer_to_peer else "private_trades"), what)
 
     @property
@@ -644,12 +651,15 @@ def read_settings(file: Path, *, warns: bool = True) -> MarketSettings:
         return parse_settings(file.read_bytes(), file, warns=warns)
     except OSError as error:
         remedy = (
-            "run this as the user who owns the market's folder"
+            Message("run this as the user who owns the market's folder")
             if isinstance(error, PermissionError)
-            else "name the market's folder. Bring a lost one back with `wattloom market restore`, or make a "
-            "market with `wattloom market init`"
+            else Message(
+                "name the market's folder. Bring a lost one back with `wattloom market restore`, or make a "
+                "market with `wattloom market init`"
+            )
         )
-        raise SettingsError(f"{file}: cannot be read ({error.strerror}); {remedy}") from error
+        problem = Message("cannot be read (%(reason)s)", reason=system_reason(error))
+        raise SettingsError(prefixed(file, join_messages([problem, remedy]))) from error
 
 
 def parse_settings(text: bytes, file: Path, *, warns: bool = True) -> MarketSettings:
@@ -687,7 +697,7 @@ def _unknown_zone(place: Place, name: str) -> WrongField | None:
     try:
         time_zone(name)
     except UnknownTimeZone as error:
-        return WrongField(place, str(error))
+        return WrongField(place, message_of(error))
     return None
 
 

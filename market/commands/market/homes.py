@@ -22,9 +22,10 @@ from market.office.homes.moves import require_invoiced
 from market.office.today import market_now_s, market_today
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
-from market.town.readings.file_import import UNKNOWN, held_warning, keep_layout, take_file
+from market.town.readings.file_import import held_warning, keep_layout, take_file
 from market.town.readings.held import release_held
 from market.town.readings.silent_meters import SilentMeter, silent_meters
+from market.town.readings.split_import import UnknownMeters
 from market.town.records import Records
 from wattloom.terminal import AsJson, fail, show_table, warn
 
@@ -202,7 +203,8 @@ def readings(
         try:
             _import(town, records, file, layout)
         except DataError as fault:
-            refusals.append(_with_next_step(str(fault)))
+            is_awaited = isinstance(fault, UnknownMeters) and fault.meters
+            refusals.append(f"{fault}; then import this file again" if is_awaited else str(fault))
     if refusals:
         records.close()
         fail("\nerror: ".join(refusals))
@@ -252,7 +254,9 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
         history = f"{len(taken.history_days)} days from before the homes' first days are not billed"
         typer.echo(f"{history}; those of the last eight weeks serve forecasts", err=True)
     for sentence in (*taken.left_out, *taken.warnings):
-        warn(_with_next_step(sentence))
+        warn(str(sentence))
+    if taken.unknown_meters:  # only files in the inbox are imported again automatically
+        warn("once the unknown meters are entered, import this file again")
     if taken.late_days:
         warn(f"see `wattloom market late-corrections {town.path}`")
     if taken.held:
@@ -261,11 +265,6 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
         warn(f"--layout {layout}: does not fit the header of {file}, and is not kept for it")
     elif layout is not None:
         typer.echo(f"{keep_layout(town, layout)}: is kept for later files of this layout", err=True)
-
-
-def _with_next_step(sentence: str) -> str:
-    """Add the remedy for an unknown meter: only files in the inbox are imported again automatically."""
-    return f"{sentence}; then import this file again" if UNKNOWN in sentence else sentence
 
 
 def _facts(town: Town, records: Records, day: date) -> dict[str, Any]:

@@ -1,6 +1,6 @@
 """Take a backup for a treasurer who downloads it in the browser.
 
-It runs the command in a child process, because copying and checking a market would stall the pages.
+The backup is taken in a child process, because copying and checking a market would stall the pages.
 """
 
 import subprocess
@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
+
+import msgspec
 
 from identity.backups.recovery_code import KEY_FILE, RecoveryCode
 from market.billing.bills.key import BillingError
@@ -22,12 +24,15 @@ from wattloom.messages import Message
 
 LONGEST_S: Final = 1_800
 
+_ONLY_BY_COMMAND: Final = Message("this market's backups are made with `wattloom market backup`")
+_FAILED: Final = Message("the backup has failed; see the log")
+
 
 class TakenBackup(NamedTuple):
-    """A backup's file, and the command's message if a part of the market was damaged already."""
+    """A backup's file, and a message if a part of the market was damaged already."""
 
     file: Path
-    damage: str
+    damage: Message | None
 
 
 def offers_download(town: Town) -> bool:
@@ -47,32 +52,31 @@ def code_to_print(town: Town, records: Records, by: ChangeAuthor) -> str:
 def backup_to_download(town: Town, records: Records, by: ChangeAuthor) -> Iterator[TakenBackup]:
     """Take and log a backup, and delete its file afterwards. May raise `BillingError`."""
     if not offers_download(town):
-        raise BillingError("this market's backups are made with `wattloom market backup`")
+        raise BillingError(_ONLY_BY_COMMAND)
     state = RecoveryCode(town.keys).ensure()
     if state.is_unannounced:  # a download has no folder in which a temporary key could lie
         raise BillingError(Message("print and confirm the recovery code first"))
     records.require_writable()  # no download without its entry in the log
     with TemporaryDirectory(prefix="wattloom-backup-") as folder:
-        command = [
-            sys.executable,
-            "-P",
-            "-m",
-            "wattloom",
-            "market",
-            "backup",
-            "--to",
-            folder,
-            "--",
-            str(town.path.resolve()),
-        ]
-        try:
-            done = subprocess.run(command, capture_output=True, text=True, timeout=LONGEST_S, check=False)  # noqa: S603 - our own command
-        except subprocess.TimeoutExpired:
-            raise BillingError("this market's backups are made with `wattloom market backup`") from None
-        message = done.stderr.strip().rpartition("\n")[2]
+        problem = _take(town, Path(folder))
         if any(Path(folder).glob("parts-*")):
-            raise BillingError("this market's backups are made with `wattloom market backup`")
+            raise BillingError(_ONLY_BY_COMMAND)
         if (file := next(Path(folder).glob("*.tar.gz.age"), None)) is None:
-            raise BillingError(message or "the backup has failed; see the log")
+            raise BillingError(problem or _FAILED)
         log_action(records, by, ChangeSubject.BACKUP, "", {}, {"file": file.name})
-        yield TakenBackup(file, message if done.returncode else "")
+        yield TakenBackup(file, problem)
+
+
+def _take(town: Town, folder: Path) -> Message | None:
+    """Write a backup into a folder; return why that has failed, or what was damaged already."""
+    problem_file = folder / "problem.json"
+    places = map(str, (town.path.resolve(), folder, problem_file))
+    command = [sys.executable, "-P", "-m", "market.backup.for_download", *places]
+    try:
+        done = subprocess.run(command, timeout=LONGEST_S, check=False)  # noqa: S603 - our own program
+    except subprocess.TimeoutExpired:
+        raise BillingError(_ONLY_BY_COMMAND) from None
+    if done.returncode:  # its traceback is in the log
+        raise BillingError(_FAILED)
+    problem: Message | None = msgspec.json.decode(problem_file.read_bytes(), type=Message | None)
+    return problem

@@ -30,6 +30,7 @@ from market.town.own_prices import is_example
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
 from wattloom import form
+from wattloom.messages import message_of
 from wattloom.yaml_form import as_record, parse_texts
 
 LIKE_CUSTOMERS: Final = ("name", "address", "iban", "bic", "vat_id")
@@ -103,9 +104,10 @@ def save_community(
         try:
             utility = as_record(tree, Utility)
         except form.FieldError as error:
-            sentence = CellProblem("cannot be used: %(reason)s", re.split(r"s?[.\[]", error.field)[0])
-            sentence.values["reason"] = error.what
-            raise BadCells([sentence]) from error
+            column = re.split(r"s?[.\[]", error.field)[0]
+            raise BadCells(
+                [CellProblem("cannot be used: %(reason)s", column, reason=message_of(error.what))]
+            ) from error
         _require_vat_id(town, utility, before)
         if logo is not None:  # also under an unchanged name, because the file may have been lost
             files.replace(town.path / cells["logo"], logo, mode=files.PRIVATE)
@@ -140,9 +142,7 @@ def _logo_name(content: bytes) -> str:
     try:
         suffix = make_logo(content).suffix
     except BadLogo as error:
-        problem = CellProblem("cannot be used: %(reason)s", "logo")
-        problem.values["reason"] = str(error)  # whole, because the constructor would shorten it
-        raise problem from error
+        raise CellProblem("cannot be used: %(reason)s", "logo", reason=error) from error
     return f"logo-{hashlib.sha256(content).hexdigest()[:12]}{suffix}"
 
 

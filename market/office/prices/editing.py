@@ -23,10 +23,10 @@ from market.office.invoice_runs.progress import forget_preview
 from market.office.prices.price_doubts import with_confirmed
 from market.office.prices.price_form import PriceForm
 from market.office.prices.price_kinds import VAT_RATE, read_number, read_price
-from market.office.prices.tariff_text import parse_tariff
+from market.office.prices.tariff_text import parse_tariff, require_own_file
 from market.tariffs.charges import NamedTariff, Rate
 from market.tariffs.earlier_values import with_value
-from market.tariffs.files import published_names
+from market.tariffs.history import other_currency
 from market.tariffs.marketable import require_marketable
 from market.tariffs.price_lines import (
     INSIDE,
@@ -42,12 +42,13 @@ from market.tariffs.tariff import EarlierVat, Tariff, TariffError
 from market.tariffs.times import Validity
 from market.town.agenda import AHEAD
 from market.town.countries import EXAMPLE_SOURCE
-from market.town.folder import SETTINGS, Town
+from market.town.folder import Town
 from market.town.on_demand import is_asked
 from market.town.own_prices import FORM_SOURCE, is_example, require_own_prices
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
 from wattloom.file_locks import lock_file
+from wattloom.messages import Message, prefixed
 
 MAX_TARIFFS: Final = 100
 
@@ -226,18 +227,16 @@ def plan_prices(town: Town, records: Records, cells: Cells) -> PricePlan:
 def plan_text(town: Town, records: Records, text: str, *, key: SharingKey | None = None) -> PricePlan:
     """Check a tariff file, and a new sharing key if one is given; raise `TariffError` or `BillingError`."""
     settings = town.settings
-    if settings.tariff in published_names():
-        remedy = 'write tariff = "tariff.yaml", put the tariff into that file, and restart'
-        raise TariffError(f"{SETTINGS}, tariff: names a published tariff, which cannot be edited; {remedy}")
+    require_own_file(town)
     tariff = parse_tariff(text.encode(), settings.tariff)
     key_before = town.sharing_key()
     if tariff.spot is not None:
-        raise TariffError(f"{tariff.name}: this market has no spot prices; remove spot")
+        raise TariffError(prefixed(tariff.name, Message("this market has no spot prices; remove spot")))
     town.require_usable(tariff)
     require_marketable(tariff)
     billed = next(filter(None, map(records.split_tariff, records.value_months())), None)
     if billed is not None and tariff.currency != billed.currency:  # these markets keep no history of tariffs
-        raise TariffError(f"{tariff.name}, currency: the accounts are in {billed.currency}; write that")
+        raise TariffError(other_currency(tariff, billed.currency))
     free = max(first_free_day(town, records), tariff.valid_from)
     require_own_prices(town, tariff, free, key or key_before)
     ends = [each.until.toordinal() + 1 for each in (key or key_before).earlier_prices or ()]
@@ -258,7 +257,7 @@ def save_plan(town: Town, records: Records, plan: PricePlan, by: ChangeAuthor) -
     """Replace the tariff file and the sharing key; raise `BillingError` while days are being billed."""
     with lock_file(town.path / "tariff.lock", wait=True):
         if is_asked(town.path):
-            raise BillingError("days are being billed; wait until that is done")
+            raise BillingError(Message("days are being billed; wait until that is done"))
         with changing_tariff(town, records, by):
             files.replace(town.path / town.settings.tariff, plan.text.encode(), mode=files.PUBLIC)
             if plan.key != plan.key_before:

@@ -36,6 +36,7 @@ from market.tariffs.times import Validity
 from market.town.countries import LINE_NAMES
 from market.town.folder import Town
 from wattloom.form import WrongField
+from wattloom.messages import Message, prefixed
 
 NEW_ROWS: Final = ("new1", "new2")
 """The prefixes of the cells that add a price for certain times."""
@@ -103,7 +104,9 @@ class PriceForm:
         days = Validity(valid_from=first)
         unclear = {each.cell for each in self.kinds} - {each.cell for each in fields}
         if not self.name and unclear.intersection(cells):
-            raise TariffError(f"{tariff.name}: has more prices than the form; edit the tariff file")
+            raise TariffError(
+                prefixed(tariff.name, Message("has more prices than the form; edit the tariff file"))
+            )
         before = {part: list(getattr(tariff, part) or ()) for part in PRICE_FIELDS}
         lists = dict(before)
         problems = list[CellProblem]()

@@ -2,7 +2,7 @@
 
 import dataclasses
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
@@ -27,10 +27,9 @@ from market.office.invoice_runs.tariff_entry import (
     read_next,
     start_of_first_tariff,
 )
-from market.office.prices.tariff_text import parse_tariff
+from market.office.prices.tariff_text import parse_tariff, require_own_file
 from market.office.today import market_today
-from market.tariffs.cautions import coarse_peak_caution
-from market.tariffs.files import published_names
+from market.tariffs.cautions import coarse_peak_warning
 from market.tariffs.history import with_added_tariffs
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.marketable import require_marketable
@@ -39,11 +38,12 @@ from market.tariffs.narrowing import YEAR_DAYS, Narrowing, find_narrowing, spot_
 from market.tariffs.stored_prices import Stage
 from market.tariffs.tariff import LINES, NoPrice, Tariff, TariffError
 from market.town.agenda import AHEAD
-from market.town.folder import SETTINGS, Town
+from market.town.folder import Town
 from market.town.own_prices import require_own_prices
 from market.town.periods import METERS
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
+from wattloom.messages import Message, prefixed
 
 RECENT_DAYS, MAX_HOMES = 30, 200
 """The comparison of tariffs covers this many days before today, and at most this many homes, sampled evenly.
@@ -120,6 +120,7 @@ def enter_tariff(
     digest: str | None = None,
     keeps_places: bool = False,
     by: ChangeAuthor | None = None,
+    note_warnings: Callable[[list[Message]], None] = lambda _: None,
 ) -> TariffPreview:
     """Preview the changes in a new tariff file's text; with `apply`, make it the market's tariff.
 
@@ -128,14 +129,13 @@ def enter_tariff(
     shown_as : the text's name in messages
     keeps_places : refuse other `PLACES`: who may name them can have the service send a file to any server
     by : for the log of changes; None: the user of this process
+    note_warnings : gets the preview's warnings as messages, for a page
 
     Raises
     ------
     TariffError, BillingError : the market cannot use it; names the field
     """
-    if town.settings.tariff in published_names():
-        remedy = 'write tariff = "tariff.yaml", put the tariff into that file, and restart'
-        raise TariffError(f"{SETTINGS}, tariff: names a published tariff, which cannot be edited; {remedy}")
+    require_own_file(town)
     tariff = parse_tariff(text, shown_as)
     file = town.path / town.settings.tariff
     follow_tariff_file(town, today)  # a change that has begun is not replaced
@@ -155,7 +155,9 @@ def enter_tariff(
         first = first_day(town, tariff, last_opened, today)
     replaces = waiting.tariff.name if waiting and waiting.tariff != tariff else None
     changes = list(_changes(kept, tariff, first))
-    coarse = coarse_peak_caution(tariff, town.settings.slot_s, first, date.max)
+    coarse = coarse_peak_warning(tariff, town.settings.slot_s, first, date.max)
+    warnings = [*doubts(tariff), *ends_soon(tariff, today), *([coarse.message()] if coarse else [])]
+    note_warnings(warnings)
     preview = TariffPreview(
         name=tariff.name,
         currency=tariff.currency,
@@ -164,7 +166,7 @@ def enter_tariff(
         changes=changes,
         replaces=replaces,
         recent=_recent_bills(town, records, _as_on(tariff, changes[-1].first if changes else first), today),
-        warnings=[*doubts(tariff), *ends_soon(tariff, today), *([str(coarse)] if coarse else [])],
+        warnings=list(map(str, warnings)),
         digest=hashlib.sha256(msgspec.json.encode([text, first, changes, replaces])).hexdigest(),
         narrowing=narrowing_in(town, records, tariff, first),
     )
@@ -223,8 +225,11 @@ def _require_same_places(town: Town, tariff: Tariff, shown_as: str) -> None:
         known = kept.spot if (kept := town.tariffs.newest()) else None
     for field in PLACES if tariff.spot else ():
         if known is None or getattr(tariff.spot, field) != getattr(known, field):
-            remedy = "leave it as it is, or have the operator run `wattloom market change-tariff`"
-            raise TariffError(f"{shown_as}, spot.{field}: cannot be changed in the console; {remedy}")
+            problem = Message(
+                "cannot be changed in the console; leave it as it is, or have the operator run "
+                "`wattloom market change-tariff`"
+            )
+            raise TariffError(prefixed(f"{shown_as}, spot.{field}", problem))
 
 
 def _changes(kept: Tariff | None, tariff: Tariff, first: date) -> Iterator[TermChange]:

@@ -7,8 +7,11 @@ from typing import Final
 
 from market.data.reader_process import read_apart
 from market.data.tables.table import DataError
-from market.tariffs.files import read_tariff
+from market.tariffs.errors import with_values
+from market.tariffs.files import published_names, read_tariff
 from market.tariffs.tariff import Tariff, TariffError
+from market.town.folder import SETTINGS, Town
+from wattloom.messages import Message, message_of, prefixed
 
 READING_S: Final = 20
 """Wall-clock time limit for reading a tariff, s. Charges are compared in pairs, and 500 charges take about a
@@ -26,9 +29,23 @@ def parse_tariff(text: bytes, shown_as: str) -> Tariff:
         try:
             return read_apart(file, partial(_read, file), within_s=READING_S)
         except TariffError as error:
-            raise TariffError(str(error).replace(str(file), shown_as)) from error
+            renamed = with_values(message_of(error), lambda value: value.replace(str(file), shown_as))
+            raise TariffError(renamed) from error
         except DataError as fault:
-            raise TariffError(f"{shown_as}: {fault.problem}; write fewer lines") from fault
+            problem = Message(
+                "%(file)s: %(problem)s; write fewer lines", file=shown_as, problem=fault.problem
+            )
+            raise TariffError(problem) from fault
+
+
+def require_own_file(town: Town) -> None:
+    """Raise `TariffError` if the market's tariff is a published one, which has no file to edit."""
+    if town.settings.tariff in published_names():
+        problem = Message(
+            'names a published tariff, which cannot be edited; write tariff = "tariff.yaml", put the tariff '
+            "into that file, and restart"
+        )
+        raise TariffError(prefixed(f"{SETTINGS}, tariff", problem))
 
 
 def _read(file: Path) -> Tariff:

@@ -66,7 +66,7 @@ def _answer(enter: Callable[[], CertifiedMeter], done: str) -> ResponseReturnVal
     try:
         enter()
     except (MeterRefused, ConsoleError) as refusal:
-        shown = {"typed": request.form, "problem": translated(str(refusal))}
+        shown = {"typed": request.form, "problem": translated(refusal)}
         return render_template("certified_meters.html", figures=_figures(), **shown), 422
     return redirect(url_for(".show", done=done), code=303)
 

@@ -14,9 +14,11 @@ from market.office.cells import BadCells, CellProblem
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
-from market.portal.language import gettext, translated
+from market.portal.language import gettext
+from market.portal.office.price_words import faults_of
 from market.tariffs.errors import TariffError
 from market.town.own_prices import is_example
+from wattloom.messages import Text, join_messages
 
 bp = Blueprint("community", __name__)
 
@@ -49,9 +51,7 @@ def save() -> ResponseReturnValue:
     try:
         save_community(portal.town, portal.records, cells, the_author(), logo=content)
     except (BadCells, CellProblem) as bad:
-        return render_template(
-            "community.html", figures=page, cells=cells, faults=translated_faults(bad)
-        ), 422
+        return render_template("community.html", figures=page, cells=cells, faults=faults_of(bad)), 422
     return redirect(url_for(".show", saved=1), 303)
 
 
@@ -80,19 +80,17 @@ def first_steps() -> list[tuple[str, str]]:
     return steps
 
 
+@bp.app_template_global()
+def logo_problem(utility: Utility | None) -> Text:
+    """Return why the community's logo cannot be used; empty if it can, or if there is none."""
+    return join_messages(logo_warnings(utility, the_portal().town.path)) if utility else ""
+
+
 def _community_cells(page: CommunityPage) -> dict[str, str]:
     cells = community_cells(page.community, has_ranges=the_portal().town.mode.has_treasurer)
     if page.community is None and request.is_secure:  # without TLS, this is no address for customers
         cells["portal_url"] = request.host_url.rstrip("/")
     return cells
-
-
-def translated_faults(bad: BadCells | CellProblem) -> dict[str, str]:
-    """Return the first problem of each cell, with any quoted reason in the user's language too."""
-    problems = bad.problems if isinstance(bad, BadCells) else [bad]
-    for problem in (each for each in problems if "reason" in each.values):
-        problem.values["reason"] = translated(problem.values["reason"])
-    return {each.column: each.said(gettext) for each in reversed(problems)}
 
 
 def _community() -> CommunityPage:
@@ -101,10 +99,10 @@ def _community() -> CommunityPage:
     with suppress(TariffError):
         in_francs = town.stated_tariff().currency == FRANCS
     utility = written.utility if (written := customers_in_file(town)) else None
-    problem = "".join(logo_warnings(utility, town.path)) if utility else ""
+
     return CommunityPage(
         community=utility,
         in_francs=in_francs,
-        logo_problem=problem,
+        logo_problem=str(logo_problem(utility)),
         is_account_locked=is_account_locked(town, utility),
     )

@@ -23,7 +23,7 @@ from market.office.homes.importing import Remark
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
-from market.portal.language import gettext, without_remedies
+from market.portal.language import gettext, translated, without_remedies
 from market.portal.people.access import may_open
 from market.town.mail import MailError, ascii_address, connected, send
 from wattloom.messages import message_of
@@ -76,7 +76,7 @@ def change() -> ResponseReturnValue:
             return redirect(url_for(".show", saved=1), 303)
     except (BadCells, CellProblem) as bad:
         problems = bad.problems if isinstance(bad, BadCells) else [bad]
-        faults = [Remark(0, each.column, each.said(gettext)) for each in problems]
+        faults = [Remark(0, each.column, translated(each.message)) for each in problems]
         return render_template("mail_settings.html", figures=figures, cells=cells, faults=faults), 422
     since = after.invoices_from if after else None
     dispatch = Dispatch(town, portal.records, portal.today())

@@ -1,31 +1,18 @@
-"""How the forms of tariffs name and show prices, and which of them can remove an invoice run's obstacle."""
+"""How the forms of tariffs name and show prices."""
 
-import re
 from decimal import Decimal
 from typing import Final, Protocol
 
 from babel.numbers import format_decimal
-from flask import url_for
 
-from market.office.cells import BadCells
-from market.office.invoice_runs.split_bills import KEPT_TARIFF, TOO_DEAR
+from market.office.cells import BadCells, CellProblem
 from market.office.prices.price_form import NEW_ROWS, PriceForm
 from market.office.prices.price_kinds import may_follow_grid
 from market.portal.console.words import all_decimals
 from market.portal.context import the_portal
 from market.portal.formats import cents_unit
-from market.portal.language import gettext, language, locale
-from market.portal.people.access import may_open
+from market.portal.language import gettext, language, locale, translated
 from market.tariffs.price_lines import INSIDE, PER_KWH, VAT, PriceKey
-
-PRICE_REMEDIES: Final = (
-    "correct the tariff first",
-    "move valid_until",
-    "under grid_prices",
-    "tariff's vat_percent",
-    "still an example",
-)
-"""Parts of the messages that the page Prices can resolve. A run's stored report has only their text."""
 
 
 class AnyPrice(Protocol):
@@ -115,19 +102,6 @@ def price_period(key: PriceKey) -> str:
     return periods.get(key.field, "")
 
 
-def price_remedy(message: str) -> tuple[str, str] | None:
-    """Return the URL and the title of the form that can remove what an invoice run reports about prices."""
-    if not (may_open("office.prices.show") and the_portal().town.mode.has_treasurer):
-        return None
-    if found := re.search(r"the tariff file has no tariff (.+); add it under tariffs", message):
-        return url_for("office.prices.show", new_tariff=found[1]), gettext("Add a tariff")
-    if KEPT_TARIFF in message:
-        return url_for("office.price_correction.show"), gettext("Correct a billed price")
-    if any(each in message for each in (TOO_DEAR, *PRICE_REMEDIES)):
-        return url_for("office.prices.show"), gettext("Prices")
-    return None
-
-
 def as_typed(price: object) -> str:
     """Return a price as the user would type it."""
     return str(price).replace(".", ",") if language() == "de" else str(price)
@@ -138,9 +112,10 @@ def form_cells(form: PriceForm) -> dict[str, str]:
     return {each.cell: as_typed(each.price) for each in form.fields()} | {"first": str(form.shown)}
 
 
-def faults_of(bad: BadCells) -> dict[str, str]:
+def faults_of(bad: BadCells | CellProblem) -> dict[str, str]:
     """Return the first problem of each cell, in the user's language."""
-    return {each.column: each.said(gettext) for each in reversed(bad.problems)}
+    problems = bad.problems if isinstance(bad, BadCells) else [bad]
+    return {each.column: translated(each.message) for each in reversed(problems)}
 
 
 def new_price_rows() -> tuple[str, ...]:
@@ -156,7 +131,6 @@ TEMPLATE_GLOBALS: Final = (
     price_name,
     price_text,
     price_period,
-    price_remedy,
     time_words,
     new_price_rows,
     price_may_follow_grid,

@@ -42,6 +42,7 @@ from market.tariffs.price_lines import VAT, PriceKey, prices_of
 from market.tariffs.tariff import Tariff
 from market.town.own_prices import is_example
 from wattloom.form import FieldError, read_text
+from wattloom.messages import Message, message_of
 
 bp = Blueprint("prices", __name__)
 for each_global in TEMPLATE_GLOBALS:
@@ -96,8 +97,8 @@ class PricesPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/prices.json", endpoint="as_json")
 def prices() -> PageResponse[PricesPage]:
     """Show a community's prices, and the form of its main tariff, a further `tariff`, or a `new_tariff`."""
-    page = _page()
-    return show("prices.html", page, **_form(page), faults={})
+    page, file_problem = _page_and_problem()
+    return show("prices.html", page, **_form(page), faults={}, file_problem=file_problem)
 
 
 @bp.post("/office/prices")
@@ -162,8 +163,8 @@ def _preview(plan: PricePlan) -> str:
 
 def _again(**words: object) -> str:
     """Render the page with what was typed."""
-    page = _page()
-    return render_template("prices.html", figures=page, **_form(page), **words)
+    page, file_problem = _page_and_problem()
+    return render_template("prices.html", figures=page, file_problem=file_problem, **_form(page), **words)
 
 
 def _form(page: PricesPage) -> dict[str, object]:
@@ -195,6 +196,11 @@ def _form(page: PricesPage) -> dict[str, object]:
 
 
 def _page() -> PricesPage:
+    return _page_and_problem()[0]
+
+
+def _page_and_problem() -> tuple[PricesPage, Message | None]:
+    """Return the page's figures, and their `problem` as a message."""
     portal = the_portal()
     text = ""
     town = portal.town
@@ -207,13 +213,13 @@ def _page() -> PricesPage:
         written = customers_in_file(town) if town.mode.has_member_terms else None
         customers = homes_customers(town, portal.records) if town.mode.has_member_terms else {}
     except (TariffError, BillingError) as error:
-        return PricesPage(text=text, problem=str(error))
+        return PricesPage(text=text, problem=str(error)), message_of(error)
     homes = (each.home for each in portal.records.households() if each.home in customers)
     own = {home: tariff.find(chosen(customers[home].tariffs, date.max)) for home in homes}
     names = {home: found.name if found else "" for home, found in own.items()}
     is_vat_chosen = written is not None and bool(chosen(written.utility.vat_treatments, date.min))
     others = _other_prices(tariff, key)
-    return PricesPage(
+    page = PricesPage(
         text=text,
         rows=price_rows(tariff),
         tariffs=[
@@ -233,6 +239,7 @@ def _page() -> PricesPage:
         inside_percent=key.inside_percent,
         first_free=None if free == date.min else free,
     )
+    return page, None
 
 
 def _dated_prices(tariff: Tariff) -> list[DatedPrice]:

@@ -1,6 +1,5 @@
 """Readings: staff hand in a meter file, and see which meters are silent and which files were left out."""
 
-from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
@@ -16,17 +15,12 @@ from market.portal.office.uploads import LARGEST_MB, Upload, uploaded
 from market.portal.people.access import may_open
 from market.town.readings.file_import import ImportedFile
 from market.town.readings.held import unread_files
-from market.town.readings.inbox import (
-    dismiss_note,
-    file_notes,
-    hand_in,
-    note_messages,
-    waits_for_change,
-)
+from market.town.readings.inbox import dismiss_note, file_notes, hand_in
+from market.town.readings.notes import MAX_MESSAGES
 from market.town.readings.provisional import ProvisionalDays, provisional_days
 from market.town.readings.silent_meters import SilentMeter, silent_meters
 from market.town.records.change_log import ChangeSubject
-from wattloom.messages import Text
+from wattloom.messages import Message
 
 bp = Blueprint("readings", __name__)
 
@@ -62,7 +56,8 @@ class ReadingsPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/readings.json", endpoint="as_json")
 def readings() -> PageResponse[ReadingsPage]:
     """Show the meters that send no readings, and the notes on meter files."""
-    return show("readings.html", _figures(), largest_mb=LARGEST_MB)
+    figures, messages = _figures()
+    return show("readings.html", figures, file_messages=messages, largest_mb=LARGEST_MB)
 
 
 @bp.post("/office/readings")
@@ -71,8 +66,16 @@ def take() -> ResponseReturnValue:
     if the_portal().town.settings.is_official:
         return import_split()
     taken = import_upload(upload := uploaded())
+    said = [*taken.left_out, *taken.warnings][:MAX_MESSAGES]
+    figures, messages = _figures()
     page = render_template(
-        "readings.html", figures=_figures(), largest_mb=LARGEST_MB, name=upload.name, taken=taken
+        "readings.html",
+        figures=figures,
+        file_messages=messages,
+        largest_mb=LARGEST_MB,
+        name=upload.name,
+        taken=taken,
+        said=said,
     )
     return page, 200 if taken.is_taken else 422
 
@@ -82,8 +85,7 @@ def import_upload(upload: Upload) -> ImportedFile:
     portal = the_portal()
     announce = partial(log_upload, portal.records, the_author(), len(upload.data))
     taken = hand_in(portal.town, portal.records, upload.name, upload.data, announce=announce)
-    is_kept = any(map(waits_for_change, taken.left_out))
-    if taken.understood or is_kept:
+    if taken.understood or taken.unknown_meters:  # it was read, or is kept
         log_readings(portal.records, the_author(), upload.name, taken.homes, len(taken.days))
     return taken
 
@@ -99,19 +101,14 @@ def dismiss() -> ResponseReturnValue:
     return redirect(url_for(".show"), 303)
 
 
-@bp.app_template_global()
-def file_messages(sentences: Sequence[str]) -> list[Text]:
-    """Return what the page says about a meter file."""
-    return note_messages(the_portal().town, sentences)[:SHOWN_NOTES]
-
-
-def _figures() -> ReadingsPage:
+def _figures() -> tuple[ReadingsPage, list[list[Message]]]:
+    """Return the page's figures, and the messages about each of its files."""
     portal = the_portal()
     notes, noted = file_notes(portal.town, SHOWN_NOTES)
     rules = portal.town.settings.readings
     sees_notes = may_open("office.readings.take")  # a note may quote a home's values
     silent, provisional = _lacking_readings(portal)
-    return ReadingsPage(
+    figures = ReadingsPage(
         silent=silent,
         files=[
             NotedFile(
@@ -126,6 +123,7 @@ def _figures() -> ReadingsPage:
         provisional=provisional,
         waits_for_final=rules.wait_for_final,
     )
+    return figures, [each.content.messages if sees_notes else [] for each in notes]
 
 
 def _lacking_readings(portal: Portal) -> tuple[list[SilentMeter], list[ProvisionalDays]]:

@@ -24,7 +24,7 @@ from market.office.invoice_runs.process import LOCK_TRIES
 from market.office.invoice_runs.progress import lock_job
 from market.portal.console.words import ConsoleError
 from market.portal.context import Portal, the_author, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.office.uploads import LARGEST_MB, safe_name, too_large
 from market.town.folder import Town
 from market.town.readings.inbox import hand_in
@@ -32,7 +32,7 @@ from market.town.records.change_log import ChangeAuthor
 from wattloom import DAY_S
 from wattloom.health import is_foreseen, reason_of
 from wattloom.logs import log
-from wattloom.messages import Message
+from wattloom.messages import Message, message_of, system_reason
 
 LARGEST_SPLIT_MB: Final = 500
 LONGEST_SPLIT_UPLOAD: Final = (LARGEST_SPLIT_MB + 1) << 20
@@ -43,14 +43,17 @@ MAX_SENTENCES: Final = 20
 
 
 class SplitUpload(msgspec.Struct, frozen=True, kw_only=True):
-    """The state of the latest upload: how many members and changed days it had, and any messages."""
+    """The state of the latest upload: how many members and changed days it had, and any messages.
+
+    `sentences` are the `messages` in English. An upload to an earlier release has only those.
+    """
 
     name: str
     state: Literal["reading", "imported", "refused", "interrupted"] = "reading"
     homes: int = 0
     days: int = 0
     sentences: list[str] = []
-    refusal: Message | None = None
+    messages: list[Message] = []
 
 
 def take_upload() -> SplitUpload | None:
@@ -101,7 +104,8 @@ def _received(town: Town, held: ExitStack) -> tuple[str, IO[bytes]]:
     except RequestEntityTooLarge:
         raise too_large(LARGEST_SPLIT_MB) from None
     except OSError as fault:
-        raise ConsoleError(gettext("It has not worked: %(reason)s", reason=fault.strerror), 507) from None
+        reason = translated(system_reason(fault))
+        raise ConsoleError(gettext("It has not worked: %(reason)s", reason=reason), 507) from None
     if (file := chosen.get("file")) is None or not file.filename:
         raise ConsoleError(gettext("Choose a file first."))
     return safe_name(file.filename), file.stream
@@ -116,17 +120,21 @@ def _read(
             taken = hand_in(portal.town, portal.records, name, content, announce=announce)
             if taken.is_taken:
                 log_readings(portal.records, by, name, taken.homes, len(taken.days))
+            texts = [*taken.left_out, *taken.warnings][:MAX_SENTENCES]
             ended = SplitUpload(
                 name=name,
                 state="imported" if taken.is_taken else "refused",
                 homes=len(taken.homes),
                 days=len(taken.days),
-                sentences=[*taken.left_out, *taken.warnings][:MAX_SENTENCES],
-                refusal=taken.refusal,
             )
         except Exception as error:  # such as a full disk; the page gets the reason
             log.warning("an upload fails", reason=reason_of(error), exc_info=not is_foreseen(error))
-            ended = SplitUpload(name=name, state="interrupted", sentences=[reason_of(error)])
+            ended = SplitUpload(
+                name=name,
+                state="interrupted",
+            )
+            texts = [reason_of(error)]
+        ended = replace(ended, sentences=list(map(str, texts)), messages=list(map(message_of, texts)))
         _save(portal.town, ended)
     return ended
 

@@ -18,6 +18,7 @@ from market.portal.office.price_words import faults_of, form_cells
 from market.tariffs.errors import TariffError
 from market.tariffs.files import published_names, tariff_file
 from wattloom.form import FieldError, read_text
+from wattloom.messages import Message
 
 bp = Blueprint("tariff", __name__)
 
@@ -52,6 +53,7 @@ def enter() -> ResponseReturnValue:
     text = request.form.get("text", "").replace("\r\n", "\n")
     if not portal.town.mode.opens_days_ahead:
         return redirect(url_for("office.prices.show"), 303)
+    warnings = list[Message]()
     try:
         if "first" in request.form:
             text = clerks_text(portal.town, request.form, portal.today())
@@ -65,6 +67,7 @@ def enter() -> ResponseReturnValue:
             digest=digest,
             keeps_places=True,
             by=the_author(),
+            note_warnings=warnings.extend,
         )
     except BadCells as bad:
         return render_template("tariff.html", figures=_page(), **_form() | {"faults": faults_of(bad)}), 422
@@ -72,7 +75,13 @@ def enter() -> ResponseReturnValue:
         return render_template("tariff.html", figures=_page(), **_form(), text=text, problem=error), 422
     is_stale = digest is not None and not preview.is_applied
     page = render_template(
-        "tariff.html", figures=_page(), **_form(), text=text, preview=preview, is_stale=is_stale
+        "tariff.html",
+        figures=_page(),
+        **_form(),
+        text=text,
+        preview=preview,
+        warnings=warnings,
+        is_stale=is_stale,
     )
     return page, 409 if is_stale else 200
 

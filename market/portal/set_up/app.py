@@ -19,7 +19,7 @@ from market.portal.app import LONGEST_FORM
 from market.portal.asgi import Message, Receive, Send, show_page
 from market.portal.cross_site import keep_other_sites_out
 from market.portal.language import PORTAL, gettext, language, translated
-from market.portal.office.community import translated_faults
+from market.portal.office.price_words import faults_of
 from market.portal.set_up.community import KINDS, create_community
 from market.town.folder import Town
 from wattloom.errors import WattloomError
@@ -74,9 +74,9 @@ class SetUp:
             try:
                 create_community(self._folder, kind, request.form, ledger_address=self._ledger_address)
             except BadCells as bad:
-                faults = translated_faults(bad)
+                faults = faults_of(bad)
             except (WattloomError, OSError) as error:
-                problem = translated(str(error))
+                problem = translated(error)
             else:
                 self._community = request.form.get("name", "")
                 return redirect(self.path, 303)

@@ -78,7 +78,9 @@ def create_community(folder: Path, kind: CommunityKind, cells: Cells, *, ledger_
                 log_console_account(records, f"{spelled_out(account.name)} ({account.role})")
             except AccountError as error:
                 is_named = author.name and author.name.isprintable()
-                problems.append(CellProblem(str(error), "password" if is_named else "account"))
+                problems.append(
+                    CellProblem("%(reason)s", "password" if is_named else "account", reason=error)
+                )
             with noting(problems):
                 save_prices(town, records, prices, author)
             with noting(problems):  # second, because the rate of VAT decides whether it needs a VAT ID

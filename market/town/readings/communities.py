@@ -21,12 +21,9 @@ from market.town.folder import Town
 from market.town.readings.split_months import some_points
 from market.town.records import Records
 from market.town.records.points import MonthKey, PointValues
+from wattloom.messages import Message, joined, prefixed, year_and_month
 
-IF_YOURS: Final = "if it is yours, list your IDs as communities under [readings] in market.toml, and restart"
-IF_NOT_YOURS: Final = (
-    "if it is not yours, list your ID as communities under [readings] in market.toml, restart, "
-    "and import your own files again"
-)
+ONE_COMMUNITY: Final = Message("give the files of one community")
 
 XML_SUFFIXES: Final = (".xml", ".gz", ".zip")
 MAX_SEARCHED: Final = 200
@@ -58,7 +55,7 @@ class CommunityCheck:
     communities: dict[MonthKey, str] = field(default_factory=dict)
     foreign: set[MonthKey] = field(default_factory=set)
     freed: dict[MonthKey, Bools] = field(default_factory=dict)
-    warnings: list[str] = field(default_factory=list)
+    warnings: list[Message] = field(default_factory=list)
 
 
 @dataclass(slots=True)
@@ -148,17 +145,25 @@ def check_communities(
         raise _overlap_refusal(town, file, overlaps)
     named = {name for name, _ in delivered.values()}
     if listed is not None and not ours and len(named) > 1:
-        problem = f"has values of several communities ({_named(named)})"
-        raise DataError(file=file, problem=problem, remedy="give the files of one community")
+        problem = Message("has values of several communities (%(communities)s)", communities=_named(named))
+        raise DataError(file=file, problem=problem, remedy=ONE_COMMUNITY)
     for key, (name, slots) in delivered.items():
         ids = _StoredIds() if key in check.foreign else _StoredIds.parse(stored.get(key, ""))
         check.communities[key] = _with_id(ids, name, slots if listed else None, is_doubted=name in doubted)
     if new := doubted | (named - ours if ours else set()):
-        problem = f"is of the community {_named(new)}, and earlier files may be of another"
-        check.warnings.append(f"{file}: {problem}; {IF_NOT_YOURS}")
+        problem = Message(
+            "is of the community %(community)s, and earlier files may be of another; if it is not yours, "
+            "list your ID as communities under [readings] in market.toml, restart, and import your own "
+            "files again",
+            community=_named(new),
+        )
+        check.warnings.append(prefixed(file, problem))
     if check.foreign:
-        problem = "replaces whole months that another community's files have brought"
-        check.warnings.append(f"{file}: {problem}; import your other files of these months again")
+        problem = Message(
+            "replaces whole months that another community's files have brought; import your other files of "
+            "these months again"
+        )
+        check.warnings.append(prefixed(file, problem))
     return check
 
 
@@ -203,10 +208,16 @@ def _stored_values(records: Records, month: DeliveredMonth) -> PointValues | Non
 
 def _overlap_refusal(town: Town, file: Path, overlaps: dict[MonthKey, str]) -> DataError:
     points = some_points({key for _, key in overlaps})
-    months = ", ".join(sorted({f"{town.settings.calendar.day(start_s):%Y-%m}" for start_s, _ in overlaps}))
-    other = _named(set(overlaps.values()))
-    problem = f"would replace the shares that the community {other} has given to {points} in {months}"
-    remedy = "a market holds one share for each metering point, so bill each community in a market of its own"
+    months = sorted({town.settings.calendar.day(start_s) for start_s, _ in overlaps})
+    problem = Message(
+        "would replace the shares that the community %(community)s has given to %(points)s in %(months)s",
+        community=_named(set(overlaps.values())),
+        points=points,
+        months=joined(map(year_and_month, months)),
+    )
+    remedy = Message(
+        "a market holds one share for each metering point, so bill each community in a market of its own"
+    )
     return DataError(file=file, problem=problem, remedy=remedy)
 
 
@@ -230,8 +241,15 @@ def _contradicts(records: Records, month: DeliveredMonth) -> bool:
 
 
 def _refusal(file: Path, community: str, ours: Collection[str]) -> DataError:
-    problem = f"is of the community {community}, but this market has the files of {_named(ours)}"
-    return DataError(file=file, problem=problem, remedy=IF_YOURS)
+    problem = Message(
+        "is of the community %(community)s, but this market has the files of %(ours)s",
+        community=community,
+        ours=_named(ours),
+    )
+    remedy = Message(
+        "if it is yours, list your IDs as communities under [readings] in market.toml, and restart"
+    )
+    return DataError(file=file, problem=problem, remedy=remedy)
 
 
 def _named(communities: Collection[str]) -> str:

@@ -65,7 +65,7 @@ def has_direction(reading: Reading, sign: int) -> bool:
     return bool(_energy_wh(reading, sign).any())
 
 
-def joined(stored: Reading, new: Reading, sign: int) -> Reading:
+def with_other_direction(stored: Reading, new: Reading, sign: int) -> Reading:
     """Return the direction of `new` together with the other direction of `stored`."""
     own_wh = sign * np.array(new.net_wh)
     other_wh = _energy_wh(stored, -sign)

@@ -14,10 +14,11 @@ from typing import Final
 import numpy as np
 
 from identity import files
-from market.billing.invoicing.months import name_days
+from market.billing.invoicing.months import named_days
 from market.data.curves.coverage import missing_intervals
 from market.data.curves.quality import Quality
 from market.data.curves.series import MAX_BRIDGED_S
+from market.data.findings import needs_layout
 from market.data.meter_days import MeterDay, days_of, read_days
 from market.data.meter_file import NO_REGISTERS, MeteredHome, MeterFile
 from market.data.meter_ids import ByMeter
@@ -41,19 +42,19 @@ from market.town.periods import (
 from market.town.readings.directions import (
     Direction,
     has_direction,
-    joined,
     only_direction,
     stored_other_direction,
+    with_other_direction,
 )
 from market.town.readings.held import note_unread
 from market.town.readings.long_intervals import keep_spread
 from market.town.readings.messages import KeptMessages, keep_messages
-from market.town.readings.split_import import UnknownMeters, take_split_file
+from market.town.readings.split_import import UnknownMeters, passed_over_warning, take_split_file
 from market.town.records import Records
 from market.town.records.changes import Owner
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Remedy
+from wattloom.messages import Message, Remedy, Text, join_messages, joined, message_of, prefixed
 from wattloom.processes import check_stop
 
 LAYOUTS: Final = "layouts"
@@ -74,9 +75,6 @@ Nobody else can write to the records while the days are stored.
 HOME_FILE_S: Final = 60
 """Timeout for reading one file that a home uploads, s. The bills and slots of all homes wait meanwhile."""
 
-UNKNOWN: Final = "no home has the meter"
-"""The words that mark an unknown meter in stored notes; the inbox searches for them, so never reword."""
-
 
 @dataclass(slots=True)
 class ImportedFile:
@@ -87,11 +85,11 @@ class ImportedFile:
     understood : a description of the detected format
     homes : the homes that got readings
     days : the start of each day whose readings have changed
-    refusal : the message of the error that has refused the whole file, if it has one
+    unknown_meters : the meters that no home has; the file is imported again once a home has one
     partial_days : the start of each day of which no meter in the file has all slots
     history_days : the start of each day that serves the forecasts of a home from before its first day
-    left_out : a sentence for each part that was not imported
-    warnings : a sentence for each part that was imported, but should be checked
+    left_out : a message for each part that was not imported, and one for all unknown meters
+    warnings : a message for each part that was imported, but should be checked
     layout : name of the layout by which it was read; empty if none
     is_split : whether it has an official split, which is kept even if no member has its metering points
     two_way_wh : by the start of each day, the energy that meters counted as both import and export of a slot
@@ -103,8 +101,8 @@ class ImportedFile:
     understood: str
     homes: set[str] = field(default_factory=set)
     days: set[int] = field(default_factory=set)
-    left_out: list[str] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
+    left_out: list[Text] = field(default_factory=list)
+    warnings: list[Text] = field(default_factory=list)
     layout: str = ""
     is_split: bool = False
     history_days: set[int] = field(default_factory=set)
@@ -112,7 +110,7 @@ class ImportedFile:
     netted_wh: int = 0
     late_days: dict[str, set[date]] = field(default_factory=dict)
     held: set[str] = field(default_factory=set)
-    refusal: Message | None = None
+    unknown_meters: Sequence[str] = ()
     partial_days: set[int] = field(default_factory=set)
 
     @property
@@ -182,7 +180,8 @@ def take_file(
     ReaderAway : the process that reads files is not to be had
     """
     if uploaded_by and not town.mode.estimates_readings:
-        raise DataError(file=file, problem="is a member's own", remedy="only the grid operator's files count")
+        remedy = Message("only the grid operator's files count")
+        raise DataError(file=file, problem=Message("is a member's own"), remedy=remedy)
     if town.settings.is_official:
         return _take_split(town, records, file)
     read = _read_file(town, records, file, layouts, uploaded_by)
@@ -237,23 +236,26 @@ def _require_created_in_past(read: _ReadFile) -> None:
     require_past(read.path, max(created_s, default=0), int(time.time()))
 
 
-def _warnings(town: Town, read: _ReadFile) -> list[str]:
+def _warnings(town: Town, read: _ReadFile) -> list[Text]:
     """Return the reader's warnings about our meters, and a warning about missing values."""
-    warnings = [
-        f"{read.path}: {each.text}{_layout_advice(town, each.text)}"
+    warnings: list[Text] = [
+        prefixed(read.path, join_messages([each.message, _layout_advice(town, each.message)]))
         for each in read.found.findings.warnings
         if not each.home or (each.home in read.by_meter and each.home not in read.found.faults)
     ]
     undated = (each for each in read.ours if not read.is_dated(each.home_id))
     if gaps := [each.home_id for each in undated if _has_gaps(town, each, read.by_meter)]:
-        filled = (
-            f"gaps of up to {MAX_BRIDGED_S // 3600} hours are estimated, longer ones wait for a later file"
+        problem = Message(
+            "values are missing of %(meters)s; gaps of up to %(hours)s hours are estimated, longer ones wait "
+            "for a later file",
+            meters=_named(gaps),
+            hours=MAX_BRIDGED_S // 3600,
         )
-        warnings.append(f"{read.path}: values are missing of {_named(gaps)}; {filled}")
+        warnings.append(prefixed(read.path, problem))
     return warnings + ([] if town.mode.estimates_readings else _provisional_warnings(town, read))
 
 
-def _provisional_warnings(town: Town, read: _ReadFile) -> list[str]:
+def _provisional_warnings(town: Town, read: _ReadFile) -> list[Text]:
     """Return a warning that names the meters and days whose values the file marks as not final."""
     meters = set[str]()
     days = set[date]()
@@ -267,10 +269,16 @@ def _provisional_warnings(town: Town, read: _ReadFile) -> list[str]:
                 )
     if not meters:
         return []
-    problem = f"has provisional values of {_named(sorted(meters))} on {_named(name_days(sorted(days)))}"
-    waits = town.settings.readings.wait_for_final
-    remedy = "their invoices wait for final values" if waits else "they are invoiced, and corrected later"
-    return [f"{read.path}: {problem}; {remedy}"]
+    problem = Message(
+        "has provisional values of %(meters)s on %(days)s",
+        meters=_named(sorted(meters)),
+        days=_some(named_days(sorted(days))),
+    )
+    if town.settings.readings.wait_for_final:
+        effect = Message("their invoices wait for final values")
+    else:
+        effect = Message("they are invoiced, and corrected later")
+    return [prefixed(read.path, join_messages([problem, effect]))]
 
 
 def _match_meters(
@@ -283,7 +291,7 @@ def _match_meters(
     for home in sorted(read.ours, key=lambda each: each.home_id == spelling(each.home_id)):
         check_stop()
         if isinstance(own_days := read.days[home.home_id], DataError):
-            imported.left_out.append(str(own_days))
+            imported.left_out.append(message_of(own_days))
             continue
         for day in () if read.is_dated(home.home_id) else own_days:
             if day.day_start_s not in wanted_s:
@@ -313,21 +321,44 @@ def _report_unused_meters(town: Town, read: _ReadFile, imported: ImportedFile) -
     """Report faulty and unknown meters; raise `DataError` if all of the file's meters are unknown."""
     found, by_meter, uploaded_by = read.found, read.by_meter, read.uploaded_by
     imported.left_out += [
-        str(_advised(town, fault)) for meter, fault in found.faults.items() if meter in by_meter
+        message_of(_advised(town, fault)) for meter, fault in found.faults.items() if meter in by_meter
     ]
     meters = [*(home.home_id for home in found.homes), *found.faults]
-    if unknown := [meter for meter in meters if meter not in by_meter]:
-        named = _named(unknown)
-        problem = f"{uploaded_by} has no meter {named}" if uploaded_by else f"{UNKNOWN} {named}"
-        remedy = (
-            "add its home (wattloom market add-home TOWN NAME --meter METER), or enter the change of meters "
-            "(wattloom market change-meter TOWN NAME METER --at TIME)"
+    unknown = [meter for meter in meters if meter not in by_meter]
+    if not unknown:
+        return
+    problem = _unknown_meters(read, unknown)
+    awaited = [] if uploaded_by else unknown
+    if len(unknown) == len(meters):
+        refusal = UnknownMeters(file=read.path, problem=problem, remedy="")
+        refusal.meters = awaited
+        raise refusal
+    imported.left_out.append(problem)
+    imported.unknown_meters = awaited
+
+
+def _unknown_meters(read: _ReadFile, meters: Sequence[str]) -> Text:
+    """Return the message about a file's unknown meters, with its remedies."""
+    if read.uploaded_by:
+        problem = Message("%(home)s has no meter %(meters)s", home=read.uploaded_by, meters=_named(meters))
+    else:
+        problem = Message("no home has the meter %(meters)s", meters=_named(meters))
+    if meters == [read.path.name.split(".")[0]]:
+        return join_messages(
+            [problem, Message("the file names none: call it as the meter of its home, such as AT0010001.csv")]
         )
-        if unknown == [read.path.name.split(".")[0]]:
-            remedy = "the file names none: call it as the meter of its home, such as AT0010001.csv"
-        if len(unknown) == len(meters):
-            raise UnknownMeters(file=read.path, problem=problem, remedy=remedy)
-        imported.left_out.append(f"{problem}; {remedy}")
+    problem.remedy = Remedy(
+        "add its home",
+        command=["wattloom", "market", "add-home", "TOWN", "NAME", "--meter", "METER"],
+        page="office.members.new",
+        arguments={"meter": meters[0][:LONGEST_NAMED]},
+    )
+    change = Remedy(
+        "if a home's meter was changed, enter that",
+        command=["wattloom", "market", "change-meter", "TOWN", "NAME", "METER", "--at", "TIME"],
+        page="homes.show",
+    )
+    return Message("%(problem)s", problem=problem, remedy=change)
 
 
 def _one_way_meters(read: _ReadFile) -> dict[str, int]:
@@ -373,12 +404,14 @@ def _store_messages(
     imported.two_way_wh += kept.two_way_wh
     imported.days |= transaction.changed_days
     if named := _named(sorted(kept.passed_over)):
-        imported.warnings.append(
-            f"{read.path}: some values, such as of {named}, stay: they are newer, or final"
-        )
+        imported.warnings.append(passed_over_warning(read.path, named))
     if named := _named(sorted(kept.waiting)):
-        problem = f"has one direction of {named}, and would erase the other on some days"
-        imported.warnings.append(f"{read.path}: {problem}; the earlier readings count until the other comes")
+        problem = Message(
+            "has one direction of %(meters)s, and would erase the other on some days; the earlier readings "
+            "count until the other comes",
+            meters=named,
+        )
+        imported.warnings.append(prefixed(read.path, problem))
 
 
 def _hold_unread(town: Town, records: Records, read: _ReadFile) -> None:
@@ -446,8 +479,11 @@ def _report_history(town: Town, read: _ReadFile, wanted_s: range, imported: Impo
                 imported.homes.add(home.home)
                 imported.history_days |= history_days
     if too_early:
-        problem = f"readings of {_named(too_early)} from before the customer lived there are not stored"
-        imported.warnings.append(f"{read.path}: {problem}")
+        problem = Message(
+            "readings of %(meters)s from before the customer lived there are not stored",
+            meters=_named(too_early),
+        )
+        imported.warnings.append(prefixed(read.path, problem))
 
 
 def _report_netting(town: Town, read: _ReadFile, imported: ImportedFile) -> None:
@@ -458,30 +494,42 @@ def _report_netting(town: Town, read: _ReadFile, imported: ImportedFile) -> None
             imported.netted_wh += energy_wh
     unclear = [meter.home_id for meter in read.ours if meter.has_unclear_columns]
     if unclear and imported.days and town.bills_both_registers(day_of(max(imported.days))):
-        imported.warnings.append(f"{read.path}: {_named(unclear)}: {NO_REGISTERS}")
+        imported.warnings.append(prefixed(read.path, prefixed(_named(unclear), NO_REGISTERS)))
 
 
 def _report_not_stored(town: Town, file: Path, halves: Collection[str], imported: ImportedFile) -> None:
     """Report the meters that lack a direction, and report if no reading of the file was stored."""
     if halves:
-        problem = f"has one direction of {_named(sorted(halves))}, and would erase the other on some days"
-        imported.left_out.append(f"{file}: {problem}; hand in the files of both directions in one zip file")
+        problem = Message(
+            "has one direction of %(meters)s, and would erase the other on some days; hand in the files of "
+            "both directions in one zip file",
+            meters=_named(sorted(halves)),
+        )
+        imported.left_out.append(prefixed(file, problem))
     if not imported.homes and not imported.left_out:
-        remedy = "check their first and last days"
+        parts = [Message("none of its homes takes part on its days; check their first and last days")]
         if town.mode.has_agents:
-            remedy += (
-                "; to use earlier readings for forecasts, state since when the customers have lived there, "
-                "in the column resident_since of the list of homes"
+            parts.append(
+                Message(
+                    "to use earlier readings for forecasts, state since when the customers have lived there, "
+                    "in the column resident_since of the list of homes"
+                )
             )
-        imported.left_out.append(f"{file}: none of its homes takes part on its days; {remedy}")
+        imported.left_out.append(prefixed(file, join_messages(parts)))
 
 
 def _report_late_days(file: Path, imported: ImportedFile) -> None:
     """Name the homes and days whose new readings the ledger can no longer bill."""
-    late = sorted(imported.late_days.items())
-    if named := _named([f"{home} ({_named(name_days(sorted(days)))})" for home, days in late]):
-        remedy = "a clerk must confirm the amounts"
-        imported.warnings.append(f"{file}: changes days that the ledger has closed, of {named}; {remedy}")
+    late = [
+        Message("%(home)s (%(days)s)", home=home, days=_some(named_days(sorted(days))))
+        for home, days in sorted(imported.late_days.items())
+    ]
+    if late:
+        problem = Message(
+            "changes days that the ledger has closed, of %(homes)s; a clerk must confirm the amounts",
+            homes=_some(late),
+        )
+        imported.warnings.append(prefixed(file, problem))
 
 
 def _take_split(town: Town, records: Records, file: Path) -> ImportedFile:
@@ -500,23 +548,30 @@ def _market_s(town: Town, records: Records, clock_s: int) -> int:
 
 def _wanted_days(
     town: Town, file: Path, days: Mapping[str, list[MeterDay] | DataError], now_s: int
-) -> tuple[range, list[str]]:
+) -> tuple[range, list[Text]]:
     """Return the range of Unix times whose days are imported, and warnings about the days outside it."""
     day_of = town.settings.calendar.day
     first_s = 0
     end_s = town.settings.slots_of(day_of(now_s)).stop
-    sentences = []
+    problems = []
     starts_s = sorted({day.day_start_s for own in days.values() if isinstance(own, list) for day in own})
     if ahead_s := [each for each in starts_s if each >= end_s]:
-        problem = f"its days from {day_of(ahead_s[0])} on are left out, because they are in the future"
-        remedy = "check the file's dates and this computer's clock"
-        sentences.append(f"{file}: {problem}; {remedy}")
+        problem = Message(
+            "its days from %(day)s on are left out, because they are in the future; check the file's dates "
+            "and this computer's clock",
+            day=day_of(ahead_s[0]),
+        )
+        problems.append(problem)
     if (too_many := len(starts_s) - len(ahead_s) - MAX_DAYS) > 0:
         first_s = starts_s[too_many]
-        problem = f"its days before {day_of(first_s)} are left out, for a file may bring {MAX_DAYS} days"
-        remedy = "if you need them, hand them in as a file of their own"
-        sentences.append(f"{file}: {problem}; {remedy}")
-    return range(first_s, end_s), sentences
+        problem = Message(
+            "its days before %(day)s are left out, for a file may bring %(count)s days; if you need them, "
+            "hand them in as a file of their own",
+            day=day_of(first_s),
+            count=MAX_DAYS,
+        )
+        problems.append(problem)
+    return range(first_s, end_s), [prefixed(file, problem) for problem in problems]
 
 
 def _has_gaps(town: Town, meter: MeteredHome, by_meter: ByMeter[list[Household]]) -> bool:
@@ -610,7 +665,7 @@ def _keep(
                     if not can_join:
                         lacking.add(meter)
                         continue
-                    both = {meter: joined(stored, reading, sign)}
+                    both = {meter: with_other_direction(stored, reading, sign)}
                     # An old file undoes no correction if it adds a direction that the day lacks.
                     adds = replaces or not has_direction(stored, sign)
                     found |= keep_readings(rows, both, own_homes, day, slots, replaces=adds)
@@ -625,6 +680,10 @@ def _named(meters: Sequence[str]) -> str:
     return ", ".join(each[:LONGEST_NAMED] for each in meters[:MAX_NAMED]) + (
         ", ..." if len(meters) > MAX_NAMED else ""
     )
+
+
+def _some(items: Sequence[Text]) -> Message:
+    return joined([*items[:MAX_NAMED], "..."] if len(items) > MAX_NAMED else items)
 
 
 def _read(
@@ -651,35 +710,41 @@ def _read(
     except (DataError, ReaderAway):
         raise
     except WattloomError as fault:  # a faulty layout file
-        raise DataError(file=file, problem=f"cannot be read: {fault}", remedy="correct this") from fault
+        problem = Message("cannot be read: %(reason)s", reason=fault)
+        raise DataError(file=file, problem=problem, remedy=Message("correct this")) from fault
 
 
 def _advised(town: Town, fault: DataError) -> DataError:
     """Return a fault with a remedy that names this market's commands and files."""
-    if advice := _layout_advice(town, fault.remedy):
-        remedy = fault.remedy + advice
-    elif isinstance(fault, Unclear):
-        remedy = (
-            f"{fault.remedy}; or say it for all files in {town.path / SETTINGS}, [readings]; or have the "
-            f"market remember it for this layout: give the same options to wattloom readings check, with "
-            f"--draft {_new_layout(town)}"
+    advice = _layout_advice(town, fault.remedy)
+    if not advice and isinstance(fault, Unclear):
+        advice = Message(
+            "or say it for all files in %(settings)s, [readings]; or have the market remember it for this "
+            "layout: give the same options to wattloom readings check, with --draft %(layout)s",
+            settings=town.path / SETTINGS,
+            layout=_new_layout(town),
         )
-    else:
+    if not advice:
         return fault
-    advised = DataError(
-        file=fault.file, line=fault.line, column=fault.column, problem=fault.problem, remedy=remedy
+    remedy = join_messages([fault.remedy, advice])
+    return DataError(
+        file=fault.file,
+        line=fault.line,
+        column=fault.column,
+        part=fault.part,
+        problem=fault.problem,
+        remedy=remedy,
     )
-    advised.args = (str(fault).removesuffix(fault.remedy) + remedy,)  # it may name a sheet, too
-    return advised
 
 
-def _layout_advice(town: Town, sentence: str) -> str:
-    """Return how a market takes the options in a sentence, if only a layout file can hold them."""
-    if not any(option in sentence for option in ("--read", "--direction", "--home-columns", "--counter")):
+def _layout_advice(town: Town, text: Text) -> Text:
+    """Return how a market takes the options that a message offers, if only a layout file can hold them."""
+    if not needs_layout(text):
         return ""
-    return (
-        "; a market takes these options from a layout file, so give them to wattloom readings check, with "
-        f"--draft {_new_layout(town)}, and import the file again"
+    return Message(
+        "a market takes these options from a layout file, so give them to wattloom readings check, with "
+        "--draft %(layout)s, and import the file again",
+        layout=_new_layout(town),
     )
 
 
@@ -697,8 +762,8 @@ def keep_layout(town: Town, layout: Path) -> Path:
     to = town.path / LAYOUTS / f"{layout.stem}.yaml"
     content = layout.read_bytes()
     if to.exists() and to.read_bytes() != content:
-        problem = f"was used, but is not kept, because {to} says something else"
-        raise DataError(file=layout, problem=problem, remedy="delete that file, or rename this one")
+        problem = Message("was used, but is not kept, because %(file)s says something else", file=to)
+        raise DataError(file=layout, problem=problem, remedy=Message("delete that file, or rename this one"))
     to.parent.mkdir(exist_ok=True)
     files.replace(to, content, mode=files.PUBLIC)
     return to

@@ -6,7 +6,6 @@ instant loses no reading and counts none twice.
 
 import math
 import os
-import re
 import shutil
 import sys
 import time
@@ -21,20 +20,30 @@ from identity import files
 from market.billing.bills.correction_deadline import CORRECT_S
 from market.data.file_formats import stated_date_s
 from market.data.reader_process import ReaderAway, read_apart
-from market.data.tables.table import DataError, shortened
+from market.data.tables.table import DataError
 from market.town.folder import Town
 from market.town.periods import homes_by_meter
-from market.town.readings.file_import import UNKNOWN, ImportedFile, take_file
+from market.town.readings.file_import import LONGEST_NAMED, MAX_NAMED, ImportedFile, take_file
 from market.town.readings.held import NOTE as NOTE
 from market.town.readings.held import REFUSED as REFUSED
 from market.town.readings.held import note_unread, release_held
+from market.town.readings.note_migration import content_of_text
+from market.town.readings.notes import (
+    NoteContent,
+    delete_leftover_data,
+    delete_note,
+    load_content,
+    page_messages,
+    save_note,
+    with_file_name,
+)
 from market.town.readings.split_import import UnknownMeters
 from market.town.records import Records
 from market.town.records.certified_meters import FindingKind
 from wattloom.atomic_files import replacing
 from wattloom.file_locks import locked
 from wattloom.logs import log
-from wattloom.messages import Message, Remedy, Text, raised_message
+from wattloom.messages import Message, message_of, prefixed, system_reason
 from wattloom.processes import check_stop
 
 DONE: Final = "done"
@@ -57,12 +66,6 @@ NOTES_OF_HOME: Final = 2
 More would crowd out the notes on other senders' files.
 """
 
-_AGAIN: Final = re.compile(r"When this is mended, put the file into (.*) again\.")
-"""Finds the folder that a file came from in its stored note, also in notes of earlier releases."""
-
-_OF_HOME: Final = re.compile(rf".*readings/{HOMES}/([^/]+?)(?: again)?\.")
-"""Finds the home in the last sentence of a note on its own file."""
-
 
 class FileNote(NamedTuple):
     """The note on an imported or refused file; `path` is that of the note."""
@@ -70,6 +73,7 @@ class FileNote(NamedTuple):
     path: Path
     is_refused: bool
     sentences: list[str]
+    content: NoteContent
 
 
 class _Age(NamedTuple):
@@ -79,16 +83,16 @@ class _Age(NamedTuple):
     stated_s: int
 
 
-def import_inbox(town: Town, records: Records, clock_s: int = 0) -> list[str]:
+def import_inbox(town: Town, records: Records, clock_s: int = 0) -> list[Message]:
     """Import all files in the inbox, the oldest first; return a note for each that needs attention.
 
     `clock_s` is as in `take_file`.
     """
     inbox = town.inbox
-    notes = [f"{name} is taken again" for name in take_again(town, records)]
+    notes = [Message("%(file)s is taken again", file=name) for name in take_again(town, records)]
     homes = records.households()
     spent_s = defaultdict[Path, float](float)
-    verdicts = list[tuple[str, str]]()
+    verdicts = list[tuple[str, Message]]()
     with _sorting(town):
         waiting = _ages(_files_in(inbox))
         postponed = list[Path]()
@@ -97,7 +101,12 @@ def import_inbox(town: Town, records: Records, clock_s: int = 0) -> list[str]:
                 own = _files_in(folder)
                 waiting |= _ages(own, within_s=HOME_S / 2)
             except OSError as fault:
-                notes.append(f"{HOMES}/{folder.name} cannot be read ({fault.strerror})")
+                shown = f"{HOMES}/{folder.name}"
+                notes.append(
+                    Message(
+                        "%(folder)s cannot be read (%(reason)s)", folder=shown, reason=system_reason(fault)
+                    )
+                )
             else:
                 postponed += [file for file in own if file not in waiting]
         for file in _oldest_first(town, waiting):
@@ -109,16 +118,18 @@ def import_inbox(town: Town, records: Records, clock_s: int = 0) -> list[str]:
                 continue
             try:
                 plain = file if name == file.name else file.rename(_free_place(file.parent, name))
-                problem = _verdict(_take_waiting(town, records, plain, clock_s=clock_s))
+                problem = _verdict(name, _take_waiting(town, records, plain, clock_s=clock_s))
             except OSError as fault:  # such as a folder that others own
-                problem = f"stays in the inbox ({fault.strerror})"
+                problem = Message(
+                    "%(file)s stays in the inbox (%(reason)s)", file=name, reason=system_reason(fault)
+                )
             spent_s[file.parent] += time.monotonic() - began_s
             if problem:
-                verdicts.append((_sender(town, file), f"{name} {problem}"))
+                verdicts.append((_sender(town, file), problem))
     return notes + _verdict_notes(verdicts) + _postponed_notes(postponed)
 
 
-def _verdict_notes(verdicts: Sequence[tuple[str, str]]) -> list[str]:
+def _verdict_notes(verdicts: Sequence[tuple[str, Message]]) -> list[Message]:
     """Return the notes for the journal, given (sender, note) pairs.
 
     A home with many notes gets one summary instead, because the journal truncates long entries.
@@ -126,19 +137,27 @@ def _verdict_notes(verdicts: Sequence[tuple[str, str]]) -> list[str]:
     counts = Counter(home for home, _ in verdicts if home)
     many = {home: count for home, count in counts.items() if count > NOTES_OF_HOME}
     few = [note for home, note in verdicts if home not in many]
-    return few + [f"{count} files of {home} have notes" for home, count in many.items()]
+    return few + [
+        Message("%(count)s files of %(home)s have notes", count=count, home=home)
+        for home, count in many.items()
+    ]
 
 
-def _postponed_notes(postponed: Sequence[Path]) -> list[str]:
+def _postponed_notes(postponed: Sequence[Path]) -> list[Message]:
     """Return one note for each home whose files wait, however many they are."""
     names = defaultdict[str, list[str]](list)
     for file in postponed:
         names[file.parent.name].append(_plain(file.name))
-    return [
-        f"{f'{own[0]} stays' if len(own) == 1 else f'{len(own)} files stay'} in the inbox "
-        f"(the files of {home} took too long)"
-        for home, own in names.items()
-    ]
+    notes = []
+    for home, own in names.items():
+        reason = Message("the files of %(home)s took too long", home=home)
+        if len(own) == 1:
+            notes.append(Message("%(file)s stays in the inbox (%(reason)s)", file=own[0], reason=reason))
+        else:
+            notes.append(
+                Message("%(count)s files stay in the inbox (%(reason)s)", count=len(own), reason=reason)
+            )
+    return notes
 
 
 def waiting_files(town: Town) -> list[str]:
@@ -217,11 +236,9 @@ def hand_in(
             imported = _take_waiting(town, records, file, keeps_faulty=False)
         except ReaderAway as away:
             file.unlink()
-            return ImportedFile("", left_out=[f"{_plain(name)}: {away}"])
-    imported.left_out, imported.warnings = (
-        [each.replace(str(file), _plain(name)) for each in sentences]
-        for sentences in (imported.left_out, imported.warnings)
-    )
+            return ImportedFile("", left_out=[prefixed(_plain(name), away)])
+    imported.left_out = [with_file_name(each, file, _plain(name)) for each in imported.left_out]
+    imported.warnings = [with_file_name(each, file, _plain(name)) for each in imported.warnings]
     return imported
 
 
@@ -240,12 +257,14 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
     names = []
     known = homes_by_meter(records.households())
     with _sorting(town):
+        delete_leftover_data(town.inbox / DONE)
+        delete_leftover_data(town.inbox / REFUSED)
         release_held(town, records)
         is_upgrade = not town.settings.is_official and not records.has_checked_notes()
         found = [
             each
-            for each in _operators_notes(town)
-            if _has_known_meter(each, known, has_new_meters) or (is_upgrade and _has_other_fault(each))
+            for each in file_notes(town, sys.maxsize)[0]
+            if _is_due(each.content, known, has_new_meters=has_new_meters, is_upgrade=is_upgrade)
         ]
         kept = (each.path.with_suffix("") for each in found)
         waiting = list(filter(Path.is_file, kept))  # a link may lead nowhere by now
@@ -265,68 +284,26 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
     return names[::-1]
 
 
-def waits_for_change(sentence: str) -> bool:
-    """Tell whether a note reports an unknown meter; adding that meter re-imports the file."""
-    return UNKNOWN in sentence
-
-
-def unknown_meters(sentence: str) -> list[str]:
-    """Return the meters that a sentence of a stored note reports as unknown."""
-    found = re.search(f"{UNKNOWN} (.*?); ", sentence)
-    return found[1].split(", ") if found else []
-
-
-def note_messages(town: Town, sentences: Sequence[str]) -> list[Text]:
-    """Return a stored note for somebody who uploads files, and so needs neither folders nor commands.
-
-    Notes are text files for operators, also those of earlier releases.
-    """
-    found = list[Text]()
-    for sentence in sentences:
-        if meters := unknown_meters(sentence):
-            add = Remedy("Add a home", page="office.members.new", arguments={"meter": meters[0]})
-            unknown = Message("no home has the meter %(meters)s", meters=", ".join(meters), remedy=add)
-            change = Remedy("Choose the home whose meter was changed", page="homes.show")
-            found.append(Message("%(problem)s", problem=unknown, remedy=change))
-        elif not asks_operator_for_file(town, sentence):
-            found.append(re.sub(rf"{re.escape(str(town.inbox))}/({REFUSED}|{DONE})/", "", sentence))
-        elif not all(map(waits_for_change, sentences[:-1])):  # else the market imports it again by itself
-            found.append(Message("When this is mended, import the file again."))
-    return found
-
-
-def asks_operator_for_file(town: Town, sentence: str) -> bool:
-    """Tell whether a note's sentence asks for a file again, which no home has uploaded."""
-    came_from = _AGAIN.fullmatch(sentence)
-    return came_from is not None and Path(came_from[1]).parts[-3:-1] != (town.inbox.name, HOMES)
-
-
 def dismiss_note(town: Town, name: str, *, is_refused: bool) -> bool:
     """Delete the note on a file, so that the file is never imported again; tell whether there was one."""
     with _sorting(town):
         for note in file_notes(town, sys.maxsize)[0]:
             if (note.path.stem, note.is_refused) == (name, is_refused):
-                note.path.unlink()
+                delete_note(note.path.with_suffix(""))
                 return True
     return False
 
 
-def _operators_notes(town: Town) -> Iterator[FileNote]:
-    """Yield the notes on files that were not imported in full, except for those that homes have uploaded."""
-    for note in file_notes(town, sys.maxsize)[0]:
-        if note.sentences and asks_operator_for_file(town, note.sentences[-1]):
-            yield note
-
-
-def _has_other_fault(note: FileNote) -> bool:
-    """Tell whether a note of an earlier release reports more than unknown meters."""
-    return not all(map(waits_for_change, note.sentences[:-1]))
-
-
-def _has_known_meter(note: FileNote, known: Collection[str], has_new_meters: bool) -> bool:
-    """Tell whether a note lists an unknown meter that is known by now."""
-    named = {meter for sentence in note.sentences for meter in unknown_meters(sentence)}
-    return any(meter in known for meter in named) or (has_new_meters and "..." in named)
+def _is_due(note: NoteContent, known: Collection[str], *, has_new_meters: bool, is_upgrade: bool) -> bool:
+    """Tell whether a file is imported again; one that a home has uploaded never is."""
+    if note.uploaded_by:
+        return False
+    has_known_meter = any(meter in known for meter in note.unknown_meters)
+    return (
+        has_known_meter
+        or (has_new_meters and note.has_more_unknown)
+        or (is_upgrade and note.has_other_faults)
+    )
 
 
 @contextmanager
@@ -355,7 +332,6 @@ def _take_waiting(
     """Import a meter file, and move it to `done/` or `refused/` with its note."""
     origin = town.inbox if is_old else file.parent
     uploaded_by = "" if origin == town.inbox else origin.name
-    move = partial(_move, file, keeps_link=not uploaded_by)
     span_s = None
     if is_old:  # it cannot have readings from after its arrival
         arrived_s = int(file.stat().st_mtime)
@@ -368,37 +344,39 @@ def _take_waiting(
         is_unread = False
     except DataError as fault:
         is_unread = not isinstance(fault, UnknownMeters)
-        imported = ImportedFile("", left_out=[str(fault)], refusal=raised_message(fault))
+        imported = ImportedFile("", left_out=[message_of(fault)])
+        imported.unknown_meters = fault.meters if isinstance(fault, UnknownMeters) else ()
     # Otherwise this file would stop the import of the other files every morning.
     except (ArithmeticError, ValueError, LookupError) as failure:
         log.exception("a meter file cannot be stored", file=file.name)
-        problem = f"cannot be read: {type(failure).__name__}"
-        imported = ImportedFile("", left_out=[f"{file}: {problem}; keep the file, and report this"])
-    again = [f"When this is mended, put the file into {origin} again."] if imported.left_out else []
-    if uploaded_by and imported.warnings and not again:
-        again = [f"This file came from {origin}."]
+        problem = Message(
+            "%(file)s: cannot be read: %(error)s; keep the file, and report this",
+            file=file,
+            error=type(failure).__name__,
+        )
+        imported = ImportedFile("", left_out=[problem])
     if imported.is_taken:
-        move(town.inbox / DONE, [*imported.left_out, *imported.warnings, *again])
+        _move(file, town.inbox / DONE, imported, origin, uploaded_by)
         log.info("readings taken", file=file.name, homes=len(imported.homes), days=len(imported.days))
         if imported.netted_wh:
             log.info("import and export netted", file=file.name, netted_wh=imported.netted_wh)
-    elif keeps_faulty or any(map(waits_for_change, imported.left_out)):
-        refused = move(town.inbox / REFUSED, [*imported.left_out, *again])
+    elif keeps_faulty or imported.unknown_meters:
+        refused = _move(file, town.inbox / REFUSED, imported, origin, uploaded_by)
         if is_unread and not uploaded_by:
             note_unread(town, records, _plain(refused.name), [""], span_s)
     else:
         file.unlink()
     if is_old and not file.exists():
-        file.with_name(f"{file.name}{NOTE}").unlink(missing_ok=True)
+        delete_note(file)
     return imported
 
 
-def _verdict(imported: ImportedFile) -> str:
+def _verdict(name: str, imported: ImportedFile) -> Message | None:
     if not imported.is_taken:
-        return "is refused"
+        return Message("%(file)s is refused", file=name)
     if imported.left_out:
-        return "is used in part"
-    return "has warnings" if imported.warnings else ""
+        return Message("%(file)s is used in part", file=name)
+    return Message("%(file)s has warnings", file=name) if imported.warnings else None
 
 
 def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
@@ -419,33 +397,56 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
     for path in found:
         if len(first) >= most:
             break
-        sentences = path.read_text(encoding="utf-8", errors="replace").splitlines()
-        if own := _OF_HOME.fullmatch(sentences[-1] if sentences else ""):
-            counts[own[1]] += 1
-        place = last if own and counts[own[1]] > NOTES_OF_HOME else first
+        note = _load_note(path)
+        home = note.content.uploaded_by
+        counts[home] += 1
+        place = last if home and counts[home] > NOTES_OF_HOME else first
         if len(place) < most:
-            place.append(FileNote(path, path.parent.name == REFUSED, sentences))
+            place.append(note)
     return [*first, *last][:most], len(found)
 
 
-def _move(file: Path, folder: Path, sentences: Sequence[str], *, keeps_link: bool) -> Path:
+def _load_note(path: Path) -> FileNote:
+    text = path.read_bytes()
+    sentences = text.decode(errors="replace").splitlines()
+    content = load_content(path.with_suffix(""), text) or content_of_text(sentences)
+    return FileNote(path, path.parent.name == REFUSED, sentences, content)
+
+
+def _write_note(file: Path, to: Path, imported: ImportedFile, origin: Path, uploaded_by: str) -> None:
+    """Write the note on a file that came from the folder `origin`, and is about to move to `to`."""
+    texts = [*imported.left_out, *imported.warnings]
+    sentences = [str(with_file_name(each, file, str(to))) for each in texts]
+    messages = page_messages(texts, file, to.name)
+    has_other_faults = len(imported.left_out) > (1 if imported.unknown_meters else 0)
+    if imported.left_out:
+        sentences.append(f"When this is mended, put the file into {origin} again.")
+    elif uploaded_by and imported.warnings:
+        sentences.append(f"This file came from {origin}.")
+    if uploaded_by:
+        messages.append(Message("This file came from %(home)s.", home=uploaded_by))
+    elif has_other_faults:  # otherwise the market imports it again by itself
+        messages.append(Message("When this is mended, import the file again."))
+    content = NoteContent(
+        messages=messages,
+        uploaded_by=uploaded_by,
+        unknown_meters=[meter[:LONGEST_NAMED] for meter in imported.unknown_meters[:MAX_NAMED]],
+        has_more_unknown=len(imported.unknown_meters) > MAX_NAMED,
+        has_other_faults=has_other_faults,
+    )
+    save_note(to, sentences, content)
+
+
+def _move(file: Path, folder: Path, imported: ImportedFile, origin: Path, uploaded_by: str) -> Path:
     """Move a file into a folder, write its note beside it, and return its new path.
 
-    Unless `keeps_link` is set, a symbolic link is replaced by a file that names the link's target, because
-    the link's owner could still change the target.
+    A home's symbolic link is replaced by a file that names the link's target, because the home could still
+    change the target.
     """
     to = file if file.parent == folder else _free_place(folder, file.name)
-    note = to.with_name(f"{to.name}{NOTE}")
-    text = "\n".join(map(shortened, sentences)).replace(str(file), str(to))
-    text = re.sub(
-        r"[\x00-\x09\x0b-\x1f\x7f-\x9f]", "\N{REPLACEMENT CHARACTER}", text
-    )  # a terminal would interpret control characters
-    if text:
-        note.write_text(f"{text}\n", encoding="utf-8", errors="replace")
-    else:
-        note.unlink(missing_ok=True)
+    _write_note(file, to, imported, origin, uploaded_by)
     file.rename(to)
-    if to.is_symlink() and not keeps_link:
+    if to.is_symlink() and uploaded_by:
         target = to.readlink()
         to.unlink()
         to.write_bytes(os.fsencode(f"This was a link to {target}\n"))

@@ -15,7 +15,12 @@ from market.town.folder import Town
 from market.town.high_readings import held_row
 from market.town.late_marking import importing
 from market.town.periods import METERS, keep_readings, own_meters
-from market.town.readings.directions import Direction, has_direction, has_other_direction, joined
+from market.town.readings.directions import (
+    Direction,
+    has_direction,
+    has_other_direction,
+    with_other_direction,
+)
 from market.town.records import Records
 from market.town.records.held import HeldDay
 
@@ -53,7 +58,7 @@ def _merged(known: Reading, new: Reading, direction: Direction | None, *, replac
     if direction is not None and has_other_direction(known, new, direction.sign):
         if not direction.can_join:
             return known
-        new = joined(known, new, direction.sign)
+        new = with_other_direction(known, new, direction.sign)
         replaces = replaces or not has_direction(known, direction.sign)
     return known.improved_by(new) if replaces else new.improved_by(known)
 

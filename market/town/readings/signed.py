@@ -21,6 +21,7 @@ from market.town.periods import CORRECTION, METERS, earliest_day, homes_by_meter
 from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter, FindingKind, MeterFinding, SignedDay
 from market.units import WH_PER_KWH
+from wattloom.messages import Message, message_of
 
 TOLERANCE_WH: Final = 10
 """Largest difference in a slot between a file and the meter that counts as rounding."""
@@ -52,47 +53,50 @@ def take_signed(
     """
     found = records.meter_with_chain(reading.lfdi) if reading.lfdi.isalnum() else None
     if found is None:
-        raise MeterUnknown(f"enrolled meter {reading.lfdi[:40]!a}; a clerk must enrol it first")
+        raise MeterUnknown(
+            Message("enrolled meter %(meter)s; a clerk must enrol it first", meter=ascii(reading.lfdi[:40]))
+        )
     (meter, chain), calendar = found, town.settings.calendar
     first = earliest_day(calendar.day(now_s))
     is_recent = calendar.slots_of(first).start <= reading.slot_start_s <= now_s
     day = calendar.day(reading.slot_start_s if is_recent else now_s)
     slots = calendar.slots_of(day)
 
-    def refuse(kind: FindingKind, reason: str) -> MeterRefused:
-        records.put_findings([MeterFinding(meter.lfdi, slots.start, kind, now_s, reason[:200])])
+    def refuse(kind: FindingKind, reason: Message) -> MeterRefused:
+        records.put_findings([MeterFinding.of(meter.lfdi, slots.start, kind, now_s, reason)])
         return MeterRefused(reason)
 
     # (1) of a meter that still counts, and leads to a manufacturer that is still trusted
     if meter.revoked_s is not None:
-        raise refuse(FindingKind.REFUSED, "the meter is revoked")
+        raise refuse(FindingKind.REFUSED, Message("the meter is revoked"))
     if meter.manufacturer in voted_out:
-        raise refuse(FindingKind.REFUSED, f"the manufacturer {meter.manufacturer} was voted out")
+        raise refuse(
+            FindingKind.REFUSED, Message("the manufacturer %(name)s was voted out", name=meter.manufacturer)
+        )
     try:
         key = VerifyingKey(genuine_meter(chain, manufacturers, enrolled_under=meter.manufacturer).public_key)
     except MeterRefused as error:
-        raise refuse(FindingKind.REFUSED, str(error)) from None
+        raise refuse(FindingKind.REFUSED, message_of(error)) from None
     # (2) of one whole day that is over, and can still be billed
-    fault = ""
+    fault = None
     if not is_recent:
-        fault = f"it is of no day from {first} until now"
+        fault = Message("it is of no day from %(day)s until now", day=first)
     elif (reading.slot_start_s, reading.slot_s, len(reading.net_wh)) != (slots.start, slots.step, len(slots)):
-        fault = "it is not one whole day; check the meter's time zone and slots"
+        fault = Message("it is not one whole day; check the meter's time zone and slots")
     elif slots.stop > now_s + EARLY_S:
-        fault = "its day is not over; check the meter's clock"
+        fault = Message("its day is not over; check the meter's clock")
     # (3) the meter signed it for this ledger, this day and these values; without this check, anybody could
     # get a meter blamed
     if not _is_signed(reading, key, town.settings.chain_id):
-        unsigned = refuse(FindingKind.REPLAYED, "the signature is not for this day and these values")
+        unsigned = refuse(FindingKind.REPLAYED, Message("the signature is not for this day and these values"))
         raise MeterRefused(fault) if fault else unsigned
     if fault:
         raise refuse(FindingKind.REFUSED, fault)
     # (4) for the first time
     if (before := records.add_signed(reading)) is not None:
         same = before.digest == reading.digest
-        raise refuse(
-            FindingKind.REPLAYED, "it came before" if same else "the meter has signed the day before"
-        )
+        reason = Message("it came before") if same else Message("the meter has signed the day before")
+        raise refuse(FindingKind.REPLAYED, reason)
     own = records.days_signed_by(meter.lfdi)
     first = max(first, calendar.day(meter.enrolled_s))
     earlier = (calendar.slots_of(first + timedelta(days=more)).start for more in range((day - first).days))
@@ -140,12 +144,12 @@ def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None
         # A home's day that is too high is held for a clerk. That of an empty flat would replace a file's.
         connected = by_meter.get(meter.meter) or homes
         if counts and not own and (overload := _overload(signed.reading, connected, slots)):
-            findings.append(MeterFinding(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, overload))
+            findings.append(MeterFinding.of(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, overload))
             continue
         filed = _filed(signed, own, stored, slots)
         if counts and (difference := _difference(filed, signed.reading)):
             findings.append(
-                MeterFinding(meter.lfdi, slots.start, FindingKind.CONTRADICTED, now_s, difference)
+                MeterFinding.of(meter.lfdi, slots.start, FindingKind.CONTRADICTED, now_s, difference)
             )
         newest = whole_day(signed.filed, len(slots))
         accepted.append((meter, replace(signed, filed=newest.improved_by(filed))))
@@ -174,12 +178,12 @@ def _is_pending(meter: CertifiedMeter, signed: SignedDay, slots: range) -> bool:
     return meter.counts_until(slots.stop) or signed.filed is not None
 
 
-def _overload(reading: SignedReading, homes: Sequence[Household], slots: range) -> str:
-    """Describe a power that none of the homes' connections can carry; empty if the reading has none."""
+def _overload(reading: SignedReading, homes: Sequence[Household], slots: range) -> Message | None:
+    """Describe a power that none of the homes' connections can carry; None if the reading has none."""
     most_kw = max(map(abs, reading.net_wh)) * 3600 / slots.step / WH_PER_KWH
     if most_kw > OVER_CONNECTION * max((home.connection_kw for home in homes), default=0):
-        return f"{most_kw:,.0f} kW are more than the home's connection can carry"
-    return ""
+        return Message("%(power)s kW are more than the home's connection can carry", power=f"{most_kw:,.0f}")
+    return None
 
 
 def _store_readings(
@@ -238,8 +242,8 @@ def _filed(
     return Reading.of_meter(net_wh, quality, two_way_wh)
 
 
-def _difference(filed: Reading, signed: SignedReading) -> str:
-    """Describe by how much a file contradicts a meter; empty if only estimates differ, or nothing does."""
+def _difference(filed: Reading, signed: SignedReading) -> Message | None:
+    """Describe by how much a file contradicts a meter; None if only estimates differ, or nothing does."""
     slots = zip(filed.net_wh, signed.net_wh, filed.quality, strict=True)
     apart = [
         (theirs, ours)
@@ -247,7 +251,12 @@ def _difference(filed: Reading, signed: SignedReading) -> str:
         if quality > Quality.ESTIMATED and abs(theirs - ours) > TOLERANCE_WH
     ]
     if not apart:
-        return ""
+        return None
     file_kwh, meter_kwh = (sum(each) / WH_PER_KWH for each in zip(*apart, strict=True))
     share = f"{len(apart)}/{len(filed.net_wh)}"
-    return f"in {share} slots the file has {file_kwh:.3f} kWh, the meter {meter_kwh:.3f}"
+    return Message(
+        "in %(share)s slots the file has %(file)s kWh, the meter %(meter)s",
+        share=share,
+        file=f"{file_kwh:.3f}",
+        meter=f"{meter_kwh:.3f}",
+    )

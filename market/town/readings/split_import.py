@@ -25,11 +25,11 @@ from market.data.splits.reading import read_split_file
 from market.data.tables.table import DataError
 from market.local_time import Ints, SlotCalendar
 from market.town.folder import Town
-from market.town.readings.communities import CommunityCheck, DeliveredMonth, check_communities
+from market.town.readings.communities import ONE_COMMUNITY, CommunityCheck, DeliveredMonth, check_communities
 from market.town.readings.split_months import month_slots, some_points
 from market.town.records import Records
 from market.town.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
-from wattloom.messages import Message, Remedy
+from wattloom.messages import Message, Remedy, Text, prefixed
 from wattloom.processes import check_stop
 
 MAX_MILLI_WH: Final = 10**10
@@ -44,7 +44,9 @@ NOT_STORED: Final = (SeriesKind.OFFERED, SeriesKind.RENEWABLE)
 
 
 class UnknownMeters(DataError):
-    """A file is readable, but no home has any of its meters."""
+    """A file is readable, but no home has any of its meters; it is imported again once one has `meters`."""
+
+    meters: Sequence[str] = ()
 
 
 @dataclass(slots=True)
@@ -55,7 +57,7 @@ class ImportedSplit:
     points: int
     homes: set[str] = field(default_factory=set)
     days: set[int] = field(default_factory=set)
-    warnings: list[str] = field(default_factory=list)
+    warnings: list[Text] = field(default_factory=list)
     passed_over: set[str] = field(default_factory=set)
 
 
@@ -70,7 +72,7 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
     """
     found = read_apart(file, partial(read_split_file, file, unwanted=NOT_STORED))
     imported = ImportedSplit(
-        found.layout, len(found.points), warnings=[f"{file}: {e}" for e in found.warnings]
+        found.layout, len(found.points), warnings=[prefixed(file, each) for each in found.warnings]
     )
     _require_shares(file, found)
     require_past(file, found.created_s or 0, now_s)
@@ -91,11 +93,23 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
     changes = ((*each.key, partial(_merged, town, imported, each, check)) for each in months())
     records.change_values(changes, check.communities)
     if unknown:
-        problem = f"no member has {some_points(unknown)}"
-        imported.warnings.append(f"{file}: {problem}; the values are kept, and billed once you import it")
+        problem = Message(
+            "no member has %(points)s; the values are kept, and billed once you import it",
+            points=some_points(unknown),
+        )
+        imported.warnings.append(prefixed(file, problem))
     if named := ", ".join(sorted(imported.passed_over)[:5]):
-        imported.warnings.append(f"{file}: some values, such as of {named}, stay: they are newer, or final")
+        imported.warnings.append(passed_over_warning(file, named))
     return imported
+
+
+def passed_over_warning(file: Path, meters: str) -> Message:
+    """Return the warning that a file has not replaced the stored values of some meters."""
+    return Message(
+        "%(file)s: some values, such as of %(meters)s, stay: they are newer, or final",
+        file=file,
+        meters=meters,
+    )
 
 
 def _match_members(records: Records, found: SplitFile, imported: ImportedSplit) -> set[PointKey]:
@@ -128,23 +142,28 @@ def _require_no_future(calendar: SlotCalendar, file: Path, found: SplitFile, now
 
 def _require_shares(file: Path, found: SplitFile) -> None:
     if len(found.points) > MAX_POINTS:
-        problem = f"has more than {MAX_POINTS:,} metering points"
-        raise DataError(file=file, problem=problem, remedy="give the files of one community")
+        problem = Message("has more than %(count)s metering points", count=f"{MAX_POINTS:,}")
+        raise DataError(file=file, problem=problem, remedy=ONE_COMMUNITY)
+    ask_again = Message("ask the grid operator for a new file")
     has_shares = found.layout == SDAT  # its shares may come in other files
     for point in found.points:
         if not (point.point + point.community).isprintable():  # PostgreSQL cannot store a NUL
-            problem = f"the metering point {point.point[:LONGEST_ID]!r} has an invisible character"
-            raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
+            problem = Message(
+                "the metering point %(point)s has an invisible character",
+                point=repr(point.point[:LONGEST_ID]),
+            )
+            raise DataError(file=file, problem=problem, remedy=ask_again)
         shared = point.shared()
         has_shares |= bool(shared.quality.any() or point.cancelled)
         if len(point.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MAX_MILLI_WH)).any():
-            problem = (
-                f"{point.point[:LONGEST_ID]} has shared energy below 0 or above 40 MW, or too long an ID"
+            problem = Message(
+                "%(point)s has shared energy below 0 or above 40 MW, or too long an ID",
+                point=point.point[:LONGEST_ID],
             )
-            raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
+            raise DataError(file=file, problem=problem, remedy=ask_again)
     if not has_shares:
-        remedy = "export the community's energy data with all series, not the meters' readings alone"
-        raise DataError(file=file, problem="has no shared energy", remedy=remedy)
+        remedy = Message("export the community's energy data with all series, not the meters' readings alone")
+        raise DataError(file=file, problem=Message("has no shared energy"), remedy=remedy)
 
 
 def _is_total_only(found: SplitFile, point: PointCurves) -> bool:

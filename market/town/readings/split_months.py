@@ -20,6 +20,7 @@ from market.town.folder import Town
 from market.town.modes import split_months
 from market.town.records import Records
 from market.town.records.points import ROUNDING_MILLI_WH, MeteringPoint, PointKey, PointValues
+from wattloom.messages import Message, joined
 
 MAX_NAMED: Final = 5
 
@@ -211,8 +212,15 @@ def month_qualities(town: Town, records: Records, today: date, *, most: int) -> 
     return list(islice((each for each in found if each.points or each.unassigned), most))
 
 
-def some_points(keys: Collection[PointKey]) -> str:
+def some_points(keys: Collection[PointKey]) -> Message:
     """Name the first few of some metering points, and count the rest."""
-    named = [f"{point} ({way})" for point, way in sorted(keys)[:MAX_NAMED]]
+    named = joined(map(_point_name, sorted(keys)[:MAX_NAMED]))
     more = len(keys) - MAX_NAMED
-    return ", ".join(named) + (f" and {more} more" if more > 0 else "")
+    return Message("%(points)s and %(count)s more", points=named, count=more) if more > 0 else named
+
+
+def _point_name(key: PointKey) -> Message:
+    point, direction = key
+    if direction == PointDirection.CONSUMPTION:
+        return Message("%(point)s (consumption)", point=point)
+    return Message("%(point)s (generation)", point=point)

@@ -28,6 +28,7 @@ from market.town.records.plans import PlanRecords
 from market.town.records.points import PointRecords, erase_values
 from market.town.records.tables import customers, households, metadata, split_statements, statements
 from wattloom import databases
+from wattloom.messages import Message
 
 MIGRATIONS: Final = Path(__file__).parent / "migrations"
 
@@ -61,7 +62,9 @@ class Records(
         self._decoded_until_s = 0.0
         if must_exist and self._database.is_empty():
             self.close()
-            reason = "is missing or empty, although the market has homes; put it back, or restore a backup"
+            reason = Message(
+                "is missing or empty, although the market has homes; put it back, or restore a backup"
+            )
             raise databases.DatabaseUnusable(url=url, reason=reason)
         self._database.migrate()
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
-from sqlalchemy import bindparam, delete, func, select, update
+from sqlalchemy import Row, bindparam, delete, func, select, update
 
 from market.billing.bills.signed_readings import SignedReading
 from market.households.readings import Reading
@@ -14,6 +14,7 @@ from market.meter.reports import Readiness
 from market.town.records.changes import count_change
 from market.town.records.part import RecordsPart
 from market.town.records.tables import certified_meters, meter_findings, put_rows, signed_days
+from wattloom.messages import Message, Text
 
 _encode = msgspec.json.encode
 
@@ -72,13 +73,27 @@ class FindingKind(StrEnum):
 
 
 class MeterFinding(NamedTuple):
-    """The newest finding of one kind about a meter's day; `at_s` is when it was made."""
+    """The newest finding of one kind about a meter's day; `at_s` is when it was made.
+
+    `message` is the `detail` with its values apart, for pages; a finding of an earlier release has none.
+    """
 
     lfdi: str
     day_start_s: int
     kind: FindingKind
     at_s: int
     detail: str
+    message: Message | None = None
+
+    @classmethod
+    def of(cls, lfdi: str, day_start_s: int, kind: FindingKind, at_s: int, reason: Message) -> "MeterFinding":
+        """Return a finding with its reason."""
+        return cls(lfdi, day_start_s, kind, at_s, str(reason)[:200], reason)
+
+    @property
+    def text(self) -> Text:
+        """The reason, in the form that a page can translate."""
+        return self.message or self.detail
 
 
 _METER: Final = select(certified_meters).where(certified_meters.c.lfdi == bindparam("lfdi"))
@@ -150,20 +165,27 @@ class MeterRecords(RecordsPart):
         """Return the findings that were made since a time, the newest first."""
         asked = select(meter_findings).where(meter_findings.c.at_s >= since_s)
         rows = self._database.rows(asked.order_by(meter_findings.c.at_s.desc(), *meter_findings.primary_key))
-        return [
-            MeterFinding(row.lfdi, row.day_start_s, FindingKind(row.kind), row.at_s, row.detail)
-            for row in rows
-        ]
+        return list(map(_finding, rows))
 
     def put_findings(self, findings: Iterable[MeterFinding]) -> None:
         """Store findings, replacing any earlier one for the same meter, day and kind."""
-        self._put(meter_findings, [each._asdict() | {"kind": each.kind.value} for each in findings])
+        self._put(meter_findings, list(map(_finding_row, findings)))
 
     def forget_signed(self, *, before_s: int) -> None:
         """Delete signed days and findings of days that begin before a time; statements keep the readings."""
         with self._database.writing() as connection:
             for table in (signed_days, meter_findings):
                 connection.execute(delete(table).where(table.c.day_start_s < before_s))
+
+
+def _finding(row: Row[Any]) -> MeterFinding:
+    message = msgspec.json.decode(row.message, type=Message) if row.message else None
+    return MeterFinding(row.lfdi, row.day_start_s, FindingKind(row.kind), row.at_s, row.detail, message)
+
+
+def _finding_row(finding: MeterFinding) -> dict[str, object]:
+    message = msgspec.json.encode(finding.message) if finding.message else None
+    return finding._asdict() | {"kind": finding.kind.value, "message": message}
 
 
 def _meter(stored: bytes) -> CertifiedMeter:

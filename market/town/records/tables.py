@@ -232,6 +232,7 @@ meter_findings = Table(
     Column("kind", String(16), primary_key=True),
     Column("at_s", BigInteger, nullable=False),
     Column("detail", String(200), nullable=False),
+    Column("message", LargeBinary, nullable=True),
 )
 session_faults = Table(
     "session_faults",
