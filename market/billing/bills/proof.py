@@ -56,6 +56,11 @@ from network.chain.errors import ChainError, ProofRejected
 from network.client import Client, NotAnswered, Refused, list_all, whole
 from network.proofs import Lineage, StateProof, verify_state
 from wattloom.errors import WattloomError
+from wattloom.messages import (
+    Message,
+    message_of,
+    prefixed,
+)
 
 R = TypeVar("R", bound=Record)
 
@@ -190,11 +195,15 @@ class ProofResult(Record, frozen=True, kw_only=True):
 
 
 class Examined(NamedTuple):
-    """The result of checking a proof, with each period's verified records and the home's own tariff."""
+    """The result of checking a proof, with each period's verified records and the home's own tariff.
+
+    `faults` are the result's `wrong` as messages.
+    """
 
     result: ProofResult
     billed: list[BilledPeriod]
     tariffs: list[Tariff]
+    faults: list[Message]
 
 
 def make_proof(
@@ -341,9 +350,10 @@ def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
                 yield services_keys.promise(home, event.start_s, event.programme_id)
 
 
-def check_proof(proof: BillProof, genesis_hash: bytes) -> ProofResult:
-    """Recompute the bills of a proof; raise `ProofInvalid` if it proves nothing."""
-    return examine_proof(proof, genesis_hash).result
+def check_proof(proof: BillProof, genesis_hash: bytes, say: Callable[[Message], str] = str) -> ProofResult:
+    """Recompute the bills of a proof; raise `ProofInvalid` if it proves nothing. `say` words the faults."""
+    examined = examine_proof(proof, genesis_hash)
+    return replace(examined.result, wrong=list(map(say, examined.faults)))
 
 
 def examine_proof(proof: BillProof, genesis_hash: bytes) -> Examined:
@@ -362,7 +372,7 @@ def examine_proof(proof: BillProof, genesis_hash: bytes) -> Examined:
         pairs = zip(found.tariffs, found.bills, strict=True)
         own = [found.own_tariff(tariff, bill.day, bill.day) or tariff for tariff, bill in pairs]
     except (ChainError, TariffError) as error:
-        raise ProofInvalid(str(error)) from error
+        raise ProofInvalid(message_of(error)) from error
     total_nano = ledger_nano = None
     if month is not None:
         ledger_nano = month.reconciliation.trades_nano + month.reconciliation.bills_nano
@@ -390,13 +400,13 @@ def examine_proof(proof: BillProof, genesis_hash: bytes) -> Examined:
         rebate_nano=None if month is None else month.rebate_nano,
         invoice=invoice,
         invoice_cents=invoice_cents,
-        wrong=wrong,
+        wrong=list(map(str, wrong)),
         unproven=unproven,
         tariffs=choices_between(proof.own_prices.choices, days[0], days[-1]) if proof.own_prices else UNSET,
         outside=[day for day, it in zip(days, found.billed, strict=True) if it.statement.outside] or UNSET,
     )
     spot = FixedPrices(found.spot)
-    return Examined(result, found.billed, [tariff.with_spot(spot) for tariff in own])
+    return Examined(result, found.billed, [tariff.with_spot(spot) for tariff in own], wrong)
 
 
 @dataclass(slots=True)
@@ -409,7 +419,7 @@ class _Findings:
     bills: list[ProvenBill] = field(default_factory=list)
     tariffs: list[Tariff] = field(default_factory=list)
     spot: dict[date, Ints] = field(default_factory=dict)
-    wrong: list[str] = field(default_factory=list)
+    wrong: list[Message] = field(default_factory=list)
     unproven: dict[str, list[date]] = field(default_factory=dict)
 
     def take_archived(self, proof: BillProof) -> None:
@@ -418,7 +428,9 @@ class _Findings:
         for archived_period in proof.archived or ():
             archive = self._get(keys.archive(organisation, archived_period.slot_start_s), Archive)
             if archive.phase is ArchivePhase.STATED:
-                raise ProofInvalid(f"the ledger has not checked the archive of {archived_period.row.key}")
+                raise ProofInvalid(
+                    Message("the ledger has not checked the archive of %(key)s", key=archived_period.row.key)
+                )
             try:
                 merkle.verify(
                     merkle.Proof.decode(archived_period.path),
@@ -427,7 +439,9 @@ class _Findings:
                 )
             except ProofRejected as error:
                 raise ProofInvalid(
-                    f"the ledger has not archived this value under {archived_period.row.key}"
+                    Message(
+                        "the ledger has not archived this value under %(key)s", key=archived_period.row.key
+                    )
                 ) from error
             self.state[archived_period.row.key] = archived_period.row.value
 
@@ -437,13 +451,13 @@ class _Findings:
         statement = proven.statement
         period, bill = billed.period, billed.bill
         if period.tariff_digest and period.tariff_digest != digest_of(proven.tariff):
-            raise ProofInvalid("a tariff is not the one whose hash the ledger has")
+            raise ProofInvalid(Message("a tariff is not the one whose hash the ledger has"))
         if self.billed and period.slot_s != self.billed[0].period.slot_s:
-            raise ProofInvalid("its periods have slots of different lengths")
+            raise ProofInvalid(Message("its periods have slots of different lengths"))
         try:
             tariff, spot = unseal(proven.tariff, period.slot_start_s, period.end_s)
         except TariffError as error:
-            raise ProofTooNew(str(error)) from error
+            raise ProofTooNew(message_of(error)) from error
         day = local_time(period.slot_start_s, tariff.zone).date()
         signed = self._find(keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED), Commitment)
         # No proof shows that a key is absent; the bill's hash of the statement shows that it was capped.
@@ -458,11 +472,15 @@ class _Findings:
             signed=signed.digest if signed else None,
             cap=cap,
         )
-        self.wrong += [f"{day}: {sentence}" for sentence in check.wrong]
+        self.wrong += [prefixed(day, fault) for fault in check.faults]
         if statement.two_way_wh and not tariff.bill_both_registers:
-            self.wrong.append(f"{day}: both registers are billed, although the tariff nets them")
+            self.wrong.append(
+                prefixed(day, Message("both registers are billed, although the tariff nets them"))
+            )
         if statement.outside and self.own_prices is None:
-            self.wrong.append(f"{day}: the home is left outside the market, but the proof names no tariff")
+            self.wrong.append(
+                prefixed(day, Message("the home is left outside the market, but the proof names no tariff"))
+            )
         for sentence, holds in ((UNSEALED, not period.tariff_digest), (RULES_1, not bill.tx_id)):
             if holds:
                 self.unproven.setdefault(sentence, []).append(day)
@@ -483,7 +501,7 @@ class _Findings:
         """Recompute the figures and invoice of the periods that begin from `first` to `last`."""
         chosen = [at for at, bill in enumerate(self.bills) if first <= bill.day <= last]
         if not chosen:
-            raise ProofInvalid("it has no bill for the days of its invoice")
+            raise ProofInvalid(Message("it has no bill for the days of its invoice"))
         tariff = self.tariffs[chosen[0]]
         for at in chosen[1:]:
             if self.tariffs[at] != self.tariffs[at - 1]:
@@ -545,30 +563,38 @@ class _Findings:
 
     def _get(self, key: str, kind: type[R]) -> R:
         if (found := self._find(key, kind)) is None:
-            raise ProofInvalid(f"it lacks the ledger's record {key}")
+            raise ProofInvalid(Message("it lacks the ledger's record %(key)s", key=key))
         return found
 
     def _find(self, key: str, kind: type[R]) -> R | None:
         try:
             return decode(self.state[key].encode(), kind) if key in self.state else None
         except MalformedRecord as error:
-            raise ProofTooNew(f"{key} needs a later release of Wattloom: {error}") from error
+            raise ProofTooNew(Message("%(key)s needs a later release of Wattloom", key=key)) from error
 
 
 def _require_order(statements: Sequence[Statement]) -> None:
     starts = [each.slot_start_s for each in statements]
     if len({each.party_id for each in statements}) > 1 or starts != sorted(set(starts)):
-        raise ProofInvalid("its statements are not those of one home, one period after the other")
+        raise ProofInvalid(Message("its statements are not those of one home, one period after the other"))
 
 
-def _false_claims(proof: BillProof, total_nano: int | None, invoice_cents: int | None) -> Iterator[str]:
+def _false_claims(proof: BillProof, total_nano: int | None, invoice_cents: int | None) -> Iterator[Message]:
     shown, invoice = proof.total_nano, proof.invoice
     if shown is not None and total_nano not in (None, shown):
-        yield f"the page shows {shown} nano ({shown / NANO:.2f}), the bills make {total_nano}"
+        yield Message(
+            "the page shows %(shown)s nano (%(amount)s), the bills make %(computed)s",
+            shown=shown,
+            amount=f"{shown / NANO:.2f}",
+            computed=total_nano,
+        )
     if invoice is not None and invoice_cents is not None and invoice_cents != invoice.total_cents:
-        yield (
-            f"invoice {invoice.number} asks for {invoice.total_cents / 100:.2f}, the bills make "
-            f"{invoice_cents / 100:.2f}; if a bill was corrected since, the difference is yet to be invoiced"
+        yield Message(
+            "invoice %(number)s asks for %(asked)s, the bills make %(computed)s; if a bill was corrected "
+            "since, the difference is yet to be invoiced",
+            number=invoice.number,
+            asked=f"{invoice.total_cents / 100:.2f}",
+            computed=f"{invoice_cents / 100:.2f}",
         )
 
 

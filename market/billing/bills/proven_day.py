@@ -12,28 +12,31 @@ from market.billing.bills.proof import BillProof, ProofInvalid, examine_proof
 from market.billing.invoicing.home_month import delivered_of, with_registers
 from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
 from market.tariffs.tariff import Tariff
+from wattloom.messages import (
+    Message,
+)
 
 
 @dataclass(frozen=True, slots=True)
 class ProvenDay:
     """A home's bill for one day, as the validators have signed it.
 
-    `wrong` has a sentence for each way in which the bill does not follow from the readings and the tariff.
+    `wrong` has a message for each way in which the bill does not follow from the readings and the tariff.
     The methods need a bill without any.
     """
 
     day: date
     billed: BilledPeriod
     tariff: Tariff
-    wrong: list[str]
+    wrong: list[Message]
 
     @classmethod
     def of(cls, proof: BillProof, genesis_hash: bytes) -> "ProvenDay":
         """Verify the proof of a single day; raise `ProofInvalid` if it proves nothing."""
         if len(proof.periods) != 1:
-            raise ProofInvalid("it is a proof of several days")
-        result, [billed], [tariff] = examine_proof(proof, genesis_hash)
-        return cls(result.bills[0].day, billed, tariff, result.wrong)
+            raise ProofInvalid(Message("it is a proof of several days"))
+        result, [billed], [tariff], faults = examine_proof(proof, genesis_hash)
+        return cls(result.bills[0].day, billed, tariff, faults)
 
     @property
     def total_nano(self) -> int:

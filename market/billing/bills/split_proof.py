@@ -4,6 +4,7 @@ It has the member's statement, with each metering point's price, and the ledger'
 community's sums, because two versions of them would show what another member's late values have changed.
 """
 
+from collections.abc import Callable
 from typing import Literal
 
 import msgspec
@@ -18,6 +19,10 @@ from market.billing.bills.split_statement import SplitStatement
 from market.data.splits.points import PointDirection
 from network.chain.errors import ChainError
 from network.proofs import StateProof, verify_state
+from wattloom.messages import (
+    Message,
+    message_of,
+)
 
 
 class SplitProof(Record, frozen=True, kw_only=True):
@@ -66,8 +71,10 @@ def split_bill_key(party_id: str, slot_start_s: int) -> tuple[str, str]:
     return METERING, keys.split_bill(party_id, slot_start_s)
 
 
-def check_split_proof(proof: SplitProof, genesis_hash: bytes) -> SplitVerdict:
-    """Recompute the bill of a proof; raise `ProofInvalid` if it proves nothing."""
+def check_split_proof(
+    proof: SplitProof, genesis_hash: bytes, say: Callable[[Message], str] = str
+) -> SplitVerdict:
+    """Recompute the bill of a proof; raise `ProofInvalid` if it proves nothing. `say` words the faults."""
     statement = proof.statement
     stated = proof.statement.bill()
     try:
@@ -76,14 +83,21 @@ def check_split_proof(proof: SplitProof, genesis_hash: bytes) -> SplitVerdict:
         bill = decode(state[split_bill_key(statement.party_id, statement.slot_start_s)], SplitBill)
         sums = state.get((METERING, keys.split(organisation_of(statement.party_id), statement.slot_start_s)))
         split = None if sums is None else decode(sums, OfficialSplit)
-    except (ChainError, MalformedRecord) as error:
-        raise ProofInvalid(str(error)) from error
+    except ChainError as error:
+        raise ProofInvalid(message_of(error)) from error
+    except MalformedRecord as error:
+        raise ProofInvalid(Message("a record of the ledger in it cannot be read")) from error
     except KeyError as error:
-        raise ProofInvalid("it lacks the ledger's bill of its statement") from error
+        raise ProofInvalid(Message("it lacks the ledger's bill of its statement")) from error
     if bill.digest != stated.digest:  # (2) the statement is the one that was billed
-        raise ProofInvalid("its statement is not the one that the ledger's bill names")
+        raise ProofInvalid(Message("its statement is not the one that the ledger's bill names"))
     wrong = [  # (3) and makes the bill
-        f"the ledger's bill has {name} {getattr(bill, name)}, and the statement makes {value}"
+        Message(
+            "the ledger's bill has %(field)s %(billed)s, and the statement makes %(computed)s",
+            field=name,
+            billed=getattr(bill, name),
+            computed=value,
+        )
         for name, value in asdict(stated).items()
         if name != "corrects" and getattr(bill, name) != value
     ]
@@ -96,12 +110,14 @@ def check_split_proof(proof: SplitProof, genesis_hash: bytes) -> SplitVerdict:
             for point in statement.points
             for each in point.by_price()
         ],
-        wrong=wrong,
+        wrong=list(map(say, wrong)),
     )
-    return verdict if split is None else _with_sums(verdict, statement, split)
+    return verdict if split is None else _with_sums(verdict, statement, split, say)
 
 
-def _with_sums(verdict: SplitVerdict, statement: SplitStatement, split: OfficialSplit) -> SplitVerdict:
+def _with_sums(
+    verdict: SplitVerdict, statement: SplitStatement, split: OfficialSplit, say: Callable[[Message], str]
+) -> SplitVerdict:
     """Add the community's totals, and check that its sums have the member's energy."""
     wrong = list(verdict.wrong)
     for each in statement.points:
@@ -110,7 +126,14 @@ def _with_sums(verdict: SplitVerdict, statement: SplitStatement, split: Official
         if any(
             wh > sums.get(start_s, -1) for start_s, wh in zip(each.slots, each.shared_milli_wh, strict=True)
         ):
-            wrong.append(f"{each.point} has more energy in some quarter hour than the whole community")
+            wrong.append(
+                say(
+                    Message(
+                        "%(point)s has more energy in some quarter hour than the whole community",
+                        point=each.point,
+                    )
+                )
+            )
     return replace(
         verdict,
         received_milli_wh=sum(split.received_milli_wh),

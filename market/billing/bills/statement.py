@@ -35,10 +35,15 @@ from identity.existence.receipts import reading_digest
 from market.billing.bills.array_bills import sum_up_homes
 from market.endpoint import LedgerClient
 from network.client import Refused, whole
+from wattloom.messages import (
+    Message,
+)
 
 Salt = Annotated[str, Meta(pattern=r"\A([0-9a-f]{2}){16,32}\Z", description="16 to 32 bytes, hexadecimal")]
 
-LACKS_MATCH: Final = "the bills lack the energy shared with other utilities' homes; settle the period again"
+LACKS_MATCH: Final = Message(
+    "the bills lack the energy shared with other utilities' homes; settle the period again"
+)
 
 
 class Statement(Record, frozen=True, kw_only=True):
@@ -203,13 +208,18 @@ class BillCheck:
     ----------
     bill : as the ledger has it; None if the home is not billed
     costs_nano : what the home pays in each slot, recomputed
-    wrong : sentences, each about something that does not hold; empty if all is right
+    faults : each about something that does not hold; empty if all is right
     """
 
     party_id: str
     bill: HomeBill | None
     costs_nano: Sequence[int]
-    wrong: list[str]
+    faults: list[Message]
+
+    @property
+    def wrong(self) -> list[str]:
+        """The `faults` in English."""
+        return list(map(str, self.faults))
 
 
 async def check_bill(client: LedgerClient, statement: Statement) -> BillCheck:
@@ -224,7 +234,9 @@ async def check_bill(client: LedgerClient, statement: Statement) -> BillCheck:
     except Refused as refusal:
         if refusal.code != "NOT_FOUND":
             raise
-        return BillCheck(statement.party_id, None, (), ["the ledger has no bill of this home and period"])
+        return BillCheck(
+            statement.party_id, None, (), [Message("the ledger has no bill of this home and period")]
+        )
     period = await client.evaluate("metering:read_period", statement.period, whole(Period))
     version = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=bill.sums)
     sums = await client.evaluate("metering:read_sums", version, whole(Sums))
@@ -249,26 +261,38 @@ def compare(
     The period's `cap` counts, whichever the statement names.
     """
     if not statement.fits(period):
-        sentence = f"the statement has not one number for each of the period's {period.slots} slots"
+        sentence = Message(
+            "the statement has not one number for each of the period's %(count)s slots", count=period.slots
+        )
         return BillCheck(statement.party_id, bill, (), [sentence])
     home = statement.energy(trades)
     if leave_out(sums, home, period):
-        sentence = "the community's sums leave out what this home had to spare"
+        sentence = Message("the community's sums leave out what this home had to spare")
         return BillCheck(statement.party_id, bill, (), [sentence])
     billing = Billing(period, sums)
     costs = billing.costs_nano(home._replace(gain_cap=cap))
-    wrong = [f"in slot {slot} the home gains less than its floor" for slot in billing.slots_below_floor(home)]
+    wrong = [
+        Message("in slot %(slot)s the home gains less than its floor", slot=slot)
+        for slot in billing.slots_below_floor(home)
+    ]
     if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
-        wrong.append("the bill is for other readings than the statement's")
+        wrong.append(Message("the bill is for other readings than the statement's"))
+    elif bill.private_digest != statement.private_digest and statement.two_way_wh:
+        wrong.append(Message("the bill is for other registers or private trades than the statement's"))
     elif bill.private_digest != statement.private_digest:
-        subject = "registers or private trades" if statement.two_way_wh else "private trades"
-        wrong.append(f"the bill is for other {subject} than the statement's")
+        wrong.append(Message("the bill is for other private trades than the statement's"))
     if min(statement.billed_two_way_wh) < 0:
-        wrong.append("the statement has a register with negative energy")
+        wrong.append(Message("the statement has a register with negative energy"))
     if signed is not None and signed != bill.digest:
-        wrong.append("the home's meter has signed another reading than the one that is billed")
+        wrong.append(Message("the home's meter has signed another reading than the one that is billed"))
     if bill.amount_nano != sum(costs):
-        wrong.append(f"the bill is {bill.amount_nano} nano, the readings make {sum(costs)}")
+        wrong.append(
+            Message(
+                "the bill is %(billed)s nano, the readings make %(computed)s",
+                billed=bill.amount_nano,
+                computed=sum(costs),
+            )
+        )
     return BillCheck(statement.party_id, bill, costs, wrong)
 
 
@@ -311,20 +335,24 @@ async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[B
             reason = _why_sums_differ(period, energy, stated, recomputed)
             for check in checks:
                 if versions.get(check.party_id) == version:
-                    check.wrong.append(reason)
+                    check.faults.append(reason)
     return checks
 
 
-def _why_sums_differ(period: Period, homes: Sequence[HomeEnergy], stated: Sums, recomputed: Sums) -> str:
+def _why_sums_differ(period: Period, homes: Sequence[HomeEnergy], stated: Sums, recomputed: Sums) -> Message:
     own = replace(stated, joint=UNSET)
     if own == replace(recomputed, joint=UNSET):
         return LACKS_MATCH
     if stated.across and own == sum_up_homes(period, homes, counted_as_missed(stated)):
-        return "the sums do not count what other organisations have missed; settle the period again"
-    reason = "the community's sums do not follow from its readings"
+        return Message("the sums do not count what other organisations have missed; settle the period again")
+    reason = Message("the community's sums do not follow from its readings")
     if (stated.joint or recomputed.joint) and rest_wh(stated) != rest_wh(recomputed):
         wrong_wh = sum(
             abs(one - other) for one, other in zip(rest_wh(stated), rest_wh(recomputed), strict=True)
         )
-        return f"{reason}, and the rest that other utilities' homes share is wrong by {wrong_wh} Wh"
+        return Message(
+            "%(reason)s, and the rest that other utilities' homes share is wrong by %(energy_wh)s Wh",
+            reason=reason,
+            energy_wh=wrong_wh,
+        )
     return reason

@@ -173,7 +173,7 @@ class HomeMonth:
     reconciliation: Reconciliation
     days: tuple[DayFigures, ...]
     open_nano: int
-    wrong: tuple[str, ...]
+    wrong: tuple[Message, ...]
     rebates_nano: Ints = field(default_factory=lambda: np.zeros(0, dtype=np.int64))
     served: Sequence[ServicePayment] = ()
     by_tariff_nano: Mapping[int, int] = field(default_factory=dict)

@@ -31,12 +31,12 @@ def audit_market(folder: Path, period: str, ledger: LedgerOptions) -> None:
                 unbilled.append(day)
                 continue
             checks = ledger.run(partial(audit, statements=statements))
-            is_pending = any(LACKS_MATCH in check.wrong for check in checks) and not _is_overdue(
+            is_pending = any(LACKS_MATCH in check.faults for check in checks) and not _is_overdue(
                 town, day, ledger
             )
             wrong = [check for check in checks if check.wrong]
             if is_pending:
-                wrong = [check for check in wrong if check.wrong != [LACKS_MATCH]]
+                wrong = [check for check in wrong if check.faults != [LACKS_MATCH]]
             typer.echo(f"{day}: {len(statements) - len(wrong)} of {len(statements)} bills are right")
             if is_pending:
                 typer.echo(

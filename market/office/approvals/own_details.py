@@ -35,7 +35,7 @@ def change_details(
         today=today,
         now_s=now_s,
         apply=apply,
-        say=lambda text: say(str(text)),
+        say=say,
         by=RESIDENT,
     )
 

@@ -16,7 +16,9 @@ from market.office.customers.search import Searchable, SearchIndex, matching_hom
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
-from wattloom.messages import raised_message
+from wattloom.messages import (
+    message_of,
+)
 
 bp = Blueprint("accounts", __name__)
 
@@ -77,7 +79,7 @@ def regroup(name: str) -> ResponseReturnValue:
             by=the_author(),
         )
     except BillingError as error:
-        refusal = raised_message(error) or str(error).replace(" (--anyway)", "")
+        refusal = message_of(error)
         return show("office_account.html", _statement(name), home=name, refusal=refusal), 422
     return redirect(url_for(".statement", name=name), 303)
 

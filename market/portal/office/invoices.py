@@ -14,7 +14,6 @@ from market.billing.bank.claims import OpenItem
 from market.billing.bank.open_books import open_books
 from market.billing.bills.key import BillingError
 from market.billing.index import folder_stamps
-from market.billing.invoicing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
 from market.billing.invoicing.numbering import InvoicesBusy, last_number
 from market.office.bank.bank_files import state_of
 from market.office.customers.lookup import customers_of
@@ -30,11 +29,9 @@ from market.office.documents.invoice_list import (
     stored_name,
 )
 from market.office.invoice_runs.drafts import draft_pdf, read_draft
-from market.office.invoice_runs.months import HELD_FOR_CLERK, NO_READINGS
 from market.office.invoice_runs.process import start_job
 from market.office.invoice_runs.progress import Job, forget_preview, latest_job
 from market.office.invoice_runs.report import RunReport, last_run
-from market.office.invoice_runs.split_bills import NO_CREDIT, NO_VALUES, NOT_FINAL, TOO_DEAR, TOO_MUCH
 from market.office.invoice_runs.waiting_days import ask_for_bills, waiting_days
 from market.office.invoice_runs.year_end import year_end
 from market.portal import answers
@@ -42,7 +39,7 @@ from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
-from market.portal.language import gettext, translated
+from market.portal.language import gettext
 from market.portal.paging import page_of
 from market.portal.people.access import may_open
 from market.town.on_demand import is_asked, read_rounds
@@ -95,10 +92,11 @@ def invoices() -> PageResponse[InvoicesPage]:
     found = _found()
     page = page_of(found, size=PAGE)
     listed = read_listed(town, page.rows)
+    rounds = read_rounds(town.path)
     figures = InvoicesPage(
         is_billing=is_asked(town.path),
         waiting_days=waiting_days(town, the_portal().records, the_portal().today()),
-        billing_notes=read_rounds(town.path).notes,
+        billing_notes=rounds.notes,
         year_end=year_end(town.invoices, the_portal().today()),
         job=_job(),
         last_run=last_run(town),
@@ -109,7 +107,11 @@ def invoices() -> PageResponse[InvoicesPage]:
         payments=_payments(listed),
     )
     answer = answers.show(
-        "invoices.html", figures, reason_of=_reason, left_of=_left_of, most_packed=MAX_PACKED
+        "invoices.html",
+        figures,
+        billing_notes=rounds.messages or rounds.notes,
+        left_of=_left_of,
+        most_packed=MAX_PACKED,
     )
     if figures.is_billing or (figures.job is not None and figures.job.is_running):
         answer.headers["Refresh"] = "2"
@@ -247,25 +249,3 @@ def months_without_values(run: RunReport) -> list[date]:
     town = the_portal().town
     records = the_portal().records
     return town.mode.months_without_values(town, records, (each.month for each in run.held))
-
-
-def _reason(reason: str) -> str:
-    """Translate the reason why a home's invoice is held; the usual reasons get a remedy for the console."""
-    days, _, what = reason.rpartition(": ")
-    usual = {
-        NO_BILL: gettext("There is no bill yet. Import the readings; the next morning bills them."),
-        NO_READINGS: gettext("Readings are missing. Import them."),
-        HELD_FOR_CLERK: gettext("Readings are held. Accept or refuse them on the page Held readings."),
-        NO_VALUES: gettext("Values are missing. Import the grid operator's file."),
-        NOT_FINAL: gettext("Values are provisional. Import the final ones."),
-        TOO_MUCH: gettext(
-            "The values far exceed what others have shared. Import a correct file or the missing members."
-        ),
-        NO_CREDIT: gettext("The bill would exceed the issuing limit. Check its values and prices."),
-        TOO_DEAR: gettext("The bill is above the network's highest price. Check its prices."),
-        MOVE_WAITS: gettext("The next morning's bills follow the move."),
-        NO_CUSTOMER: gettext("The home has no customer. Enter name and address."),
-    }
-    if what not in usual:
-        return translated(reason)
-    return ": ".join(filter(None, (days.replace(" to ", " \N{EN DASH} "), usual[what])))
