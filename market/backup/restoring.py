@@ -294,4 +294,4 @@ def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:
                 for home in records.households():
                     if home.wants_erasure:
                         accounts.erase(home.home)
-        return erase_due(town, records, today)
+        return list(map(str, erase_due(town, records, today)))

@@ -151,21 +151,11 @@ def spot_unit_doubts(tariff: Tariff, nano_per_wh: Iterable[int]) -> list[str]:
     if usual <= 0 or usual / 40 <= typical <= usual * 4:
         return []
     money = tariff.currency.lower()
-    yardstick = (
-        Message("usual prices") if tariff.currency in USUAL_SPOT_CENTS else Message("the fallback price")
-    )
+    yardstick = "usual prices" if tariff.currency in USUAL_SPOT_CENTS else "the fallback price"
     return [
-        Message(
-            "the typical spot price is %(typical)s hundredths of %(currency)s per kWh, far %(value)s "
-            "%(yardstick)s of about %(usual)s; check the unit in the file's header: "
-            "%(money)s_per_mwh, %(money)s_per_kwh or cents_per_kwh",
-            typical=f"{typical:g}",
-            currency=tariff.currency,
-            value="above" if typical > usual else "below",
-            yardstick=yardstick,
-            usual=f"{usual:g}",
-            money=money,
-        )
+        f"the typical spot price is {typical:g} hundredths of {tariff.currency} per kWh, far "
+        f"{'above' if typical > usual else 'below'} {yardstick} of about {usual:g}; check the unit in the "
+        f"file's header: {money}_per_mwh, {money}_per_kwh or cents_per_kwh"
     ]
 
 

@@ -127,9 +127,9 @@ class TimeWindow(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True
         the late evening of each of the line's days. A slot has the price that applies when it begins
     """
 
-    months: Annotated[str, Meta(description=EXAMPLES["months"])] | None = None
-    days: Annotated[str, Meta(description=EXAMPLES["days"])] | None = None
-    hours: Annotated[str, Meta(description=EXAMPLES["hours"])] | None = None
+    months: Annotated[str, Meta(description=EXAMPLES["months"].sentence)] | None = None
+    days: Annotated[str, Meta(description=EXAMPLES["days"].sentence)] | None = None
+    hours: Annotated[str, Meta(description=EXAMPLES["hours"].sentence)] | None = None
 
     def __post_init__(self) -> None:
         Validity.__post_init__(self)

@@ -66,9 +66,7 @@ def check_backup(town: Town, *, now_s: int, cache: SizeCache | None = None) -> I
     """Yield the check of the recovery code and the last backup's age, and any warning of held invoices."""
     yield BACKUP.run(lambda: _unconfirmed_code(town) or _age(town, now_s, cache or SizeCache()))
     if (since_s := read_gap(town.invoices).held_since_s) is not None:
-        yield RESTORE.warning(
-            Message("invoices are held since the restore"), since_s=min(since_s, now_s)
-        )
+        yield RESTORE.warning(Message("invoices are held since the restore"), since_s=min(since_s, now_s))
 
 
 def last_invoice(town: Town, cache: SizeCache) -> int:

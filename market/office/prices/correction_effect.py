@@ -29,6 +29,7 @@ from market.town.folder import Town
 from market.town.price_corrections import read_corrections, with_corrections
 from market.town.readings.split_months import OwnValues, SplitMonth, read_split_month
 from market.town.records import Records
+from wattloom.messages import Text
 
 MAX_SPLIT_MONTHS, MAX_DAILY_MONTHS = 600, 150
 """A page waits for the preview, so beyond this many months of all homes it takes an even sample of homes.
@@ -118,7 +119,7 @@ def _priced(
     pricing = SplitPricing(town, customers, tariff, values)
     for value in values.values:
         by_home[value.home].append(value)
-    figures = dict[str, HomeMonth | list[str]]()
+    figures = dict[str, HomeMonth | list[Text]]()
     for home in by_home.keys() & homes:
         with suppress(BillingError, NoPrice):  # an invoice run holds this member back, and says why
             figures[home] = pricing.price(home, by_home[home])[1]
