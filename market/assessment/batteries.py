@@ -32,7 +32,11 @@ class LivedDay(NamedTuple):
 
 
 class BatteryMarket:
-    """A market in memory. A home lives through its gaps on its nearest known day, but is not billed then."""
+    """A market in memory. A home lives through its gaps on its nearest known day, but is not billed then.
+
+    It runs in the files' own slots. Hours would be faster, but they hide the forecast errors within an hour,
+    which cost each kind of market a different share of its saving.
+    """
 
     def __init__(self, month: Month, tariff: str, kind: MarketKind, battery_kwh: float, folder: Path) -> None:
         self._month = month

@@ -11,15 +11,12 @@ from itertools import count, product
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from market.assessment.hours import HOUR_S, suits_hours
 from market.assessment.invoices import Outcome, join_outcomes
 from market.assessment.months import StoredMonth
 from market.assessment.simulation import KINDS, Simulation
 from market.assessment.workers import Task, Workers, in_words
 from market.billing.home_tariffs import TariffChoices
 from market.data.large.parsing import Progress
-from market.tariffs.files import read_tariff
-from market.tariffs.tariff import Tariff
 
 FEW_HOME_DAYS: Final = 20_000
 """With fewer days of homes and no batteries, starting worker processes takes longer than the work itself."""
@@ -38,14 +35,6 @@ class _Run(NamedTuple):
     battery_kwh: float
     area: str | None
     daily_cpu_ms: float
-    in_hours: bool = False
-
-
-class SimulatedCases(NamedTuple):
-    """One outcome for each calendar month of each case, and whether any batteries were simulated in hours."""
-
-    outcomes: dict[str, list[Outcome]]
-    has_hours: bool
 
 
 def simulate_cases(
@@ -57,22 +46,20 @@ def simulate_cases(
     scratch: Path,
     workers: Workers,
     announce: Callable[[str], None],
-) -> SimulatedCases:
-    """Simulate all cases, beginning with today's."""
+) -> dict[str, list[Outcome]]:
+    """Simulate all cases, beginning with today's, and return one outcome for each calendar month of each."""
     runs = [_Run(month, 0.0, None, METER_HOME_CPU_MS * month.homes) for month in months]
     if battery_kwh:
-        prices = read_tariff(tariff)
-        runs += [run for month in months for run in _battery_runs(month, prices, battery_kwh)]
+        runs += [run for month in months for run in _battery_runs(month, battery_kwh)]
     # A month's two markets share its forecasts, so they run apart only to keep more cores busy.
     groups = [KINDS] if len(months) >= workers.jobs else [(kind,) for kind in KINDS]
     tasks: list[Task[list[Outcome]]] = []
     cpu_ms = []
-    for (month, kwh, area, daily_cpu_ms, in_hours), kinds in product(runs, groups):
+    for (month, kwh, area, daily_cpu_ms), kinds in product(runs, groups):
         folder = scratch / f"simulation-{len(tasks)}"
-        simulation = Simulation(month, tariff, kinds, kwh, folder, area, in_hours, choices)
+        simulation = Simulation(month, tariff, kinds, kwh, folder, area, choices)
         tasks.append(partial(_simulate, simulation))
-        slot_s = HOUR_S if in_hours else month.calendar.slot_s
-        cpu_ms.append(round(daily_cpu_ms * len(month.days) * 900 / slot_s / len(groups)))
+        cpu_ms.append(round(daily_cpu_ms * len(month.days) * 900 / month.calendar.slot_s / len(groups)))
     if battery_kwh:
         announce(_battery_forecast(cpu_ms, workers.jobs))
     is_small = not battery_kwh and sum(month.homes * len(month.days) for month in months) < FEW_HOME_DAYS
@@ -81,19 +68,15 @@ def simulate_cases(
     for outcomes in workers.run(step, tasks, is_small=is_small, sizes=cpu_ms):
         for outcome in outcomes:
             parts[outcome.case].setdefault(outcome.slots.stop, []).append(outcome)
-    joined = {case: list(map(join_outcomes, by_month.values())) for case, by_month in parts.items()}
-    return SimulatedCases(joined, has_hours=any(run.in_hours for run in runs))
+    return {case: list(map(join_outcomes, by_month.values())) for case, by_month in parts.items()}
 
 
-def _battery_runs(month: StoredMonth, tariff: Tariff, battery_kwh: float) -> Iterator[_Run]:
+def _battery_runs(month: StoredMonth, battery_kwh: float) -> Iterator[_Run]:
     loaded = month.load()
     batteries_by_area = loaded.areas.sums(loaded.has_surplus).tolist()
     for (area, homes), batteries in zip(month.homes_by_area.items(), batteries_by_area, strict=True):
         daily_cpu_ms = AREA_CPU_MS + BATTERY_HOME_CPU_MS * batteries + OTHER_HOME_CPU_MS * (homes - batteries)
-        in_hours = suits_hours(loaded.of_area(area), tariff)
-        yield _Run(
-            month, battery_kwh, area, daily_cpu_ms if batteries else METER_HOME_CPU_MS * homes, in_hours
-        )
+        yield _Run(month, battery_kwh, area, daily_cpu_ms if batteries else METER_HOME_CPU_MS * homes)
 
 
 def _battery_forecast(cpu_ms: Sequence[int], jobs: int) -> str:

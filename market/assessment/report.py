@@ -73,7 +73,6 @@ class Assessment(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     days_by_home, days_by_month : the number of assessed days
-    batteries_in_hours : whether some batteries were simulated in hours, although the slots are shorter
     two_way_kwh : the energy that meters counted both as import and as export within a slot
     readings_used_percent : measured and assessed, of a complete set after the days of history; rounded down
     solar_homes : the number of homes that export energy on any day of the files
@@ -105,7 +104,6 @@ class Assessment(msgspec.Struct, frozen=True, kw_only=True):
     prices: MeanPrices
     slot_minutes: int
     battery_kwh: float
-    batteries_in_hours: bool
     bill_both_registers: bool
     two_way_kwh: float
     estimated_readings: int
@@ -164,7 +162,7 @@ def assess_files(
         tariff = replay_tariff(source, scratch, days, settings, announce)
         customers = given.customers or CustomerList(given.source)
         choices = customers.choices_under(tariff, selection.days_by_home)
-        outcomes, has_hours = simulate_cases(
+        outcomes = simulate_cases(
             months,
             str(scratch / settings.tariff),
             choices=choices,
@@ -211,7 +209,6 @@ def assess_files(
         prices=prices,
         slot_minutes=calendar.slot_s // 60,
         battery_kwh=battery_kwh,
-        batteries_in_hours=has_hours,
         bill_both_registers=bool(tariff.bill_both_registers),
         two_way_kwh=selection.two_way_wh / WH_PER_KWH,
         estimated_readings=selection.estimated_slots,

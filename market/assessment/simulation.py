@@ -12,7 +12,6 @@ from chaincode.metering.by_meter import HomeSlot
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import Period
 from market.assessment.area_terms import sharing_terms, trading_terms
-from market.assessment.hours import in_hours, in_slots
 from market.assessment.invoices import MonthInvoices, Outcome
 from market.assessment.meter_market import MeterMarket
 from market.assessment.months import Month, StoredMonth
@@ -39,8 +38,8 @@ BlockTerms = Callable[[slice, slice], PeriodTerms]
 class Simulation:
     """One month in some kinds of market. `folder` is a scratch folder that does not exist yet.
 
-    With an `area`, only its homes take part. Batteries are simulated for one area at a time, and with
-    `in_hours` in hours. `choices` has the tariffs of the homes that have their own, by meter.
+    With an `area`, only its homes take part. Batteries are simulated for one area at a time.
+    `choices` has the tariffs of the homes that have their own, by meter.
     """
 
     month: StoredMonth
@@ -49,7 +48,6 @@ class Simulation:
     battery_kwh: float
     folder: Path
     area: str | None = None
-    in_hours: bool = False
     choices: Mapping[str, TariffChoices] = field(default_factory=dict)
 
     def run(self, on_day: Callable[[], None] = lambda: None) -> list[Outcome]:
@@ -108,10 +106,7 @@ class Simulation:
         tariff = replay_tariff(self.tariff, self.folder, month.days, settings)
         groups = TariffGroups(month, tariff, self.choices)
         inside = groups.in_market()
-        simulated = in_hours(inside) if self.in_hours else inside
-        days = BatteryMarket(simulated, self.tariff, kind, self.battery_kwh, self.folder / kind).days()
-        if self.in_hours:
-            days = (in_slots(hourly, inside, tariff, kind, battery_kwh=self.battery_kwh) for hourly in days)
+        days = BatteryMarket(inside, self.tariff, kind, self.battery_kwh, self.folder / kind).days()
         alone, in_market = MonthInvoices(month, groups), MonthInvoices(month, groups)
         wear_alone_nano = wear_nano = 0
         for lived in days:
