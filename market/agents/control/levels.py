@@ -134,6 +134,11 @@ def floors_wh(battery: HomeBattery, held_wh: FloatArray) -> FloatArray:
     return np.minimum(battery.reserve_share * full_wh + held_wh, full_wh)
 
 
+def _one_row_if_equal(rows: FloatArray) -> FloatArray:
+    """Return only the first row if all are equal, so that what follows from them is computed once."""
+    return rows[:1] if (rows == rows[0]).all() else rows
+
+
 class _Batteries:
     """The recursion for N batteries. Their properties are (N, 1), and the utility's prices (N, H).
 
@@ -181,7 +186,12 @@ class _Batteries:
         With `covers`, the battery keeps the energy that the peak rule asks for. Such energy is kept from
         neighbours, but never bought, nor kept from the home itself.
         """
-        buy, sell, most_kwh, need_kwh = self.buy, self.sell, self.most_kwh, ahead.need_kwh
+        # Homes usually have the same prices, and those of a simulation also have the same battery.
+        buy, sell, fee = map(_one_row_if_equal, (self.buy, self.sell, self.fee))
+        efficiency, most_kwh = map(_one_row_if_equal, (self.efficiency, self.most_kwh))
+        all_sells_above = _one_row_if_equal(values / self.efficiency + self.discharge_wear)
+        all_buys_below = _one_row_if_equal(values * self.efficiency - self.wear)
+        need_kwh = ahead.need_kwh
         room_kwh = np.minimum(ahead.most_kwh, ahead.peak.most_kwh(need_kwh, covers=covers))
         room_kwh, least_kwh = (np.clip(each, -most_kwh, most_kwh) for each in (room_kwh, ahead.least_kwh))
         out_most_kwh = np.maximum(need_kwh, 0.0) + ahead.export_kwh
@@ -195,13 +205,12 @@ class _Batteries:
         at_once = max(CHUNK_NUMBERS // need_kwh.size, 1)
         scratch_kwh = np.empty_like(rises_wh[:at_once])
         for first in range(0, len(rises_wh), at_once):
-            value = values.T[first : first + at_once, None, :, None]
             taken_kwh = rises_wh[first : first + at_once]
             out_kwh = scratch_kwh[: len(taken_kwh)]
-            sells_above = value / self.efficiency + self.discharge_wear
-            buys_below = value * self.efficiency - self.wear
+            sells_above = all_sells_above.T[first : first + at_once, None, :, None]
+            buys_below = all_buys_below.T[first : first + at_once, None, :, None]
             down_to_kwh, up_to_kwh = (
-                ahead.expected.meter_kwh(each, buy, sell, self.fee) for each in (sells_above, buys_below)
+                ahead.expected.meter_kwh(each, buy, sell, fee) for each in (sells_above, buys_below)
             )
             share = power_share * (buy < buys_below)
             stores_spare = ~self.takes_power | (sell < buys_below)
@@ -218,8 +227,8 @@ class _Batteries:
                 taken_kwh -= np.where(feeds_in, most_kwh, out_kwh) if feeds_in.any() else out_kwh
             lowest_kwh = leasts_kwh[0] if (buys_below > 0).all() else np.where(buys_below > 0, *leasts_kwh)
             np.minimum(np.maximum(taken_kwh, lowest_kwh, out=taken_kwh), room_kwh, out=taken_kwh)
-            np.divide(taken_kwh, self.efficiency, out=out_kwh)
-            taken_kwh *= self.efficiency
+            np.divide(taken_kwh, efficiency, out=out_kwh)
+            taken_kwh *= efficiency
             np.minimum(taken_kwh, out_kwh, out=taken_kwh)
             taken_kwh *= WH_PER_KWH
         return rises_wh

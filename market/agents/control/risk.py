@@ -42,15 +42,20 @@ def value_edges(possible: FloatArray, *, exact: FloatArray) -> FloatArray:
     possible : (N, P), the values that it can have; a few of them are chosen, spread over their range
     exact : (N, X), values that are not rounded; the first is that of buying now
     """
+    # Prices stay the same for hours, and a repeated value only costs time.
+    possible = _without_repeats(possible)
     low = possible.min(axis=1)
     high = possible.max(axis=1)
     even = np.linspace(low, high, SPREAD_EDGES, axis=1)
     spread = np.take_along_axis(possible, np.abs(possible[:, None] - even[:, :, None]).argmin(axis=2), axis=1)
     near = exact[:, :1] + NEAR_PER_KWH * np.array([-1, 1])
     edges = np.sort(np.c_[low - BINDING_PER_KWH, spread, exact, near, high + BINDING_PER_KWH], axis=1)
-    return np.asarray(
-        edges[:, np.r_[True, np.diff(edges, axis=1).any(axis=0)]]
-    )  # a repeated one only costs time
+    return _without_repeats(edges)
+
+
+def _without_repeats(values: FloatArray) -> FloatArray:
+    """Leave out each column that equals the one before it."""
+    return np.asarray(values[:, np.r_[True, np.diff(values, axis=1).any(axis=0)]])
 
 
 def levels_at_mean_value(wanted: FloatArray, edges: FloatArray, levels_wh: FloatArray) -> FloatArray:
