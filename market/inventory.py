@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from identity import files
+from wattloom.messages import Message
 
 INVENTORY: Final = "inventory"
 
@@ -103,7 +104,7 @@ def entered(folder: Path, pattern: str) -> list[Path]:
     return [folder / each.relative_to(entries) for each in entries.glob(pattern)]
 
 
-def lost(folder: Path) -> Iterator[tuple[Path, str]]:
+def lost(folder: Path) -> Iterator[tuple[Path, Message]]:
     """Yield each file that a folder has lost, with a sentence that names the remedy."""
     for place, _, names in os.walk(entries) if (entries := _entry_of(folder)) else ():
         inner = folder / os.path.relpath(place, entries)
@@ -112,17 +113,21 @@ def lost(folder: Path) -> Iterator[tuple[Path, str]]:
                 yield inner / name, loss
 
 
-def require(file: Path, error: Callable[[str], Exception]) -> None:
+def require(file: Path, error: Callable[[Message], Exception]) -> None:
     """Raise `error`, with a message that names the remedy, if a file in the inventory is missing."""
     if not file.exists() and (loss := _loss(file)):
         raise error(loss)
 
 
-def _loss(file: Path) -> str:
+def _loss(file: Path) -> Message | None:
     # Check the file again, because it may have just been created.
     if (entry := _entry_of(file)) is None or not entry.exists() or file.exists():
-        return ""
-    return f"{file}: is lost; put it back from a backup, or delete {entry} to go on without it"
+        return None
+    return Message(
+        "%(file)s: is lost; put it back from a backup, or delete %(entry)s to go on without it",
+        file=file,
+        entry=entry,
+    )
 
 
 def _entry_of(path: Path) -> Path | None:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from chaincode.governance.seats import majority
+from wattloom.messages import Message, joined
 
 NAMES_SHOWN: Final = 10
 
@@ -33,19 +34,26 @@ def spare_validators(validators: Sequence[ValidatorHealth]) -> int:
     return sum(each.signs for each in validators) - majority(len(validators))
 
 
-def describe_signing(validators: Sequence[ValidatorHealth]) -> str:
+def describe_signing(validators: Sequence[ValidatorHealth]) -> Message:
     """Say how many validators sign, what that means for the ledger, and which ones are missing."""
     total = len(validators)
     missing = [each.node for each in validators if not each.signs]
     if not missing:
-        return f"all {total} sign"
+        return Message("all %(count)s sign", count=total)
     spare = spare_validators(validators)
     if spare < 0:
-        meaning = f"a block needs {majority(total)}"
+        meaning = Message("a block needs %(count)s", count=majority(total))
     elif spare == 0:
-        meaning = "one more failure stops the ledger"
+        meaning = Message("one more failure stops the ledger")
     else:
-        meaning = f"{spare + 1} more failures stop the ledger"
-    more = f" and {len(missing) - NAMES_SHOWN} more" if len(missing) > NAMES_SHOWN else ""
-    names = ", ".join(missing[:NAMES_SHOWN]) + more
-    return f"{total - len(missing)} of {total} sign; {meaning}; missing: {names}"
+        meaning = Message("%(count)s more failures stop the ledger", count=spare + 1)
+    names = joined(missing[:NAMES_SHOWN])
+    if len(missing) > NAMES_SHOWN:
+        names = Message("%(names)s and %(count)s more", names=names, count=len(missing) - NAMES_SHOWN)
+    return Message(
+        "%(signing)s of %(total)s sign; %(meaning)s; missing: %(names)s",
+        signing=total - len(missing),
+        total=total,
+        meaning=meaning,
+        names=names,
+    )

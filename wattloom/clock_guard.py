@@ -22,6 +22,7 @@ from wattloom.errors import WattloomError
 from wattloom.file_locks import is_locked, locked
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.logs import log
+from wattloom.messages import Message, day_and_time, message_of
 
 NS: Final = 1_000_000_000
 
@@ -43,6 +44,23 @@ TRUST_CLOCK: Final = "WATTLOOM_TRUST_CLOCK"
 """The environment variable that, if it is 1, lets a server accept every time, such as a simulated one."""
 
 _UPTIME: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)  # on macOS, the latter counts sleep
+
+LEAPS: Final = {
+    Part.MARKET: CheckDefinition(
+        Part.MARKET,
+        "clock",
+        "Everybody: blocks and duties wait, and steered devices are in their normal mode.",
+        "Correct the clock (`timedatectl set-ntp true`). "
+        "If its new time is right, run `wattloom market confirm-clock FOLDER`.",
+    ),
+    Part.LEDGER: CheckDefinition(
+        Part.LEDGER,
+        "clock",
+        "Everybody: blocks and duties wait, and steered devices are in their normal mode.",
+        "Correct the clock (`timedatectl set-ntp true`). "
+        "If its new time is right, run `wattloom ledger confirm-clock FOLDER`.",
+    ),
+}
 
 
 class ClockLeapt(WattloomError):
@@ -118,30 +136,36 @@ class ClockGuard:
     def require(self) -> None:
         """Raise `ClockLeapt` while work must pause."""
         if leap := self.failing_check():
-            raise ClockLeapt(f"{leap.sentence}; nothing is written until it returns. {leap.remedy}")
+            raise ClockLeapt(
+                Message(
+                    "%(leap)s; nothing is written until it returns. %(advice)s",
+                    leap=leap.text,
+                    advice=message_of(leap.remedy),
+                )
+            )
 
     def failing_check(self) -> Check | None:
         """Return the health check of a leap; None if there is none."""
         expected_ns, leap_s = self._look()
         if not leap_s:
             return None
-        concern = CheckDefinition(
-            self._part,
-            "clock",
-            "Everybody: blocks and duties wait, and steered devices are in their normal mode.",
-            "Correct the clock (`timedatectl set-ntp true`). "
-            f"If its new time is right, run `wattloom {self._part} confirm-clock FOLDER`.",
-        )
+        concern = LEAPS[self._part]
         expected_s = expected_ns // NS
         note = self._watched or self._load()
         if note is not None and not note.knows_time(_now()):
             return concern.failing(
-                "this machine has restarted after its clock leapt, so the right time is unknown: "
-                f"it shows {_shown(expected_s + leap_s)}"
+                Message(
+                    "this machine has restarted after its clock leapt, so the right time is unknown: it "
+                    "shows %(expected_s)s",
+                    expected_s=_shown(expected_s + leap_s),
+                )
             )
         return concern.failing(
-            f"this machine's clock has leapt: it shows {_shown(expected_s + leap_s)} "
-            f"instead of {_shown(expected_s)}"
+            Message(
+                "this machine's clock has leapt: it shows %(shown)s instead of %(expected)s",
+                shown=_shown(expected_s + leap_s),
+                expected=_shown(expected_s),
+            )
         )
 
     def confirm(self) -> str:
@@ -253,5 +277,5 @@ def _boot() -> str:
         return ""
 
 
-def _shown(time_s: int) -> str:
-    return f"{datetime.fromtimestamp(time_s, UTC):%Y-%m-%d %H:%M} UTC"
+def _shown(time_s: int) -> Message:
+    return Message("%(time)s UTC", time=day_and_time(datetime.fromtimestamp(time_s, UTC)))

@@ -18,7 +18,8 @@ from wattloom import logs, postgres
 from wattloom.errors import WattloomError
 from wattloom.file_locks import locked
 from wattloom.formats import keep_copy, newer_format, tell_migrated
-from wattloom.health import Check, CheckDefinition
+from wattloom.health import Check, CheckDefinition, first_line
+from wattloom.messages import Message, Text
 
 if TYPE_CHECKING:
     from alembic.config import Config
@@ -27,9 +28,9 @@ if TYPE_CHECKING:
 class DatabaseUnusable(WattloomError):
     """A database cannot be opened or migrated; the message omits any password."""
 
-    def __init__(self, *, url: str, reason: str) -> None:
-        super().__init__(f"database {_shown(url)}: {reason}")
-        self.reason = reason
+    def __init__(self, *, url: str, reason: Text) -> None:
+        super().__init__(Message("database %(url)s: %(reason)s", url=_shown(url), reason=reason))
+        self.reason = str(reason)
 
 
 def _shown(url: str) -> str:
@@ -132,7 +133,7 @@ class Database:
         except (SQLAlchemyError, sqlite3.Error) as error:
             reason = _first_line(error)
             if postgres.is_read_only(getattr(error, "orig", None)):
-                reason = "only reads; name the primary server, or let it write again"
+                reason = Message("only reads; name the primary server, or let it write again")
             raise DatabaseUnusable(url=self.url, reason=reason) from error
 
     def check(self, concern: CheckDefinition) -> Check:
@@ -141,7 +142,7 @@ class Database:
         def ask() -> Check:
             self.require_known()
             self.require_writable()
-            return concern.ok("the database answers")
+            return concern.ok(Message("the database answers"))
 
         return concern.run(ask)
 
@@ -310,14 +311,17 @@ def _connect_args(url: str) -> dict[str, object]:
     try:
         return postgres.connect_args(url)
     except ValueError as error:
-        reason = "write postgresql://USER@HOST:PORT/NAME, or postgresql://USER@/NAME?host=A:PORT&host=B:PORT"
+        reason = Message(
+            "write postgresql://USER@HOST:PORT/NAME, or postgresql://USER@/NAME?host=A:PORT&host=B:PORT"
+        )
         raise DatabaseUnusable(url=url, reason=reason) from error
 
 
 def _normal(url: str) -> str:
     scheme, separator, rest = url.partition("://")
     if not separator or scheme not in DRIVERS or (scheme == "sqlite" and not rest.strip("/")):
-        raise DatabaseUnusable(url=url, reason="write sqlite:///PATH or postgresql://USER@HOST/NAME")
+        problem = Message("write sqlite:///PATH or postgresql://USER@HOST/NAME")
+        raise DatabaseUnusable(url=url, reason=problem)
     return f"{DRIVERS[scheme]}://{rest}"
 
 
@@ -378,6 +382,5 @@ def _locked_log(log: Path | None) -> Iterator[None]:
         yield
 
 
-def _first_line(error: Exception) -> str:
-    cause = getattr(error, "orig", None) or error
-    return str(cause).strip().partition("\n")[0]
+def _first_line(error: Exception) -> Message:
+    return first_line(getattr(error, "orig", None) or error)

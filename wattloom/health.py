@@ -2,7 +2,7 @@
 
 import shutil
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Remedy, Text, raised_message
+from wattloom.messages import Message, Remedy, Text, message_of, raised_message
 
 GB: Final = 10**9
 
@@ -23,6 +23,9 @@ RENEW_DAYS, URGENT_DAYS = 30, 7
 
 NOTICE_DAYS: Final = 120
 """The warning for what lasts for years, days. Somebody who looks only once a quarter still has a month."""
+
+Expiry = tuple[Text, int]
+"""What a certificate is called, and when it expires, Unix seconds."""
 
 
 class State(StrEnum):
@@ -79,6 +82,11 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     task: Remedy | None = None
 
     @property
+    def text(self) -> Text:
+        """What was found, for a page; a process of an earlier release sends only the English sentence."""
+        return self.message or self.sentence
+
+    @property
     def key(self) -> str:
         """Part and name, such as `market.bills`."""
         return f"{self.part}.{self.name}"
@@ -86,7 +94,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
 
 @dataclass(frozen=True, slots=True)
 class CheckDefinition:
-    """The definition of a health check, with its fixed texts; its methods return a `Check` result."""
+    """The definition of a health check; its methods return a `Check`. Pages look its literals up whole."""
 
     part: Part
     name: str
@@ -120,7 +128,7 @@ class CheckDefinition:
         try:
             return probe()
         except Exception as error:  # noqa: BLE001 - a broken probe must not hide the others
-            return self.failing(raised_message(error) or reason_of(error))
+            return self.failing(reason_of(error))
 
 
 def worst(checks: Iterable[Check]) -> State:
@@ -155,11 +163,27 @@ def is_foreseen(error: BaseException) -> bool:
     return isinstance(error, WattloomError | OSError) or hasattr(error, "orig")
 
 
-def reason_of(error: BaseException) -> str:
+def reason_of(error: BaseException) -> Message:
     """Return an error's message without SQL values or a bug's details, which may name people."""
     if cause := getattr(error, "orig", None):  # SQLAlchemy wraps the driver's error
-        return "the database fails: " + str(cause).strip().partition("\n")[0]
-    return str(error) if is_foreseen(error) else f"{type(error).__name__}; the log has the traceback"
+        return Message("the database fails: %(reason)s", reason=first_line(cause))
+    if is_foreseen(error) or raised_message(error):
+        return message_of(error)
+    return Message("%(kind)s; the log has the traceback", kind=type(error).__name__)
+
+
+def first_line(error: BaseException) -> Message:
+    """Return what a database's driver says, without the statement and its values."""
+    line = str(error).strip().partition("\n")[0]
+    return raised_message(error) or Message(line)
+
+
+def messages_in(text: Text) -> Iterator[Message]:
+    """Yield a message, and all messages that are values of it, at any depth."""
+    if isinstance(text, Message):
+        yield text
+        for part in text.parts.values():
+            yield from messages_in(part)
 
 
 def check_disks(part: Part, folders: Iterable[Path]) -> Check:
@@ -175,7 +199,13 @@ def check_disks(part: Part, folders: Iterable[Path]) -> Check:
         total, _, free = shutil.disk_usage(folder)
         state = state_of_disk(free, total)
         share = free / total if total else 1
-        return disk.found(state, f"the disk of {folder} has {free / GB:.1f} GB free ({share:.0%})")
+        finding = Message(
+            "the disk of %(folder)s has %(free)s GB free (%(share)s)",
+            folder=folder,
+            free=f"{free / GB:.1f}",
+            share=f"{share:.0%%}",
+        )
+        return disk.found(state, finding)
 
     return disk.run(lambda: max(map(judge, folders), key=lambda each: each.state.level))
 
@@ -188,15 +218,17 @@ def state_of_disk(free_bytes: int, total_bytes: int) -> State:
 
 
 def check_certificates(
-    concern: CheckDefinition, ends_s: Mapping[str, int], *, now_s: float, warn_days: int = RENEW_DAYS
+    concern: CheckDefinition, expiries: Iterable[Expiry], *, now_s: float, warn_days: int = RENEW_DAYS
 ) -> Check:
-    """Return a check of the certificate that expires first; `ends_s` maps names to expiry times."""
-    name, end_s = min(ends_s.items(), key=lambda each: each[1])
+    """Return a check of the certificate that expires first."""
+    name, end_s = min(expiries, key=lambda each: each[1])
     left_days = (end_s - now_s) / DAY_S
-    day = f"{datetime.fromtimestamp(end_s, UTC):%Y-%m-%d}"
+    day = datetime.fromtimestamp(end_s, UTC).date()
     if left_days < 0:
-        return concern.failing(f"{name} has expired on {day}", since_s=end_s)
-    return concern.found(state_by_days_left(left_days, warn_days), f"{name} ends on {day}")
+        return concern.failing(Message("%(name)s has expired on %(day)s", name=name, day=day), since_s=end_s)
+    return concern.found(
+        state_by_days_left(left_days, warn_days), Message("%(name)s ends on %(day)s", name=name, day=day)
+    )
 
 
 def state_by_days_left(days: float, warn_days: int = RENEW_DAYS) -> State:

@@ -6,6 +6,8 @@ from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
+from wattloom.messages import Message, Text
+
 _ends_s: dict[str, int] = {}
 
 
@@ -15,19 +17,27 @@ def note_loaded(file: Path, *, is_chain: bool = False) -> None:
 
 
 def loaded_ends_s() -> dict[str, int]:
-    """Return the expiry of each loaded file by its description, in Unix seconds."""
+    """Return the expiry of each loaded file by its path, in Unix seconds."""
     return _ends_s.copy()
 
 
 def expiry_of(file: Path, *, is_chain: bool = False) -> Mapping[str, int]:
-    """Return a file's description with its expiry; nothing if the file is unusable.
+    """Return a file's path with its expiry; nothing if the file is unusable.
 
     A chain ends with its first certificate to expire. Trusted roots end with the last, as old ones may stay.
     """
     with suppress(OSError, ValueError):
         ends_s = _parse_ends_s(file.read_bytes())
-        return {f"the certificate in {file.absolute()}": min(ends_s) if is_chain else max(ends_s)}
+        return {str(file.absolute()): min(ends_s) if is_chain else max(ends_s)}
     return {}
+
+
+def file_expiries(ends_s: Mapping[str, int]) -> list[tuple[Text, int]]:
+    """Name the files of `ends_s`. The heartbeat of a release up to 0.10.0 has finished names instead."""
+    return [
+        (Message("the certificate in %(file)s", file=key) if Path(key).is_absolute() else key, end_s)
+        for key, end_s in ends_s.items()
+    ]
 
 
 @lru_cache(32)

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, TextIO, cast
 
+from wattloom.messages import Message
+
 _on_first_line = False
 _printed: set[str] | None = None
 
@@ -20,10 +22,19 @@ class Log:
 
         if _on_first_line and not structlog.is_configured():
             configure(as_sentences=True)
-        return getattr(structlog.get_logger(), method)
+        write = getattr(structlog.get_logger(), method)
+
+        def write_plain(*arguments: object, **facts: object) -> None:
+            write(*map(_plain, arguments), **{name: _plain(fact) for name, fact in facts.items()})
+
+        return write_plain
 
 
 log = Log()
+
+
+def _plain(value: object) -> object:
+    return str(value) if isinstance(value, Message) else value
 
 
 class _Patient:

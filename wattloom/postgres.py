@@ -14,7 +14,9 @@ from sqlalchemy import Connection, RootTransaction, text
 from sqlalchemy.engine import ExceptionContext, make_url
 from sqlalchemy.exc import OperationalError
 
+from wattloom.health import first_line
 from wattloom.loaded_certificates import note_loaded
+from wattloom.messages import Message, join_messages, prefixed
 
 if TYPE_CHECKING:
     import psycopg
@@ -86,12 +88,13 @@ def connect_to_primary(
                     connection.rollback()
                     unless_primary.pop_all()
                     return connection
-            problem = "is a standby"
+            problem = Message("is a standby")
         except psycopg.OperationalError as error:
-            problem = str(error).strip().partition("\n")[0]
+            problem = first_line(error)
         address = f"{host}:{of_host['port']}" if of_host.get("port") else host
-        problems.append(f"{address}: {problem}")
-    raise psycopg.OperationalError(f"no primary server answers ({'; '.join(problems)})")
+        problems.append(prefixed(address, problem))
+    no_primary = Message("no primary server answers (%(problems)s)", problems=join_messages(problems))
+    raise psycopg.OperationalError(no_primary)  # type: ignore[arg-type]  # its arguments may be anything
 
 
 def note_certificates(connection: "psycopg.Connection[object]", _record: object) -> None:

@@ -11,9 +11,9 @@ from typing import Final, NoReturn
 
 from msgspec.structs import replace
 
+from wattloom.errors import WattloomError
 from wattloom.health import Check, CheckDefinition, State, is_foreseen, reason_of
 from wattloom.logs import log
-from wattloom.messages import raised_message
 from wattloom.processes import check_stop
 
 FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 15.0
@@ -78,10 +78,11 @@ class Supervisor:
         while isinstance(error, BaseExceptionGroup):  # the others follow from the first
             error = error.exceptions[0]
         reason = reason_of(error)
-        if self.report(task.found(task.fails_as, raised_message(error) or reason)):
+        if self.report(task.found(task.fails_as, reason)):
             frames = traceback.format_tb(error.__traceback__, TRACEBACK_FRAMES)
             where = {} if is_foreseen(error) else {"traceback": "".join(frames)}
-            log.error("task fails, and is tried again", task=task.name, reason=reason, **where)
+            details = str(error) if isinstance(error, WattloomError) else reason
+            log.error("task fails, and is tried again", task=task.name, reason=details, **where)
 
     @contextmanager
     def attempt(self, task: Task) -> Iterator[None]:

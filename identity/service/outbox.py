@@ -19,6 +19,7 @@ from identity.service.announcements import Announcement, NotPublished, Publisher
 from identity.service.database import Database, certificates, outbox
 from wattloom.health import Part
 from wattloom.logs import log
+from wattloom.messages import Message
 from wattloom.supervision import Supervisor, Task
 
 MAX_BATCH: Final = 256
@@ -130,7 +131,9 @@ class Outbox:
             results = await asyncio.gather(*(_send(publisher, entry) for entry in entries))
             await asyncio.to_thread(self._mark, results)
             if not any(result.done for result in results):
-                self.tasks.report(ANNOUNCING.failing(f"announcements wait: {results[0].error}"))
+                self.tasks.report(
+                    ANNOUNCING.failing(Message("announcements wait: %(reason)s", reason=results[0].error))
+                )
                 return True
         self.tasks.works(ANNOUNCING)
         return False

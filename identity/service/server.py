@@ -19,8 +19,9 @@ from identity.service.service import MAX_REQUEST_BYTES, Host, IdentityService, L
 from identity.tls import TlsIdentity
 from identity.wire import identity_pb2
 from wattloom.health import Check, CheckDefinition, Part, check_certificates, check_disks, remembering
-from wattloom.loaded_certificates import loaded_ends_s
+from wattloom.loaded_certificates import file_expiries, loaded_ends_s
 from wattloom.logs import log
+from wattloom.messages import Message
 from wattloom.rpc.server import ANY_PORT, Listening, RpcServer
 
 SERVICE: Final = identity_pb2.DESCRIPTOR.services_by_name["Identity"]
@@ -107,15 +108,16 @@ class IdentityServer:
         ]
 
     def _certificates(self) -> Check:
-        chains = {
-            "the TLS certificate": TlsIdentity.load(self._folder.tls_path).chain,
-            "the issuing authority's certificate": self.register.issuers.current.chain,
-        }
-        ends_s = {
-            name: min(to_seconds(load_certificate(each).not_valid_after_utc) for each in chain)
-            for name, chain in chains.items()
-        }
-        return check_certificates(CERTIFICATES, ends_s | loaded_ends_s(), now_s=time.time())
+        chains = [
+            (Message("the TLS certificate"), TlsIdentity.load(self._folder.tls_path).chain),
+            (Message("the issuing authority's certificate"), self.register.issuers.current.chain),
+        ]
+        expiries = [
+            (name, min(to_seconds(load_certificate(each).not_valid_after_utc) for each in chain))
+            for name, chain in chains
+        ]
+        loaded = file_expiries(loaded_ends_s())
+        return check_certificates(CERTIFICATES, [*expiries, *loaded], now_s=time.time())
 
     @property
     def address(self) -> str:

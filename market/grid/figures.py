@@ -9,6 +9,7 @@ import msgspec
 from chaincode.transactive.grid_records import DayLimits, GroupDay
 from market.local_time import local_time
 from market.units import NANO, WH_PER_KWH
+from wattloom.messages import Message, joined
 
 
 class SlotFigures(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,6 +37,7 @@ class GroupFigures(msgspec.Struct, frozen=True, kw_only=True):
     homes, planned_homes : its size, and how many of its homes are in its sum
     peak_alone_kw : the peak that the session has kept to, on a day without limits
     problems : sentences about limits that will be passed, or that no session has planned
+    messages : the same with their values apart, for pages
     """
 
     group: str
@@ -44,6 +46,7 @@ class GroupFigures(msgspec.Struct, frozen=True, kw_only=True):
     planned_homes: int
     peak_alone_kw: float | None
     problems: list[str]
+    messages: list[Message]
     slots: list[SlotFigures]
 
 
@@ -62,14 +65,21 @@ def figures_of(limits: DayLimits, slots: range, zone: tzinfo, *, from_s: int = 0
             and not limits.is_dropped
             and any((each.import_kw, each.export_kw) != (None, None) for each in ahead)
         ):
-            problems = ["no session has planned its limit, so each home only aims at an even share"]
+            problems = [Message("no session has planned its limit, so each home only aims at an even share")]
+        messages = [
+            Message(
+                "group %(group)s on %(day)s: %(problem)s", group=group.limits.group, day=day, problem=problem
+            )
+            for problem in problems
+        ]
         figures = GroupFigures(
             group=group.limits.group,
             day=day,
             homes=group.limits.size,
             planned_homes=0 if plan is None else plan.size,
             peak_alone_kw=_kw(None if plan is None else plan.peak_wh, slots.step),
-            problems=[f"group {group.limits.group} on {day}: {each}" for each in problems],
+            problems=list(map(str, messages)),
+            messages=messages,
             slots=rows,
         )
         found.append(figures)
@@ -91,21 +101,29 @@ def _slots(group: GroupDay, slots: range) -> list[SlotFigures]:
     ]
 
 
-def _shortfalls(rows: Sequence[SlotFigures], slot_s: int, zone: tzinfo) -> Iterator[str]:
+def _shortfalls(rows: Sequence[SlotFigures], slot_s: int, zone: tzinfo) -> Iterator[Message]:
     """Yield a sentence for each direction in which a plan passes its limit."""
-    for name, sign in (("import", 1), ("export", -1)):
+    for limit, sign in ((Message("the import limit"), 1), (Message("the export limit"), -1)):
         over_kw = [max(sign * (each.shortfall_kw or 0.0), 0.0) for each in rows]
         spans = []
         for is_over, run in groupby(zip(rows, over_kw, strict=True), key=lambda both: both[1] > 0):
             if is_over:
                 starts_s = [row.start_s for row, _ in run]
                 first, end = (local_time(at_s, zone) for at_s in (starts_s[0], starts_s[-1] + slot_s))
-                spans.append(f"{first:%H:%M} to {end:%H:%M}")
+                spans.append(
+                    Message("%(first)s to %(last)s", first=f"{first:%%H:%%M}", last=f"{end:%%H:%%M}")
+                )
         if spans:
-            when = ", ".join(spans[:3]) + (" and later" if len(spans) > 3 else "")
-            yield (
-                f"the {name} limit cannot be kept from {when}; the shortfall is {max(over_kw):.2f} kW at "
-                f"most, and {sum(over_kw) * slot_s / 3600:.2f} kWh in all"
+            times = (
+                Message("%(times)s and later", times=joined(spans[:3])) if len(spans) > 3 else joined(spans)
+            )
+            yield Message(
+                "%(limit)s cannot be kept from %(times)s; the shortfall is %(power)s kW at most, and "
+                "%(energy)s kWh in all",
+                limit=limit,
+                times=times,
+                power=f"{max(over_kw):.2f}",
+                energy=f"{sum(over_kw) * slot_s / 3600:.2f}",
             )
 
 

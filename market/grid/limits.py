@@ -8,6 +8,7 @@ from market.endpoint import LedgerClient
 from market.grid import parsing
 from market.grid.operator import GridError
 from network.client import Refused
+from wattloom.messages import Message
 
 NO_LIMITS = DayLimits(groups=[])
 
@@ -15,10 +16,10 @@ NO_LIMITS = DayLimits(groups=[])
 def window_of(start_s: int, end_s: int, import_kw: str | None, export_kw: str | None) -> Window:
     """Parse import and export limits, typed in kW, into a time window in W. May raise `GridError`."""
     if end_s <= start_s:
-        raise GridError("the limit must end after its start")
+        raise GridError(Message("the limit must end after its start"))
     import_w, export_w = (
-        parsing.power_w(f"{name} limit", kw) if kw else None
-        for name, kw in (("import", import_kw), ("export", export_kw))
+        parsing.power_w(field, kw) if kw else None
+        for field, kw in ((Message("import limit"), import_kw), (Message("export limit"), export_kw))
     )
     return Window(start_s=start_s, end_s=end_s, import_w=import_w, export_w=export_w)
 

@@ -5,14 +5,11 @@ opening, announcing and calling may be repeated: the same request changes nothin
 """
 
 from collections.abc import AsyncIterator
-from typing import Final
 
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Account, Amount, Party
-from chaincode.api import AlreadyExists, Forbidden, NotFound, Record
+from chaincode.api import AlreadyExists, NotFound, Record
 from chaincode.api.errors import UnknownFunction
-from chaincode.metering.errors import Archived
-from chaincode.services.errors import EventTooLate
 from chaincode.services.messages import (
     Announce,
     CallReserve,
@@ -28,50 +25,11 @@ from market.endpoint import LedgerClient
 from market.units import NANO
 from network.client import Refused, list_all_async, whole
 from wattloom.errors import WattloomError
-
-MISSING: Final = {
-    "transactive:group/": "there is no such group; name its homes with wattloom grid group",
-    "accounts:account/": "the grid operator has no account yet; the utility opens it: wattloom grid fund",
-    "services:programme/": "there is no open programme of this name; see wattloom grid status",
-    "services:event/": "the programme has no event with this start; see wattloom grid status",
-    "services:promise/": "the home has no part in this event",
-    "services:member/": "the home has not opted in to this programme",
-}
-"""The meaning of a missing state key, by the key's prefix."""
-
-REMEDIES: Final = {
-    "minutes of notice": "choose a later start",
-    "has another event at that time": "choose another time, or cancel that event",
-    "all windows are over": "choose an end that lies ahead",
-    "between test and call": "call again when the test is over",
-}
-"""The remedy for a refusal, by the end of its reason."""
-
-UNKNOWN_HOME: Final = "registry:home/"
+from wattloom.messages import Message
 
 
 class GridError(WattloomError):
     """A grid operator's request cannot be carried out; the text says what to do."""
-
-
-def explain(refusal: Refused) -> str:
-    """Return a refusal in a grid operator's terms, with the remedy."""
-    details = refusal.details
-    key = str(refusal.details.get("key", ""))
-    if refusal.code == Archived.code:
-        return "the homes' parts in this event have left the ledger; ask the utility, whose records keep them"
-    if refusal.code == InsufficientFunds.code:
-        needed, free = (int(details[name]) / NANO for name in ("needed_nano", "free_nano"))
-        return f"this needs {needed:.2f}, and {free:.2f} is free; the utility adds money: wattloom grid fund"
-    if refusal.code == Forbidden.code:
-        return f"this needs {details['needed']}; sign with that key, which --as names"
-    if refusal.code == NotFound.code and key.startswith(UNKNOWN_HOME):
-        return f"{key.rpartition('/')[2]}: is no home of this market; ask the utility for its homes' names"
-    if refusal.code == NotFound.code:
-        return next((words for start, words in MISSING.items() if key.startswith(start)), str(refusal))
-    reason = str(details.get("reason", refusal))
-    remedy = next((f"; {words}" for end, words in REMEDIES.items() if reason.endswith(end)), "")
-    return f"{'too late: ' if refusal.code == EventTooLate.code else ''}{reason}{remedy}"
 
 
 async def open_account(client: LedgerClient, party_id: str) -> bool:
@@ -96,7 +54,9 @@ async def pay_out(bank: LedgerClient, payment: Amount) -> bool:
             raise
         free = int(refusal.details["free_nano"]) / NANO
         raise GridError(
-            f"only {free:.2f} is free; refund less, or wait until events are settled"
+            Message(
+                "only %(amount)s is free; refund less, or wait until events are settled", amount=f"{free:.2f}"
+            )
         ) from refusal
 
 
@@ -120,7 +80,12 @@ async def open_programme(
     for event in (await read_board(client, organisation)).programmes:
         if (event.programme_id, event.terms) == (programme_id, terms):
             return event
-    raise GridError(f"{programme_id}: a programme with other terms has, or had, this name; choose another")
+    raise GridError(
+        Message(
+            "%(programme)s: a programme with other terms has, or had, this name; choose another",
+            programme=programme_id,
+        )
+    )
 
 
 async def close_programme(client: LedgerClient, programme_id: str) -> None:
@@ -147,7 +112,10 @@ async def announce_once(
     event = await read_event(client, ref)
     if event.end_s - event.start_s != duration_s:
         raise GridError(
-            f"{ref.programme_id}: has an event of another length with this start; cancel it first"
+            Message(
+                "%(programme)s: has an event of another length with this start; cancel it first",
+                programme=ref.programme_id,
+            )
         )
     return event, is_new
 

@@ -9,13 +9,18 @@ import msgspec
 from chaincode.api import Record
 from market.grid.operator import GridError
 from market.units import NANO, WH_PER_KWH
+from wattloom.messages import Message, Text
 
 R = TypeVar("R", bound=Record)
 
 YEARS: Final = range(2000, 2200)
 
 
-def moment_s(field: str, text: str, zone: tzinfo | None) -> int:
+class Unfit(GridError):
+    """A request breaks the limits of its record; the text names the record's field, for the terminal."""
+
+
+def moment_s(field: Text, text: str, zone: tzinfo | None) -> int:
     """Read a time such as 2026-01-15T18:00, by the market's clock unless it has an offset.
 
     Raises
@@ -27,15 +32,32 @@ def moment_s(field: str, text: str, zone: tzinfo | None) -> int:
     except ValueError:
         found = None
     if found is None or found.year not in YEARS or ":" not in text:
-        raise GridError(f"{field}: {text!r} is no time; write it as 2026-01-15T18:00")
+        raise GridError(
+            Message(
+                "%(field)s: %(text)s is no time; write it as 2026-01-15T18:00", field=field, text=repr(text)
+            )
+        )
     if found.tzinfo is not None:
         return int(found.timestamp())
     example = f"{found:%Y-%m-%dT%H:%M}+01:00"
     if zone is None:
-        raise GridError(f"{field}: the market's time zone is not known here; add the offset, as in {example}")
+        raise GridError(
+            Message(
+                "%(field)s: the market's time zone is not known here; add the offset, as in %(example)s",
+                field=field,
+                example=example,
+            )
+        )
     first, second = (found.replace(tzinfo=zone, fold=fold).timestamp() for fold in (0, 1))
     if first != second:
-        raise GridError(f"{field}: clocks change at {text}; add the offset, as in {example}")
+        raise GridError(
+            Message(
+                "%(field)s: clocks change at %(text)s; add the offset, as in %(example)s",
+                field=field,
+                text=text,
+                example=example,
+            )
+        )
     return int(first)
 
 
@@ -44,25 +66,34 @@ def time_text(at_s: int, zone: tzinfo | None) -> str:
     return datetime.fromtimestamp(at_s, zone or UTC).isoformat(timespec="minutes")
 
 
-def scaled(field: str, text: str, factor: int, *, most: int) -> int:
+def scaled(field: Text, text: str, factor: int, *, most: int) -> int:
     """Return a decimal number times a factor, exactly; raise `GridError` unless it is from 0 to `most`."""
     try:
         number = Decimal(text.strip())
     except InvalidOperation:
         number = Decimal("NaN")
     if not number.is_finite() or not 0 <= number <= most:
-        raise GridError(f"{field}: {text!r} is no number from 0 to {most}; write it as 2.5")
+        raise GridError(
+            Message(
+                "%(field)s: %(text)s is no number from 0 to %(most)s; write it as 2.5",
+                field=field,
+                text=repr(text),
+                most=most,
+            )
+        )
     if number * factor != int(number * factor):
-        raise GridError(f"{field}: {text} has too many decimals; round it")
+        raise GridError(
+            Message("%(field)s: %(text)s has too many decimals; round it", field=field, text=text)
+        )
     return int(number * factor)
 
 
-def price_nano_per_wh(field: str, per_kwh: str) -> int:
+def price_nano_per_wh(field: Text, per_kwh: str) -> int:
     """Parse a price per kWh, such as 0.50, into nano per Wh. May raise `GridError`."""
     return scaled(field, per_kwh, NANO // WH_PER_KWH, most=100)
 
 
-def power_w(field: str, kw: str) -> int:
+def power_w(field: Text, kw: str) -> int:
     """Parse a power in kW, such as 2.5, into W. May raise `GridError`."""
     return scaled(field, kw, WH_PER_KWH, most=10**6)
 
@@ -75,4 +106,4 @@ def checked(record: R) -> R:
         problem, _, field = str(error).partition(" - at `$.")
         is_name = field.startswith(("programme_id", "group", "homes[", "reference", "party_id"))
         wanted = "write lower-case letters, digits and hyphens" if is_name else problem.lower()
-        raise GridError(f"{field.rstrip('`')}: {wanted}") from error
+        raise Unfit(f"{field.rstrip('`')}: {wanted}") from error

@@ -20,8 +20,9 @@ from market.holds.service import MAX_REQUEST_BYTES, HoldService, status_of
 from market.holds.tls import NodeTls
 from network.client import AsyncClient
 from wattloom.health import Check, CheckDefinition, Part, check_certificates, check_disks, remembering
-from wattloom.loaded_certificates import loaded_ends_s
+from wattloom.loaded_certificates import file_expiries, loaded_ends_s
 from wattloom.logs import log
+from wattloom.messages import Message
 from wattloom.rpc.rates import RateLimiter
 from wattloom.rpc.server import ANY_PORT, Listening, RpcServer
 
@@ -108,11 +109,11 @@ class HoldServer:
 
     def checks(self) -> list[Check]:
         """Return the node's health checks. This blocks."""
-        ends_s = {"the node's certificate": self._ends_s} | loaded_ends_s()
+        expiries = [(Message("the node's certificate"), self._ends_s), *file_expiries(loaded_ends_s())]
         return [
             self._database.check(DATABASE),
             check_disks(Part.HOLDS, [self._folder.path]),
-            check_certificates(CERTIFICATE, ends_s, now_s=time.time()),
+            check_certificates(CERTIFICATE, expiries, now_s=time.time()),
             self._signed.check(),
             *self.duties.tasks.checks(),
         ]

@@ -20,6 +20,7 @@ from market.town.key_faults import key_fault, note_key_fault
 from wattloom.clock_guard import ClockLeapt
 from wattloom.health import Check, Part, State, reason_of, worst
 from wattloom.logs import log
+from wattloom.messages import Message
 from wattloom.monitoring import HEALTHZ, http_status
 from wattloom.supervision import Task
 
@@ -29,8 +30,8 @@ LAG_KEPT_S: Final = 5
 
 STAFF_PAGES: Final = frozenset({"console", "office", "homes"})
 SIGNING_IN: Final = frozenset({"sign_in", "sign_on"})
-AWAY: Final = "the database does not answer"
-FOR_STAFF: Final = "only staff see the details, which may quote a customer's data"
+AWAY: Final = Message("the database does not answer")
+FOR_STAFF: Final = Message("only staff see the details, which may quote a customer's data")
 
 TRY_WRITING_S: Final = 30
 
@@ -60,7 +61,7 @@ def shown_checks() -> list[Check]:
     return [
         each
         if sees_customer() or each.state is State.OK or each.part not in (Part.MARKET, Part.PORTAL)
-        else replace(each, sentence=FOR_STAFF, message=None)
+        else replace(each, sentence=str(FOR_STAFF), message=FOR_STAFF)
         for each in the_portal().health.checks()
     ]
 
@@ -124,7 +125,7 @@ def _database_away(error: SQLAlchemyError) -> ResponseReturnValue:
     checks = [each for each in known if each.state is State.FAILING]
     if not is_staff:  # without the accounts anybody may be asking, and sentences name hosts and homes
         of_database = [each for each in checks if each.remedy == START_DATABASE]
-        checks = [replace(each, sentence=AWAY, message=None) for each in of_database]
+        checks = [replace(each, sentence=str(AWAY), message=AWAY) for each in of_database]
     status = HTTPStatus.SERVICE_UNAVAILABLE
     headers = {"Retry-After": str(RETRY_S)}
     if request.path.endswith(".json"):

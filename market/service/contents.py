@@ -40,13 +40,14 @@ from market.town.on_demand import read_rounds
 from market.town.price_corrections import read_corrections
 from market.town.size_cache import SizeCache
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, message_of
 
 NEWEST: Final = 12
 """Number of files of each kind that a round of health checks reads."""
 
 NOTE: Final = "damaged-files"
 
-RESTORE: Final = "restore it from a backup"
+RESTORE: Final = Message("restore it from a backup")
 
 DAY: Final = r"\d{4}-\d\d-\d\d"
 
@@ -79,32 +80,32 @@ class _Noted(msgspec.Struct, frozen=True):
     format: Literal[1] = 1
 
 
-def _require_end(file: Path, end: bytes, remedy: str = RESTORE) -> None:
+def _require_end(file: Path, end: bytes, remedy: Message = RESTORE) -> None:
     try:
         with file.open("rb") as opened:
             opened.seek(max(file.stat().st_size - 64, 0))
             last = opened.read()
     except FileNotFoundError:
-        raise FileDamaged(f"{file}: is lost; {remedy}") from None
+        raise FileDamaged(Message("%(file)s: is lost; %(advice)s", file=file, advice=remedy)) from None
     if not re.search(end + rb"\s*\Z", last):
-        raise FileDamaged(f"{file}: is cut off; {remedy}")
+        raise FileDamaged(Message("%(file)s: is cut off; %(advice)s", file=file, advice=remedy))
 
 
 def _pem(_town: Town, file: Path) -> None:
     """Require that the last PEM block is complete. Comments may follow it; a key in a token has no blocks."""
     marks = re.findall(rb"-----(?:BEGIN|END [A-Z0-9 ]+-----)", file.read_bytes())
     if not (marks and b"END" in marks[-1]) and not is_in_token(file):
-        raise FileDamaged(f"{file}: is cut off; {RESTORE}")
+        raise FileDamaged(Message("%(file)s: is cut off; %(advice)s", file=file, advice=RESTORE))
 
 
 def _json(_town: Town, file: Path) -> None:
     msgspec.json.decode(file.read_bytes())
 
 
-def _secret(size: int, remedy: str = RESTORE) -> Callable[[Town, Path], None]:
+def _secret(size: int, remedy: Message = RESTORE) -> Callable[[Town, Path], None]:
     def read(_town: Town, file: Path) -> None:
         if file.stat().st_size < size:
-            raise FileDamaged(f"{file}: is cut off; {remedy}")
+            raise FileDamaged(Message("%(file)s: is cut off; %(advice)s", file=file, advice=remedy))
 
     return read
 
@@ -117,7 +118,7 @@ def _pdf_of(town: Town, file: Path) -> Path:
 def _invoice(town: Town, file: Path) -> None:
     """Require an invoice and its table of slots, which cannot be generated from the invoice's daily sums."""
     table = _pdf_of(town, file).with_suffix(".csv")
-    _require_end(table, b"\n", f"{RESTORE}, or write a line into it that it is lost")
+    _require_end(table, b"\n", Message("%(advice)s, or write a line into it that it is lost", advice=RESTORE))
 
 
 def _invoice_pdf(town: Town, file: Path) -> None:
@@ -126,7 +127,11 @@ def _invoice_pdf(town: Town, file: Path) -> None:
     except (OSError, MalformedRecord):  # `_invoice` reports this
         return
     command = f"wattloom bill draw {file.relative_to(town.path)} --to {pdf.relative_to(town.path)}"
-    _require_end(pdf, b"%%EOF", f"to generate it again, run `{command}` in the market's folder")
+    _require_end(
+        pdf,
+        b"%%EOF",
+        Message("to generate it again, run `%(command)s` in the market's folder", command=command),
+    )
 
 
 def _reminder(town: Town, file: Path) -> None:
@@ -155,7 +160,7 @@ def _own_keys(town: Town, _file: Path) -> None:
 KINDS: Final = (
     Kind(".", r"market\.toml", _own_keys),
     Kind(".", r".+\.pem", _pem),
-    Kind("keys", r"portal\.key", _secret(32, "delete it, which signs everybody out")),
+    Kind("keys", r"portal\.key", _secret(32, Message("delete it, which signs everybody out"))),
     Kind("keys/*", r".+\.(key|pem)", _pem, is_polled=False),
     Kind("ledger", "FORMAT", _json),
     Kind("ledger/tls", r".+\.(key|pem)", _pem),
@@ -198,18 +203,18 @@ INVOICE_PDFS: Final = Kind("invoices/issued", r"\d+\.json", _invoice_pdf)
 """Separate from `KINDS`, because a missing PDF can be generated again and so is not a loss of data."""
 
 
-def all_faults(town: Town, skips: Callable[[Path], bool] = lambda _: False) -> dict[str, str]:
+def all_faults(town: Town, skips: Callable[[Path], bool] = lambda _: False) -> dict[str, Message]:
     """Read the files of `KINDS`; return each fault with its remedy, by the name of the file that shows it."""
     chosen = ((kind, file) for kind in KINDS for file in _files(town, kind) if not skips(file))
     return _faults(town, inventory.FOLDERS, chosen)
 
 
-def pdf_faults(town: Town, skips: Callable[[Path], bool] = lambda _: False) -> dict[str, str]:
+def pdf_faults(town: Town, skips: Callable[[Path], bool] = lambda _: False) -> dict[str, Message]:
     """Return the invoices' PDFs that are lost or cut off, in the form of `all_faults`."""
     return _faults(town, (), ((INVOICE_PDFS, file) for file in _files(town, INVOICE_PDFS) if not skips(file)))
 
 
-def polled_faults(town: Town, cache: SizeCache | None = None) -> dict[str, str]:
+def polled_faults(town: Town, cache: SizeCache | None = None) -> dict[str, Message]:
     """Return the faults of the newest files, and of those that `note_faults` has named."""
     noted = (read_note(file_of(town, NOTE), _Noted) or _Noted()).names
     kinds = (INVOICE_PDFS, *KINDS)  # if an invoice has faults of both kinds, the later kind is shown
@@ -257,7 +262,7 @@ def _files(town: Town, kind: Kind, newest: int | None = None) -> Iterator[Path]:
 
 def _faults(
     town: Town, folders: Iterable[str], chosen: Iterable[tuple[Kind, Path]], cache: SizeCache | None = None
-) -> dict[str, str]:
+) -> dict[str, Message]:
     found = {file: loss for name in sorted(folders) for file, loss in inventory.lost(town.path / name)}
     for kind, file in chosen:
         try:
@@ -265,5 +270,9 @@ def _faults(
         except (WattloomError, OSError, ValueError, msgspec.DecodeError) as error:
             if file.exists():  # otherwise the file has just been removed, or is already reported as missing
                 is_named = isinstance(error, WattloomError) and str(town.path) in str(error)
-                found[file] = str(error) if is_named else f"{file}: is damaged; {RESTORE}"
+                found[file] = (
+                    message_of(error)
+                    if is_named
+                    else Message("%(file)s: is damaged; %(advice)s", file=file, advice=RESTORE)
+                )
     return {str(file.relative_to(town.path)): fault for file, fault in found.items()}

@@ -33,6 +33,7 @@ from market.town.records import Records
 from wattloom.errors import WattloomError
 from wattloom.health import CheckDefinition, Part
 from wattloom.logs import log
+from wattloom.messages import Message, Text, message_of
 from wattloom.supervision import Supervisor, Task
 
 LIMITS_WITHIN_S: Final = 5
@@ -238,9 +239,11 @@ class Hosting:
             if each.plan is not None and any(fault.kind == "plan" for fault in each.plan.faults)
         ]
         if names:
-            self._tasks.report(STEERING.warning(f"no plan is found for {some_of(names)}"))
+            self._tasks.report(
+                STEERING.warning(Message("no plan is found for %(homes)s", homes=some_of(names)))
+            )
         elif any(each.name == STEERING.name for each in self._tasks.checks()):
-            self._tasks.report(STEERING.ok("each hosted home has a plan"))
+            self._tasks.report(STEERING.ok(Message("each hosted home has a plan")))
 
     async def keep_ticking(self, homes: Sequence[Household]) -> NoReturn:
         """Let agents read and steer real devices, beside the service's duties, until cancelled."""
@@ -296,12 +299,12 @@ class Hosting:
     def _check_steering(self, agents: Sequence[Agent]) -> None:
         if isinstance(self.houses, SilentHouses):
             return
-        link_fault = ""
+        link_fault: Text = ""
         if isinstance(self.houses, ConnectedHouses):
             try:
                 self.houses.check()
             except DeviceError as error:
-                link_fault = str(error)
+                link_fault = message_of(error)
         self._tasks.report(self.steering.judge(_linked(agents), link_fault, int(self._clock.seconds())))
 
     def _read(self, agents: Sequence[Agent], now_s: int) -> list[Agent]:

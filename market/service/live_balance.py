@@ -27,6 +27,7 @@ from market.service.transformer_checks import TransformerChecks
 from market.town.records import Records
 from market.town.settings import MarketSettings
 from wattloom.health import Part, State
+from wattloom.messages import Message
 from wattloom.supervision import Supervisor, Task
 
 TRANSFORMER: Final = Household(home="grid.transformer", meter="transformer", connection_kw=1_000)
@@ -157,7 +158,9 @@ class LiveBalance:
             threading.Thread(target=read, name=METERING.name, daemon=True).start()
             if wait([reading], METER_WITHIN_S).done:
                 return reading.result()
-        raise DeviceError(f"a reading has not ended within {METER_WITHIN_S} seconds")
+        raise DeviceError(
+            Message("a reading has not ended within %(seconds)s seconds", seconds=METER_WITHIN_S)
+        )
 
 
 def _billed_flows(records: Records, calendar: SlotCalendar, days: Sequence[date]) -> list[DayFlow]:

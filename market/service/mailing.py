@@ -5,12 +5,13 @@ import threading
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 from sqlalchemy.exc import DBAPIError
 
 from market.billing.invoicing.numbering import InvoicesHeld
-from market.billing.letters.outbox import MailBusy, Mailing, MailState
+from market.billing.letters.outbox import MailBusy, Mailing, MailState, read_reason
 from market.office.changes.change_log import follow_files
 from market.office.changes.change_notices import send_notices
 from market.office.changes.log_verification import HeadRecorder
@@ -20,7 +21,7 @@ from market.service.market import Market
 from network.client import ClientError
 from wattloom.health import Check, CheckDefinition, Part, State
 from wattloom.logs import log
-from wattloom.messages import Remedy
+from wattloom.messages import Message, Remedy, message_of, prefixed
 from wattloom.supervision import Supervisor, Task
 
 LOOK_S: Final = 300
@@ -74,7 +75,7 @@ async def keep_logging(market: Market, tasks: Supervisor) -> None:
     await tasks.repeat(CHANGES, lambda: asyncio.gather(asyncio.to_thread(look), record()), every_s=CHANGES_S)
 
 
-def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:
+def judge_mailings(folder: Path, mailings: Sequence[Mailing], *, now_s: int) -> Check:
     """Return the health check for e-mails that failed in the last week, or are waiting for a retry."""
     failed = [
         each
@@ -83,10 +84,11 @@ def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:
         and (each.state in {MailState.WAITING, MailState.DAMAGED} or now_s - each.last_s < GIVE_UP_AFTER_S)
     ]
     if not failed:
-        return UNSENT.ok("none has failed within a week")
+        return UNSENT.ok(Message("none has failed within a week"))
     last = failed[-1]
-    reason = last.reason if last.reason and last.state is not MailState.DAMAGED else last.state.sentence
-    return UNSENT.warning(f"{some_of([each.document for each in failed])}: {reason}")
+    has_reason = last.reason and last.state is not MailState.DAMAGED
+    reason = read_reason(folder, last) if has_reason else last.state.sentence
+    return UNSENT.warning(prefixed(some_of([each.document for each in failed]), message_of(reason)))
 
 
 async def keep_mailing(market: Market, tasks: Supervisor) -> None:
@@ -97,7 +99,7 @@ async def keep_mailing(market: Market, tasks: Supervisor) -> None:
 
     def send() -> Check:
         if (mail := market.town.mail) is None or mail.invoices_from is None:
-            return UNSENT.ok("automatic e-mail has been switched off")
+            return UNSENT.ok(Message("automatic e-mail has been switched off"))
         room = PostRoom(market.town, market.records, int(market.clock.seconds()))
         with suppress(MailBusy, InvoicesHeld):  # a clerk is sending; a restore has its own check
             for mailing in room.send(pause_s=RETRY_AFTER_S):
@@ -110,7 +112,7 @@ async def keep_mailing(market: Market, tasks: Supervisor) -> None:
                 # Stop, because a broken server would leave all further e-mails in the same unknown state.
                 if stop.is_set() or mailing.state is MailState.UNSURE:
                     break
-        return judge_mailings(room.dispatch.states(), now_s=room.now_s)
+        return judge_mailings(market.town.invoices, room.dispatch.states(), now_s=room.now_s)
 
     async def look() -> None:
         tasks.report(await asyncio.to_thread(send))

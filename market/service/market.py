@@ -46,9 +46,10 @@ from market.town.clock import Clock
 from market.town.folder import Town
 from market.town.key_faults import noting_key_fault
 from market.town.records import Records
-from network.client import AsyncClient, Refused, whole
+from network.client import AsyncClient, ClientError, Refused, whole
 from wattloom.health import is_foreseen
 from wattloom.logs import log
+from wattloom.messages import Text
 from wattloom.supervision import Supervisor
 
 T = TypeVar("T")
@@ -61,7 +62,8 @@ TURN_S: Final = 8
 
 def log_duty_failure(event: Event, error: Exception, reason: str) -> None:
     """Log the error that is being handled as a duty's failure, with a traceback if it is a bug."""
-    log.warning("duty fails", duty=event.duty.name.lower(), reason=reason, exc_info=not is_foreseen(error))
+    details = str(error) if isinstance(error, ClientError) else reason
+    log.warning("duty fails", duty=event.duty.name.lower(), reason=details, exc_info=not is_foreseen(error))
 
 
 class Market:
@@ -139,7 +141,7 @@ class Market:
         self.billing: Final = asyncio.Lock()
         self.reached_s: int | None = None
         self.lacks_days = False
-        self.spot_asked = 0.0, ""
+        self.spot_asked: tuple[float, Text] = 0.0, ""
         self.price_servers: Final = PriceServers(clock.seconds)
         self.spot_unavailable_s: dict[date, float] = {}
         self.late_asked_s = 0.0

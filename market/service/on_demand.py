@@ -24,6 +24,7 @@ from market.town.own_prices import require_own_prices
 from network.client import ClientError, Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, reason_of
+from wattloom.messages import Message, message_of, prefixed
 from wattloom.supervision import Task
 
 BILLING: Final = Task(
@@ -34,9 +35,9 @@ BILLING: Final = Task(
     does="bills the days that wait, when it is asked to",
 )
 
-ERASED: Final = (
-    "its bills stay: a member who shared on that day is erased; invoices still follow a move, "
-    "and corrected readings become a late correction"
+ERASED: Final = Message(
+    "its bills stay: a member who shared on that day is erased; invoices still follow a "
+    "move, and corrected readings become a late correction"
 )
 
 
@@ -53,16 +54,16 @@ async def keep_billing(market: Market) -> None:
 async def answer_request(market: Market) -> None:
     """Share and bill the pending days, record what could not be done, and clear the request."""
     folder = market.town.path
-    notes = list[str]()
+    notes = list[Message]()
     try:
         await _bill(market, notes)
     except (WattloomError, ClientError) as error:  # the remaining days go on waiting
         notes.append(reason_of(error))
-    keep_rounds(folder, replace(read_rounds(folder), notes=notes))
+    keep_rounds(folder, replace(read_rounds(folder), notes=list(map(str, notes)), messages=notes))
     (folder / ASKED).unlink(missing_ok=True)
 
 
-async def _bill(market: Market, notes: list[str]) -> None:
+async def _bill(market: Market, notes: list[Message]) -> None:
     town = market.town
     records = market.records
     today = market.day(int(market.clock.seconds()))
@@ -74,7 +75,7 @@ async def _bill(market: Market, notes: list[str]) -> None:
     market.tariff = town.tariff()
     await open_own_account(market)
     await gather(market, today)
-    notes += [str(each.note) for each in await follow_invoice_periods(market)]
+    notes += [message_of(each.note) for each in await follow_invoice_periods(market)]
     await asyncio.to_thread(_note_corrected, market, days)
     known = {town.party(each.home) for each in records.households()}
     for day in days:
@@ -84,7 +85,7 @@ async def _bill(market: Market, notes: list[str]) -> None:
         else:
             result = await bill_day(market, start_s, ())
         if result.status != DONE:
-            notes.append(f"{day}: {result.note}")
+            notes.append(prefixed(day, result.note))
         if result.kind is NoteKind.DAY_CLOSED:  # imports mark nothing in a market without a journal
             await asyncio.to_thread(mark_again, town, records, day)
             await asyncio.to_thread(mark_outdated, town, records, day)
@@ -123,7 +124,12 @@ def _fix_prices(market: Market, days: list[date], today: date) -> None:
     key = town.sharing_key()
     before = read_rounds(town.path)
     if stated.spot is not None:
-        raise BillingError(f"{stated.name}: a market that bills on demand has no spot prices; remove spot")
+        raise BillingError(
+            Message(
+                "%(tariff)s: a market that bills on demand has no spot prices; remove spot",
+                tariff=stated.name,
+            )
+        )
     require_own_prices(town, stated, max(days[0], before.first_free))
     for day in days:  # first, so that a mistake fixes no price
         tariff = (town.tariffs.of_day(day) if day < before.first_free else None) or stated

@@ -10,6 +10,7 @@ from typing import Final
 
 from market.agents.agent import HOLD_S
 from wattloom.health import Check, CheckDefinition, Part, State
+from wattloom.messages import Message
 from wattloom.supervision import Supervisor
 
 TICK_S: Final = 15
@@ -26,19 +27,19 @@ LONGEST_TICK_S: Final = HOLD_S // 2 - 2 * TICK_S
 of the other half is the pause between ticks, and a second one lets the failure be seen in time.
 """
 
-_MORE_POWER: Final = "give the service a faster machine, or move homes to a second market."
-
 SLOT_WORK: Final = CheckDefinition(
     Part.MARKET,
     "slot_work",
     "All hosted homes: plans come late, and orders may miss their gate.",
-    f"See whether the ledger or the database answers slowly. If not, {_MORE_POWER}",
+    "See whether the ledger or the database answers slowly. "
+    "If not, give the service a faster machine, or move homes to a second market.",
 )
 TICK_WORK: Final = CheckDefinition(
     Part.MARKET,
     "tick_work",
     "Homes whose devices the market steers: they react late, and return to their normal mode meanwhile.",
-    f"See whether the MQTT broker or the database answers slowly. If not, {_MORE_POWER}",
+    "See whether the MQTT broker or the database answers slowly. "
+    "If not, give the service a faster machine, or move homes to a second market.",
 )
 
 
@@ -46,7 +47,14 @@ def judge_slots(taken_s: Collection[float], slot_s: int) -> Check:
     """Return the check of the last slots: a warning above half a slot, and failing above a whole one."""
     usual_s = median_low(taken_s)
     state = State.of(is_failing=usual_s > slot_s, is_warning=usual_s > slot_s / 2)
-    return SLOT_WORK.found(state, f"the work of a slot takes {usual_s:.0f} s of its {slot_s} s")
+    return SLOT_WORK.found(
+        state,
+        Message(
+            "the work of a slot takes %(taken)s s of its %(allowed)s s",
+            taken=f"{usual_s:.0f}",
+            allowed=slot_s,
+        ),
+    )
 
 
 def judge_ticks(taken_s: Collection[float]) -> Check:
@@ -57,8 +65,14 @@ def judge_ticks(taken_s: Collection[float]) -> Check:
     state = State.of(is_failing=longest_s > LONGEST_TICK_S, is_warning=is_slow)
     return TICK_WORK.found(
         state,
-        f"a tick takes {usual_s:.0f} s of its {TICK_S} s; the longest took {longest_s:.0f} s, "
-        f"and one of {LONGEST_TICK_S + TICK_S} s can let set points expire",
+        Message(
+            "a tick takes %(taken)s s of its %(allowed)s s; the longest took %(longest)s s, and "
+            "one of %(limit)s s can let set points expire",
+            taken=f"{usual_s:.0f}",
+            allowed=TICK_S,
+            longest=f"{longest_s:.0f}",
+            limit=LONGEST_TICK_S + TICK_S,
+        ),
     )
 
 
@@ -112,7 +126,9 @@ class TickWatch:
         self._due_s = now_s + TICK_S
         silence_s = TICK_S + LONGEST_TICK_S
         overdue = TICK_WORK.failing(
-            f"no tick has ended for over {silence_s} s, so set points begin to expire"
+            Message(
+                "no tick has ended for over %(seconds)s s, so set points begin to expire", seconds=silence_s
+            )
         )
         self._alarm = threading.Timer(silence_s, self._tasks.report, [overdue])
         self._alarm.daemon = True

@@ -31,6 +31,7 @@ from market.agents.store import AgentFault, Plan
 from market.executor import Arguments, Executor, Result, TaskKind
 from wattloom.errors import WattloomError
 from wattloom.health import Part
+from wattloom.messages import Message
 from wattloom.supervision import Supervisor, Task
 
 HOMES_PER_JOB: Final = 128
@@ -191,7 +192,13 @@ class Planner:
             self._has_failed = False  # a failure stays in the check for a tick, and until plans are stored
         elif late := sum(wait_s > PLANS_WITHIN_S for wait_s in waits_s):
             self._tasks.report(
-                PLANNING.warning(f"{late} homes have waited over {PLANS_WITHIN_S} s for a plan")
+                PLANNING.warning(
+                    Message(
+                        "%(count)s homes have waited over %(seconds)s s for a plan",
+                        count=late,
+                        seconds=PLANS_WITHIN_S,
+                    )
+                )
             )
         else:
             self._tasks.works(PLANNING)

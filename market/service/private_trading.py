@@ -34,6 +34,7 @@ from network.transactions import TransactionExpired
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State, reason_of
 from wattloom.logs import log
+from wattloom.messages import Message, join_messages, prefixed
 from wattloom.supervision import Task
 from wattloom.yaml_form import FieldError
 
@@ -64,7 +65,7 @@ def trading_facts(town: Town) -> TradingFacts:
     try:
         backbone = Backbone.load(file)
     except FieldError as error:
-        raise TradingFailed(f"trading.backbone: {error.in_file(file)}") from error
+        raise TradingFailed(prefixed("trading.backbone", error.in_file(file))) from error
     return TradingFacts(
         servers=backbone.addresses,
         servers_ca=backbone.ca_certificate.decode(),
@@ -165,8 +166,8 @@ class HostedTraders:
         first, *others = failed
         if not isinstance(error := failed[first], WattloomError):
             raise error
-        more = f"; trades of {some_of(others)} fail too" if others else ""
-        raise TradingFailed(f"{first}: {reason_of(error)}{more}") from error
+        more = Message("trades of %(homes)s fail too", homes=some_of(others)) if others else ""
+        raise TradingFailed(join_messages([prefixed(first, reason_of(error)), more])) from error
 
     async def _follow_backbone(self) -> TradingFacts:
         """Return the present servers. If they have changed, the traders start again on the new routes."""

@@ -32,6 +32,7 @@ from network.client import Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
+from wattloom.messages import Message, Text, message_of, prefixed
 from wattloom.processes import check_stop
 from wattloom.supervision import Task, running
 
@@ -44,7 +45,7 @@ MAX_LAG_S, LOOK_AGAIN_S, LOOKS = 30, 0.25, 80
 `LOOK_AGAIN_S`, up to `LOOKS` times.
 """
 
-TOO_LATE: Final = "it was too late"
+TOO_LATE: Final = Message("it was too late")
 SKIPPED: Final = f"skipped: {TOO_LATE}"
 
 AGENDA: Final = Task(
@@ -132,7 +133,7 @@ async def _plan_on_request(market: Market, *, until_s: int) -> None:
 async def _answer(market: Market, asked: EarlySession, now_s: int) -> EarlySession:
     [due] = [each for each in events_of(market.settings, market.day(now_s)) if each.duty is Duty.SESSION]
     if market.day(due.subject_s) != asked.day or now_s > due.latest_s:
-        return EarlySession(day=asked.day, note=TOO_LATE, has_failed=True)
+        return EarlySession(day=asked.day, note=str(TOO_LATE), has_failed=True)
     event = replace(due, at_s=now_s)  # a restart resumes after the journal's latest time
     homes_of_today = market.homes
     try:
@@ -141,8 +142,8 @@ async def _answer(market: Market, asked: EarlySession, now_s: int) -> EarlySessi
         result = await _session_duty(market, event)
     except Exception as error:  # noqa: BLE001 - the operator reads it, and the agenda goes on
         check_stop()
-        market.on_duty_failure(event, error, reason_of(error))
-        return EarlySession(day=asked.day, note=reason_of(error), has_failed=True)
+        market.on_duty_failure(event, error, str(reason_of(error)))
+        return EarlySession(day=asked.day, note=str(reason_of(error)), has_failed=True)
     finally:
         market.homes = homes_of_today
     market.records.note(event, result.status, result.note, result.kind, result.detail)
@@ -177,7 +178,8 @@ def _waiting(market: Market) -> list[Event]:
 
 async def _perform(market: Market, event: Event, *, until_s: int) -> str:
     """Perform a duty, retrying failures until `until_s`; record the result, and return its note."""
-    pause_s, reason = RETRY_S, ""
+    pause_s = RETRY_S
+    reason: Text = ""
     await market.tasks.wait_while_paused()
     while market.clock.seconds() <= event.latest_s:
         try:
@@ -186,23 +188,27 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             await gather(market, market.day(event.subject_s))
             result = await DUTIES[event.duty](market, event)
         except PricesAwaited as awaited:
-            market.records.note(event, WAITS, str(awaited), NoteKind.AWAITS_PRICES)
+            market.records.note(event, WAITS, message_of(awaited), NoteKind.AWAITS_PRICES)
             return str(awaited)
         except SessionAwaited as awaited:
-            market.records.note(event, WAITS, str(awaited), NoteKind.AWAITS_SESSION)
+            market.records.note(event, WAITS, message_of(awaited), NoteKind.AWAITS_SESSION)
             return str(awaited)
         except Exception as error:  # noqa: BLE001 - a flaw in one duty must not end the market
             check_stop()  # a clean-up that fails hides the cancellation
             is_flaw = not is_foreseen(error)
-            reason = f"{type(error).__name__}: {error}" if is_flaw else reason_of(error)
-            market.on_duty_failure(event, error, reason)
+            reason = prefixed(type(error).__name__, error) if is_flaw else reason_of(error)
+            market.on_duty_failure(event, error, str(reason))
             again_s = int(market.clock.seconds()) + pause_s * market.clock.pace
             if again_s > event.latest_s:
                 break
             if again_s > until_s:
                 market.records.note(event, WAITS, reason)
-                return reason
-            market.tasks.report(AGENDA.failing(f"{event.duty.name.lower()} is tried again: {reason}"))
+                return str(reason)
+            market.tasks.report(
+                AGENDA.failing(
+                    Message("%(duty)s is tried again: %(reason)s", duty=event.duty.label, reason=reason)
+                )
+            )
             await market.clock.wait_until(again_s)
             pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
         else:
@@ -211,15 +217,15 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
     return _skip(market, event, reason)
 
 
-def _skip(market: Market, event: Event, reason: str) -> str:
+def _skip(market: Market, event: Event, reason: Text) -> str:
     """Record that an event has missed its deadline, with its last failure or what it has waited for."""
     has_failed = bool(reason)
     detail = ""
     if not reason and (entry := market.records.entry_of(event)) and entry.outcome == WAITS:
         kind, detail = market.records.kind_of(entry)
         has_failed = kind is NoteKind.OTHER
-        reason = "" if kind is NoteKind.UNDER_WAY else entry.note
-    note = f"{TOO_LATE}; before that: {reason}" if reason else TOO_LATE
+        reason = "" if kind is NoteKind.UNDER_WAY else entry.message or entry.note
+    note = Message("it was too late; before that: %(reason)s", reason=reason) if reason else TOO_LATE
     market.records.note(event, "skipped", note, NoteKind.OTHER if has_failed else NoteKind.ONLY_LATE, detail)
     return f"skipped: {note}"
 

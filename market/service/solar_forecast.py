@@ -21,6 +21,8 @@ from market.town.area_sun import load_area_sun, save_area_sun
 from market.town.settings import SolarForecastSettings
 from wattloom import DAY_S
 from wattloom.health import Part, State
+from wattloom.logs import log
+from wattloom.messages import Message, Text, raised_message
 from wattloom.supervision import Task
 
 FORECASTING: Final = Task(
@@ -103,19 +105,26 @@ def fetch_area_sun(settings: SolarForecastSettings, folder: Path, *, now_s: int)
         api_key = query["apikey"] = read_secret(folder / settings.api_key_file, "Open-Meteo's API key")
     server = Path(urlsplit(settings.url).netloc)
     url = f"{settings.url}?{urlencode(query)}"
-    remedy = "the market asks again later"
+    remedy = Message("the market asks again later")
     try:
         response, body = download(url, server, most_bytes=MAX_BYTES, timeout_s=TIMEOUT_S)
         if response.status == HTTPStatus.OK:
             return _checked(_decoded(body), latitude=settings.latitude, now_s=now_s)
-        problem = f"answers with HTTP status {response.status}{_reason(body)}"
+        problem: Text = Message(
+            "answers with HTTP status %(status)s", status=f"{response.status}{_reason(body)}"
+        )
         if location := response.headers.get("Location"):
-            problem += f", and redirects to {location.partition('?')[0]}"  # the parameters contain the key
-            remedy = "if you trust that address, set it as `url` under [solar_forecast]"
+            target = location.partition("?")[0]  # the parameters contain the key
+            problem = Message("%(answer)s, and redirects to %(target)s", answer=problem, target=target)
+            remedy = Message("if you trust that address, set it as `url` under [solar_forecast]")
     except DataError as error:
         problem = error.problem
     except (ValueError, RecursionError) as error:
-        problem = f"sends no usable forecast ({error})"
+        problem = Message(
+            "sends no usable forecast (%(reason)s)",
+            reason=raised_message(error) or Message("it has another format"),
+        )
+        log.info("the solar forecast is not usable", reason=_quoted(str(error), api_key))
     raise DataError(file=server, problem=_quoted(problem, api_key), remedy=remedy)
 
 
@@ -130,7 +139,7 @@ def _checked(hourly: _Hourly, *, latitude: float, now_s: int) -> AreaSun:
     start_s = hourly.time[0] - HOUR_S
     ends_s = [start_s + HOUR_S * (number + 1) for number in range(len(hourly.shortwave_radiation))]
     if hourly.time != ends_s:
-        raise ValueError("it does not have one value for each hour")
+        raise ValueError(Message("it does not have one value for each hour"))
     w_per_m2 = tuple(None if each is None else max(each, 0.0) for each in hourly.shortwave_radiation)
     ahead = [
         value
@@ -138,9 +147,9 @@ def _checked(hourly: _Hourly, *, latitude: float, now_s: int) -> AreaSun:
         if value is not None and now_s < end_s <= now_s + DAY_S
     ]
     if len(ahead) < DAY_S // HOUR_S:
-        raise ValueError(f"it has values for only {len(ahead)} of the next 24 hours")
+        raise ValueError(Message("it has values for only %(count)s of the next 24 hours", count=len(ahead)))
     if abs(latitude) < POLAR_LATITUDE and not min(ahead) < NIGHT_W_PER_M2 < max(ahead):
-        raise ValueError("its sun does not rise and set in the next 24 hours")
+        raise ValueError(Message("its sun does not rise and set in the next 24 hours"))
     return AreaSun(start_s=start_s, w_per_m2=w_per_m2, expires_s=now_s + LIFETIME_S)
 
 
@@ -152,8 +161,10 @@ def _reason(body: bytes) -> str:
         return ""
 
 
-def _quoted(text: str, api_key: str) -> str:
+def _quoted(problem: Text, api_key: str) -> Text:
     """Make a server's text fit for a health check: short, printable, and without the API key."""
+    text = str(problem)
     if api_key:
         text = text.replace(api_key, "***").replace(quote_plus(api_key), "***")
-    return "".join(filter(str.isprintable, text[:300]))
+    safe = "".join(filter(str.isprintable, text[:300]))
+    return problem if safe == str(problem) else safe

@@ -7,7 +7,9 @@ from weakref import WeakKeyDictionary, WeakSet
 
 from market.agents.agent import Agent
 from market.service.health.moment import some_of
+from market.translation import later
 from wattloom.health import Check, CheckDefinition, Part, State
+from wattloom.messages import Message, Text, join_messages
 
 LOST_S: Final = 60
 """A fault counts once it has lasted this long, s."""
@@ -43,7 +45,7 @@ class SteeringWatch:
         self._unplanned_since_s = WeakKeyDictionary[Agent, int]()
         self._link_down_since_s: int | None = None
 
-    def judge(self, linked: Sequence[Agent], link_fault: str, now_s: int) -> Check:
+    def judge(self, linked: Sequence[Agent], link_fault: Text, now_s: int) -> Check:
         """Return the check after a tick. `link_fault` says why the homes' shared connection is down."""
         steered = [agent for agent in linked if agent.set_points is not None]
         self.steered = len(steered)
@@ -68,21 +70,29 @@ class SteeringWatch:
             found[agent] = before.get(agent, now_s if agent in self._seen else now_s + FIRST_VALUES_S)
         return found
 
-    def _verdict(self, link_fault: str, latest_s: int, *, linked: int) -> Check:
+    def _verdict(self, link_fault: Text, latest_s: int, *, linked: int) -> Check:
         if self._link_down_since_s is not None and self._link_down_since_s <= latest_s:
             state = State.FAILING if linked else State.WARNING
-            return STEERED_HOMES.found(state, f"no home can be steered: {link_fault}")
+            return STEERED_HOMES.found(
+                state, Message("no home can be steered: %(reason)s", reason=link_fault)
+            )
         if unplanned := [agent for agent, since_s in self._unplanned_since_s.items() if since_s <= latest_s]:
             return STEERED_HOMES.failing(
-                f"devices answer, but are not steered for lack of a plan: {_names(unplanned)}",
-                remedy="See the checks of planning and of the workers, and the service's log.",
+                Message(
+                    "devices answer, but are not steered for lack of a plan: %(homes)s",
+                    homes=_names(unplanned),
+                ),
+                remedy=later("See the checks of planning and of the workers, and the service's log."),
             )
         lost = _lost_together({agent: at_s for agent, at_s in self._lost_since_s.items() if at_s <= latest_s})
         if len(lost) > 1 and 10 * len(lost) > self.steered:
             state = State.FAILING if len(lost) >= self.steered else State.WARNING
-            cause = next((f"; {fault.sentence}" for fault in lost[0].faults), "")
-            return STEERED_HOMES.found(state, f"homes are no longer steered: {_names(lost)}{cause}")
-        return STEERED_HOMES.ok(f"{self.steered} of {linked} linked homes are steered")
+            cause = next((fault.message or fault.sentence for fault in lost[0].faults), "")
+            finding = Message("homes are no longer steered: %(homes)s", homes=_names(lost))
+            return STEERED_HOMES.found(state, join_messages([finding, cause]))
+        return STEERED_HOMES.ok(
+            Message("%(count)s of %(linked)s linked homes are steered", count=self.steered, linked=linked)
+        )
 
 
 def _should_be_steered(agent: Agent, now_s: int) -> bool:
@@ -104,5 +114,5 @@ def _lost_together(since_s: dict[Agent, int]) -> list[Agent]:
     return [agents[index] for index in max(groups, key=len, default=range(0))]
 
 
-def _names(agents: Sequence[Agent]) -> str:
+def _names(agents: Sequence[Agent]) -> Message:
     return some_of(sorted(agent.household.home for agent in agents))

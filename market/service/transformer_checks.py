@@ -17,6 +17,7 @@ from market.households.readings import Source, metered
 from market.local_time import SlotCalendar
 from market.town.records import Records
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 FROZEN_AFTER_S: Final = 600
 """A meter that shows the same power for longer than this counts as failed, s. A bridge to the meter may keep
@@ -79,11 +80,23 @@ class TransformerChecks:
         """Raise `DeviceError` if the live balance must not follow this reading."""
         carried_w = 1_000 * sum(each.connection_kw for each in self._homes)
         if self._homes and abs(grid_w) > MAX_CONNECTIONS * carried_w:
-            raise DeviceError(f"it shows {grid_w:,.0f} W, and all connections carry {carried_w:,.0f} W")
+            raise DeviceError(
+                Message(
+                    "it shows %(shown)s W, and all connections carry %(carried)s W",
+                    shown=f"{grid_w:,.0f}",
+                    carried=f"{carried_w:,.0f}",
+                )
+            )
         if grid_w != self._shown_w:
             self._shown_w, self._shown_since_s = grid_w, at_s
         elif at_s - self._shown_since_s > FROZEN_AFTER_S:
-            raise DeviceError(f"it has shown {grid_w:,.0f} W for over {FROZEN_AFTER_S // 60} minutes")
+            raise DeviceError(
+                Message(
+                    "it has shown %(shown)s W for over %(minutes)s minutes",
+                    shown=f"{grid_w:,.0f}",
+                    minutes=FROZEN_AFTER_S // 60,
+                )
+            )
         if self._calendar is not None:
             self._slots_w.setdefault(self._calendar.start_of(at_s), []).append(grid_w)
             if abs(at_s - self._compared_s) >= COMPARED_EVERY_S:
@@ -91,8 +104,11 @@ class TransformerChecks:
                 self._compare(self._calendar, at_s)
         if self._is_reversed:
             raise DeviceError(
-                "it shows the opposite of the homes' readings; correct its sign, "
-                f"delete {WRONG_SIGN} in the market folder, and restart the service"
+                Message(
+                    "it shows the opposite of the homes' readings; correct its sign, delete %(file)s in "
+                    "the market folder, and restart the service",
+                    file=WRONG_SIGN,
+                )
             )
 
     def _compare(self, calendar: SlotCalendar, at_s: int) -> None:

@@ -10,8 +10,10 @@ from market.read_model.database import ViewDatabase
 from market.town.folder import Town
 from market.town.ledger import earlier_ledger
 from market.town.proofs import keep_lineage
+from market.translation import later
 from wattloom.databases import DatabaseUnusable
 from wattloom.health import CheckDefinition, Part, State
+from wattloom.messages import Message
 from wattloom.supervision import Task, running
 
 if TYPE_CHECKING:
@@ -34,7 +36,7 @@ UNREADABLE_EVENTS: Final = CheckDefinition(
     "Ask the ledger's operator to run `wattloom ledger verify`. Restarting the service clears this warning.",
 )
 
-CATCH_UP: Final = (
+CATCH_UP: Final = later(
     "The service builds it from the ledger: start the service, or the same replay or demo again, and wait. "
     "If it was deleted while service or portal ran, restart them."
 )
@@ -58,7 +60,12 @@ async def keeping_views(market: "Market") -> AsyncIterator["Keeper"]:
     archive = WithArchive(market.utility, market.records)
 
     def warn_of(event: "Event") -> None:
-        sentence = f"the event {event.contract}:{event.name} of block {event.height} cannot be read"
+        sentence = Message(
+            "the event %(contract)s:%(event)s of block %(height)s cannot be read",
+            contract=event.contract,
+            event=event.name,
+            height=event.height,
+        )
         tasks.report(UNREADABLE_EVENTS.found(State.WARNING, sentence))
 
     keeper = Keeper(

@@ -21,6 +21,7 @@ from grpc_status import rpc_status
 from chaincode.api.execution import Refusal
 from chaincode.api.records import MalformedRecord, decode
 from network.wire.gateway_pb2 import RefusalDetail
+from wattloom.messages import Message
 from wattloom.rpc import DOMAIN
 
 FOREIGN: Final = (grpc.RpcError, grpc.aio.UsageError, ValueError)
@@ -79,6 +80,13 @@ class Failure:
     retry_after_s: float | None = None
     for_good: bool = False
     ask_archive: bool = False
+
+    @property
+    def reason(self) -> Message:
+        """Why the call has failed, without gRPC's own words."""
+        if self.code in ("UNAVAILABLE", "DEADLINE_EXCEEDED"):
+            return Message("no gateway answers (%(code)s)", code=self.code)
+        return Message("the gateway has not completed the call (%(code)s)", code=self.code)
 
 
 CLOSED: Final = Failure(

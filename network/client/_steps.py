@@ -48,6 +48,7 @@ from network.transactions import (
     sign,
 )
 from network.wire import gateway_pb2 as wire
+from wattloom.messages import message_of
 
 Arguments = Record | Mapping[str, object] | None
 
@@ -149,7 +150,7 @@ def ask_until_answered(
             raise Refused(found.code, found.details, found.sentence)
         pause_s = budget.pause_s(found) if found.retryable else None
         if pause_s is None:
-            raise NotAnswered(f"{method}: {found.code}: {found.sentence}")
+            raise NotAnswered(found.reason, detail=f"{method}: {found.code}: {found.sentence}")
         yield Pause(pause_s)
 
 
@@ -253,7 +254,7 @@ def _attempt_until_settled(
 def _unsettled(tx: SignedTransaction, last: Failure, *, in_doubt: bool) -> NotSubmitted | CommitUnknown:
     reason = f"{last.code}: {last.sentence}"
     if not in_doubt:
-        return NotSubmitted(reason)
+        return NotSubmitted(last.reason, detail=reason)
     return CommitUnknown(reason, tx_id=tx.tx_id.hex(), raw=tx.raw, valid_until_s=tx.valid_until_s)
 
 
@@ -358,7 +359,7 @@ class ClientSteps:
         try:
             plugin = yield from self._find_plugin(function, budget)
         except NotAnswered as error:
-            raise NotSubmitted(str(error)) from error
+            raise NotSubmitted(message_of(error), detail=str(error)) from error
         if plugin is not None:
             require_sealed_by_schema(plugin, function, data)
 
@@ -398,7 +399,7 @@ class ClientSteps:
             for payload in sorted(payloads, key=lambda payload: payload.readers):
                 yield from self._deliver(tx, payload, budget)
         except NotAnswered as error:
-            raise NotSubmitted(str(error)) from error
+            raise NotSubmitted(message_of(error), detail=str(error)) from error
         try:
             committed = yield from submit_until_settled(tx, budget)
         except Refused as refused:

@@ -171,7 +171,7 @@ class StreamRoute:
         self._budget = self._steps.budget_after(failure, self._budget)
         pause_s = self._budget.pause_s(failure) if failure.retryable else None
         if pause_s is None:
-            unanswered = NotAnswered(f"{failure.code}: {failure.sentence}")
+            unanswered = NotAnswered(failure.reason, detail=f"{failure.code}: {failure.sentence}")
             if self._refusals and failure.retryable:
                 raise self._first_refusal() from unanswered
             raise unanswered

@@ -14,12 +14,23 @@ from collections.abc import Mapping, Sequence
 
 from network.client.release import UNEXPECTED, too_old
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, Text
 
 
 class ClientError(WattloomError):
-    """Base class of the client's errors that come from the ledger or the network, not from misuse."""
+    """Base class of the client's errors that come from the ledger or the network, not from misuse.
+
+    Pages show the `reason`. Terminals and logs print the `detail` instead, which may quote a library.
+    """
 
     exit_code = 1
+
+    def __init__(self, reason: Text = "", *, detail: str = "") -> None:
+        super().__init__(reason)
+        self.detail = detail
+
+    def __str__(self) -> str:
+        return self.detail or super().__str__()
 
 
 class NotSubmitted(ClientError):
@@ -38,7 +49,8 @@ class CommitUnknown(ClientError):
     """
 
     def __init__(self, reason: str, *, tx_id: str, raw: bytes, valid_until_s: int) -> None:
-        super().__init__(f"the outcome of {tx_id} is unknown, and it may still take effect: {reason}")
+        unknown = Message("the outcome of %(tx_id)s is unknown, and it may still take effect", tx_id=tx_id)
+        super().__init__(unknown, detail=f"{unknown}: {reason}")
         self.tx_id = tx_id
         self.raw = raw
         self.valid_until_s = valid_until_s
@@ -66,7 +78,8 @@ class Refused(ClientError):
         tx_id: str = "",
         height: int | None = None,
     ) -> None:
-        super().__init__(f"{code}: {sentence}")
+        # Translations name only the code, because the ledger's sentence is English.
+        super().__init__(Message("%(code)s: %(english)s", code=code, english=sentence))
         self.code = code
         self.details = dict(details)
         self.sentence = sentence
@@ -85,7 +98,7 @@ class UnexpectedAnswer(ClientError):
     """
 
     def __init__(self, reason: str, *, data: bytes, tx_id: str = "") -> None:
-        super().__init__(f"{UNEXPECTED}: {reason}")
+        super().__init__(UNEXPECTED, detail=f"{UNEXPECTED}: {reason}")
         self.data = data
         self.tx_id = tx_id
 
@@ -96,8 +109,15 @@ class ReleaseTooOld(UnexpectedAnswer):
     def __init__(self, fields: Sequence[str], *, data: bytes, tx_id: str = "") -> None:
         super().__init__("", data=data, tx_id=tx_id)
         self.fields = sorted(set(fields))
-        self.args = (too_old(f"the ledger's field {self.fields[0][:100]!a}, which it must not pass over"),)
+        field = ascii(self.fields[0][:100])
+        self.args = (
+            too_old(Message("the ledger's field %(field)s, which it must not pass over", field=field)),
+        )
+        self.detail = ""
 
 
 class ProofRefused(ClientError):
     """A gateway's proof does not lead to the trusted validators' signatures."""
+
+    def __init__(self, detail: str) -> None:
+        super().__init__(Message("a gateway's proof is not valid"), detail=detail)

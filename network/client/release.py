@@ -6,41 +6,49 @@ from importlib.metadata import version
 from typing import Final
 
 from chaincode.api.versions import NEWEST_RULES
+from wattloom.health import messages_in
+from wattloom.messages import Message, Remedy, Text
 
-UPGRADE: Final = "install the newest release of Wattloom, and restart"
-UNEXPECTED: Final = "the answer is not of the expected type"
+UPGRADE_REMEDY: Final = Remedy("install the newest release of Wattloom, and restart")
+UPGRADE: Final = UPGRADE_REMEDY.sentence
+UNEXPECTED: Final = Message("the answer is not of the expected type")
 
 
 @cache
-def this_release() -> str:
+def this_release() -> Message:
     """Name the installed release, such as `release 0.2.0 with rules 2`."""
-    return f"release {version('wattloom')} with rules {NEWEST_RULES}"
+    return Message(
+        "release %(version)s with rules %(rules)s", version=version("wattloom"), rules=NEWEST_RULES
+    )
 
 
-def too_old(what: str) -> str:
+def too_old(what: Message) -> Message:
     """Return the message that this release is too old to read `what`, with the remedy."""
-    return f"{this_release()} is too old to read {what}; {UPGRADE}"
+    return Message(
+        "%(release)s is too old to read %(what)s", release=this_release(), what=what, remedy=UPGRADE_REMEDY
+    )
 
 
-def find_too_old(sentences: Iterable[str], *, has_newer_rules: bool) -> str | None:
-    """Return a `too_old` message if one of these error texts shows that this release is too old.
+def find_too_old(faults: Iterable[Text], *, has_newer_rules: bool) -> Message | None:
+    """Return a `too_old` message if one of these faults has a cause that shows this release to be too old.
 
-    Under newer rules, an unreadable answer also counts. Journals and heartbeats store errors only as text.
-    Messages written by an earlier release are ignored.
+    Under newer rules, an unreadable answer also counts. What an earlier release has stored is ignored.
     """
-    begins = too_old("\n").partition("\n")[0]
-    for sentence in sentences:
-        if begins in sentence:
-            return too_old(sentence.partition(begins)[2].partition(f"; {UPGRADE}")[0])
-        if has_newer_rules and UNEXPECTED in sentence:
-            return too_old("an answer of the ledger")
+    for fault in faults:
+        for cause in messages_in(fault):
+            if cause.remedy == UPGRADE_REMEDY and cause.parts.get("release") == this_release():
+                return cause
+            if has_newer_rules and cause == UNEXPECTED:
+                return too_old(Message("an answer of the ledger"))
     return None
 
 
-def newer_rules(rules_version: int) -> str | None:
+def newer_rules(rules_version: int) -> Message | None:
     """Return a notice if the ledger's rules are newer than this release knows, or else None."""
     if rules_version <= NEWEST_RULES:
         return None
-    return (
-        f"the ledger has rules {rules_version}, and this is {this_release()}: it goes on without what is new"
+    return Message(
+        "the ledger has rules %(rules)s, and this is %(release)s: it goes on without what is new",
+        rules=rules_version,
+        release=this_release(),
     )

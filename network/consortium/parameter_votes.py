@@ -31,6 +31,7 @@ from network.chain.encoding import NS_PER_S
 from network.chain.genesis import ConsensusParams
 from network.client import Client, Refused, list_all, whole
 from network.consortium.parameter_risks import risk_warnings
+from wattloom.messages import Message
 from wattloom.terminal import tell, warn
 
 
@@ -166,7 +167,7 @@ def _groups_of(proposal: Proposal) -> set[str]:
     return {group for group in GROUPS if getattr(proposal.action, group) is not None}
 
 
-def risks_of(client: Client, proposal: Proposal) -> list[str]:
+def risks_of(client: Client, proposal: Proposal) -> list[Message]:
     """Return how an open proposal's values can stop a market, or a part of one."""
     if proposal.status is not Status.OPEN or not isinstance(proposal.action, SetParameters):
         return []
@@ -192,5 +193,5 @@ def _overlaps_of(client: Client, proposal: Proposal) -> list[str]:
 
 def explain(client: Client, proposal: Proposal, genesis: ConsensusParams | None = None) -> Explanation:
     """Return what a proposal changes, and its warnings."""
-    warnings = [*risks_of(client, proposal), *_overlaps_of(client, proposal)]
+    warnings = [*map(str, risks_of(client, proposal)), *_overlaps_of(client, proposal)]
     return Explanation(proposal.number, changes_of(client, proposal, genesis), warnings)

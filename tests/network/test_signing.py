@@ -19,4 +19,4 @@ from network.signing import ValidatorHealth, describe_signing
 )
 def test_the_sentence_says_how_many_more_validators_may_fail(signs, sentence):
     validators = [ValidatorHealth(f"n{n}", "a", each == "1", 0, 0, None) for n, each in enumerate(signs)]
-    assert describe_signing(validators) == sentence
+    assert str(describe_signing(validators)) == sentence

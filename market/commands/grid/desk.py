@@ -12,7 +12,8 @@ import typer
 from chaincode.registry.membership import claimed_organisation
 from chaincode.services.records import EventRef
 from market.grid import parsing
-from market.grid.operator import GridError, explain
+from market.grid.operator import GridError
+from market.grid.refusals import explain
 from market.local_time import time_zone
 from market.town.folder import GRID_OPERATOR, SETTINGS
 from network.client import AsyncClient, NotAnswered, Refused

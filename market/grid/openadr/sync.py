@@ -29,6 +29,7 @@ from market.grid.openadr.events import (
 from market.grid.openadr.server import VtnClient
 from market.grid.openadr.timing import FOREVER_S, Span
 from market.grid.operator import GridError
+from market.grid.refusals import explain
 from network.client import Refused
 from wattloom import DAY_S
 
@@ -235,7 +236,7 @@ class Follower:
         try:
             await work
         except Refused as refusal:
-            self._refuse(event_id, operator.explain(refusal))
+            self._refuse(event_id, str(explain(refusal)))
         except GridError as error:
             self._refuse(event_id, str(error))
         else:

@@ -1,6 +1,6 @@
 """A charter's terms in words, and the warnings that a utility should read before it signs."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -19,6 +19,7 @@ from market.town.folder import Town
 from market.town.records import Records
 from market.town.settings import MarketSettings
 from market.units import NANO, WH_PER_KWH
+from wattloom.messages import Message, message_of
 
 FEWEST_HOMES, FEWEST_PRODUCERS = 5, 3
 """A utility's sums hide a single home only if it has this many homes, and no producers or this many."""
@@ -62,6 +63,7 @@ def charter_words(
     gettext: Gettext = in_english,
     *,
     others: Sequence[OwnCharter] = (),
+    say: Callable[[Message], str] = str,
 ) -> CharterWords:
     """Put a charter into words for this utility, with figures from its tariff of `today`.
 
@@ -71,7 +73,7 @@ def charter_words(
         require_fit(town, charter)
         misfit = ""
     except CharterError as error:
-        misfit = str(error)
+        misfit = say(message_of(error))
     return CharterWords(
         terms=list(_terms(town, charter, gettext)),
         warnings=[

@@ -38,6 +38,7 @@ from market.typed_numbers import CENTS, has_cent_unit, parse_number
 from market.units import WH_PER_KWH
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError
+from wattloom.logs import log
 from wattloom.messages import Message
 
 DEFAULT_MOST_KW: Final = 1_000
@@ -151,7 +152,10 @@ def _ledger_time_s(client: Client) -> int:
     ledger = client.describe()
     if ledger.rules_version < JOINT_COMMUNITIES:
         raise CharterError(
-            f"joint communities need rules {JOINT_COMMUNITIES}; the members vote to take them up"
+            Message(
+                "joint communities need rules %(rules)s; the members vote to take them up",
+                rules=JOINT_COMMUNITIES,
+            )
         )
     return ledger.block_time_s
 
@@ -188,7 +192,10 @@ def find_charter(charters: Sequence[OwnCharter], typed: str) -> OwnCharter:
     found = [each for each in charters if len(typed) >= SHORT_ID and each.charter_id.startswith(typed)]
     if len(found) != 1:
         raise CharterError(
-            f"no charter of yours has this ID; copy its {SHORT_ID} characters from the list of charters"
+            Message(
+                "no charter of yours has this ID; copy its %(count)s characters from the list of charters",
+                count=SHORT_ID,
+            )
         )
     return found[0]
 
@@ -198,7 +205,7 @@ def parse_day(text: str) -> date:
     try:
         return date.fromisoformat(text.strip())
     except ValueError:
-        raise CharterError("give the first day as year, month and day, such as 2027-03-01") from None
+        raise CharterError(Message("give the first day as year, month and day, such as 2027-03-01")) from None
 
 
 def parse_price(text: str) -> Decimal | None:
@@ -207,7 +214,9 @@ def parse_price(text: str) -> Decimal | None:
         return None
     cents = parse_number(text, decimals=4, units=CENTS)
     if cents is None or cents.is_signed():
-        raise CharterError("give the price of energy in cents per kWh with up to four decimals, such as 6.5")
+        raise CharterError(
+            Message("give the price of energy in cents per kWh with up to four decimals, such as 6.5")
+        )
     if is_below_one_cent(cents) and not has_cent_unit(text):
         raise CharterError(
             Message(
@@ -225,7 +234,9 @@ def parse_limits(texts: Sequence[str]) -> dict[str, int]:
     for text in texts:
         member, _, power = text.rpartition("=")
         if not re.fullmatch(r"[0-9]{1,9}", power) or member in limits_kw:
-            raise CharterError("give each limit of power once and in whole kW, such as 500 or east=200")
+            raise CharterError(
+                Message("give each limit of power once and in whole kW, such as 500 or east=200")
+            )
         limits_kw[member] = int(power)
     return limits_kw
 
@@ -251,19 +262,26 @@ def draft_charter(
     members = sorted({settings.organisation, *partners})
     if not 2 <= len(members) <= MAX_MEMBERS or not all(re.fullmatch(NAME, each) for each in members):
         raise CharterError(
-            f"name between 1 and {MAX_MEMBERS - 1} other utilities by their names on the ledger"
+            Message(
+                "name between 1 and %(most)s other utilities by their names on the ledger",
+                most=MAX_MEMBERS - 1,
+            )
         )
     if not re.fullmatch(NAME, name):
         raise CharterError(
-            "the name may have up to 64 lower-case letters, digits and hyphens, such as valley"
+            Message("the name may have up to 64 lower-case letters, digits and hyphens, such as valley")
         )
     if not today < first_day <= today + timedelta(days=FIRST_DAY_WITHIN):
-        raise CharterError(f"the first day must be after today, {today}, and within a year")
+        raise CharterError(
+            Message("the first day must be after today, %(today)s, and within a year", today=today)
+        )
     if strangers := sorted(limits_kw.keys() - {"", *members}):
-        raise CharterError(f"there is a limit of power for {strangers[0][:64]}, which is no member")
+        raise CharterError(
+            Message("there is a limit of power for %(name)s, which is no member", name=strangers[0][:64])
+        )
     highest_kw = MAX_OFFERED_WH * 3_600 // settings.slot_s // WH_PER_KWH
     if not all(1 <= each <= highest_kw for each in limits_kw.values()):
-        raise CharterError(f"a member's limit of power is between 1 and {highest_kw} kW")
+        raise CharterError(Message("a member's limit of power is between 1 and %(most)s kW", most=highest_kw))
     start_s = day_start_s(first_day, settings.zone)
     session_s = moment_s(today, settings.day.session, settings)
     charter = Charter(
@@ -289,7 +307,10 @@ def draft_charter(
     try:
         require_fit(town, decode(encode(charter), Charter))
     except MalformedRecord as error:
-        raise CharterError(f"the market's settings do not fit a charter: {error}") from error
+        log.warning("the market's settings do not fit a charter", reason=str(error))
+        raise CharterError(
+            Message("the market's settings do not fit a charter; the log names the value")
+        ) from error
     return charter
 
 
@@ -299,7 +320,9 @@ def _energy_price(client: Client, cents_per_kwh: Decimal | None) -> int:
         return rules.exchange_nano_per_wh
     if (nano_per_wh := int(cents_per_kwh * NANO_PER_WH_OF_CENT)) > rules.highest_price_cap_nano_per_wh:
         highest = Decimal(rules.highest_price_cap_nano_per_wh) / NANO_PER_WH_OF_CENT
-        raise CharterError(f"the price of energy is between 0 and {highest:f} cents per kWh")
+        raise CharterError(
+            Message("the price of energy is between 0 and %(highest)s cents per kWh", highest=f"{highest:f}")
+        )
     return nano_per_wh
 
 
@@ -308,15 +331,17 @@ def require_fit(town: Town, charter: Charter) -> None:
     settings = town.settings
     if not town.mode.bills_automatically:
         raise CharterError(
-            "only a market that supplies its homes and bills each morning can join a community"
+            Message("only a market that supplies its homes and bills each morning can join a community")
         )
     if settings.trading.kind == "peer-to-peer":
-        raise CharterError("a peer-to-peer market shares nothing, so it cannot join a community")
+        raise CharterError(Message("a peer-to-peer market shares nothing, so it cannot join a community"))
     if town.sharing_key().rounds[-1] is not Rule.USE:
-        raise CharterError("the last round of your sharing key must be `use`; add that round to the key")
+        raise CharterError(
+            Message("the last round of your sharing key must be `use`; add that round to the key")
+        )
     require_same_units(town, charter)
     if settings.calendar.slots_of(settings.calendar.day(charter.start_s)).start != charter.start_s:
-        raise CharterError("the charter does not begin at midnight; ask for a new charter")
+        raise CharterError(Message("the charter does not begin at midnight; ask for a new charter"))
 
 
 def require_same_units(town: Town, charter: Charter) -> None:
@@ -329,7 +354,14 @@ def require_same_units(town: Town, charter: Charter) -> None:
     )
     for name, own, common in compared:
         if own != common:
-            raise CharterError(f"the charter's {name} is {common} and yours is {own}; they must be the same")
+            raise CharterError(
+                Message(
+                    "the charter's %(setting)s is %(common)s and yours is %(own)s; they must be the same",
+                    setting=name,
+                    common=common,
+                    own=own,
+                )
+            )
 
 
 def require_signable(client: Client, town: Town, charter: Charter) -> None:
@@ -337,15 +369,22 @@ def require_signable(client: Client, town: Town, charter: Charter) -> None:
     require_fit(town, charter)
     now_s = _ledger_time_s(client)
     if charter.start_s <= now_s:
-        raise CharterError("the charter's first day has begun; propose it again with a later first day")
+        raise CharterError(
+            Message("the charter's first day has begun; propose it again with a later first day")
+        )
     if _has_peer_to_peer_day(client, town, charter.start_s):
-        raise CharterError("a day under the charter is open as peer-to-peer; propose a later first day")
+        raise CharterError(
+            Message("a day under the charter is open as peer-to-peer; propose a later first day")
+        )
     for name in charter.organisations:
         current = _charter_in_force(client, name, charter.start_s)
         if current is not None and current != charter and current.has_planned(charter.start_s, at_s=now_s):
             raise CharterError(
-                f"the community of {name} has already planned the charter's first day; "
-                "propose it again with a later first day"
+                Message(
+                    "the community of %(name)s has already planned the charter's first day; propose it "
+                    "again with a later first day",
+                    name=name,
+                )
             )
 
 
@@ -367,7 +406,9 @@ def sign_charter(utility: Client, town: Town, charter: Charter) -> bool:
     except Refused as refusal:
         if refusal.code == NotFound.code:
             unknown = str(refusal.details["key"]).rpartition("/")[2]
-            raise CharterError(f"{unknown} is no member of this ledger; check the member's name") from refusal
+            raise CharterError(
+                Message("%(name)s is no member of this ledger; check the member's name", name=unknown)
+            ) from refusal
         if refusal.code == InvalidArgument.code:  # the first day may have been planned just now
             require_signable(utility, town, charter)
         if refusal.code != AlreadyExists.code:
@@ -382,7 +423,9 @@ def first_day_without(client: Client, town: Town, charter: OwnCharter) -> date |
     Raises `CharterError` if this utility cannot leave the charter.
     """
     if not charter.can_be_left_by(town.settings.organisation):
-        raise CharterError("you have not signed this charter, or you have left it already, or it is over")
+        raise CharterError(
+            Message("you have not signed this charter, or you have left it already, or it is over")
+        )
     if charter.state is CharterState.WAITING:
         return None
     planned_s = _ledger_time_s(client) + charter.terms.planning.lead_s + LEAVING_MARGIN_S

@@ -29,6 +29,7 @@ from market.town.folder import Town
 from market.units import NANO, money
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, year_and_month
 
 CENT_NANO: Final = NANO // 100
 
@@ -152,14 +153,14 @@ class UtilitiesMonth(msgspec.Struct, frozen=True, kw_only=True):
 def parse_month(text: str) -> date:
     """Return the first day of a month such as 2026-06. May raise `UtilitiesError`."""
     if not re.fullmatch(r"2[01][0-9]{2}-(0[1-9]|1[0-2])", text):
-        raise UtilitiesError("give the month as year and number, such as 2026-06")
+        raise UtilitiesError(Message("give the month as year and number, such as 2026-06"))
     return date.fromisoformat(f"{text}-01")
 
 
 def parse_cents(text: str) -> int:
     """Return an amount such as 12.34 or 12,34 in cents. May raise `UtilitiesError`."""
     if not (cents := typed_numbers.parse_cents(text, below=10**9)):
-        raise UtilitiesError("give the amount that your bank has received, such as 12.34")
+        raise UtilitiesError(Message("give the amount that your bank has received, such as 12.34"))
     return cents
 
 
@@ -172,7 +173,9 @@ def read_month(client: Client, organisation: str, month: date | None = None) -> 
     """Return the statements of a month, or of the running one; raise `UtilitiesError` or `ClientError`."""
     ledger = client.describe()
     if ledger.rules_version < DEBTS_ITEMISED:
-        raise UtilitiesError("statements between utilities need rules 3; the members vote to take them up")
+        raise UtilitiesError(
+            Message("statements between utilities need rules 3; the members vote to take them up")
+        )
     today = datetime.fromtimestamp(ledger.block_time_s, UTC).date()
     first = (month or today).replace(day=1)
     debts = list_all(client, "accounts:list_debts", PageOfOrganisations(), Debt)
@@ -212,7 +215,7 @@ def book_payment(bank: Client, organisation: str, month: date, partner: str, cen
     except Refused as refusal:
         if refusal.code == IssuingLimitReached.code:
             raise UtilitiesError(
-                "with this money you would pass your issuing limit; ask the members to raise it"
+                Message("with this money you would pass your issuing limit; ask the members to raise it")
             ) from refusal
         if refusal.code in (AlreadyExists.code, LessOwed.code):  # a colleague was faster
             _check_payment(read_month(bank, organisation, month), partner, cents)
@@ -222,16 +225,30 @@ def book_payment(bank: Client, organisation: str, month: date, partner: str, cen
 def _check_payment(found: UtilitiesMonth, partner: str, cents: int) -> None:
     owed = next((each for each in found.statements if each.partner == partner), None)
     if owed is None:
-        raise UtilitiesError(f"there is no statement with {partner[:64]}; check the member's name")
+        raise UtilitiesError(
+            Message("there is no statement with %(partner)s; check the member's name", partner=partner[:64])
+        )
     if not found.is_final:
-        raise UtilitiesError(f"{found.month} is not over yet (UTC); book an earlier month, or wait")
+        month = year_and_month(parse_month(found.month))
+        raise UtilitiesError(
+            Message("%(month)s is not over yet (UTC); book an earlier month, or wait", month=month)
+        )
     if owed.booked_month:
-        raise UtilitiesError(f"this is booked already, with the statement of {owed.booked_month}")
+        month = year_and_month(parse_month(owed.booked_month))
+        raise UtilitiesError(Message("this is booked already, with the statement of %(month)s", month=month))
     if owed.due_cents <= 0:
-        raise UtilitiesError(f"{partner} owes you nothing by this statement; the member that is paid books")
+        raise UtilitiesError(
+            Message(
+                "%(partner)s owes you nothing by this statement; the member that is paid books",
+                partner=partner,
+            )
+        )
     if cents > owed.due_cents:
         raise UtilitiesError(
-            f"the statement asks for only {money(owed.due_cents)}; book that, and send the rest back"
+            Message(
+                "the statement asks for only %(amount)s; book that, and send the rest back",
+                amount=money(owed.due_cents),
+            )
         )
 
 

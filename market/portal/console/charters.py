@@ -16,7 +16,7 @@ from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.context import the_author, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.people.access import guests_too
 from network.client import Client, ClientError
 
@@ -113,7 +113,9 @@ def _leave(utility: Client, charter: OwnCharter) -> ResponseReturnValue:
 
 def _words(charter: Charter, others: list[OwnCharter]) -> CharterWords:
     portal = the_portal()
-    return charter_words(portal.town, portal.records, charter, portal.today(), gettext, others=others)
+    return charter_words(
+        portal.town, portal.records, charter, portal.today(), gettext, others=others, say=translated
+    )
 
 
 def _read() -> ChartersPage:
@@ -122,7 +124,7 @@ def _read() -> ChartersPage:
         with read_ledger() as reader:
             found = office.read_charters(reader.client, town)
     except (ClientError, CharterError) as error:
-        problem = unanswered(error) if isinstance(error, ClientError) else str(error)
+        problem = unanswered(error) if isinstance(error, ClientError) else translated(error)
         return ChartersPage(own=town.settings.organisation, charters=[], problem=problem)
     over = (CharterState.EXPIRED, CharterState.ENDED)
     shown = [

@@ -21,6 +21,7 @@ from identity.credentials import ClientIdentity
 from market.grid import limits, operator, parsing
 from market.grid.figures import GroupFigures, figures_of
 from market.grid.overview import GridOverview, can_be_called, read_overview
+from market.grid.refusals import explain
 from market.office.changes.change_log import log_action
 from market.portal import signing
 from market.portal.answers import PageResponse, show
@@ -31,6 +32,7 @@ from market.town.folder import GRID_OPERATOR
 from market.town.records.change_log import ChangeSubject
 from network.client import AsyncClient, ClientError, CommitUnknown, Refused
 from wattloom.logs import log
+from wattloom.messages import Text, message_of
 
 T = TypeVar("T")
 
@@ -117,11 +119,14 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
         abort(403)
     try:
         is_repeated = _run(the_portal().town.member(GRID_OPERATOR), act) is False
+    except parsing.Unfit:
+        problem: Text = gettext("The ledger does not accept one of these values. Check the entries.")
+        status = 422
     except operator.GridError as error:
-        problem = str(error)
+        problem = message_of(error)
         status = 422
     except Refused as refusal:
-        problem = operator.explain(refusal)
+        problem = explain(refusal)
         status = 409
     except CommitUnknown:
         _log_form(f"{done}, unanswered")  # the ledger may still have executed it

@@ -9,7 +9,7 @@ import msgspec
 
 from market.portal import signing
 from market.portal.context import Portal, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.read_model.blocks import Reader
 from market.read_model.indexer import Indexer
 from market.service.health.ledger import ask_gateway
@@ -46,7 +46,7 @@ def unanswered(error: ClientError) -> str:
     """Return the message for a page that could not query the ledger."""
     if isinstance(error, NotAnswered):  # gRPC's own words add nothing to those of the checks
         return gettext("No gateway answers.")
-    return gettext("The ledger gives no answer: %(reason)s", reason=str(error))
+    return gettext("The ledger gives no answer: %(reason)s", reason=translated(error))
 
 
 def index_blocks(portal: Portal) -> None:

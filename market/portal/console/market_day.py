@@ -27,6 +27,7 @@ from market.read_model.records import BookRecord, DayTotals, SessionRecord
 from market.tariffs.tariff import TariffError
 from market.town.agenda import Duty
 from network.client import Client, Refused, list_all
+from wattloom.messages import Message, Text, message_of
 
 OPEN_BOOKS: Final = 4
 BILLED_WITHIN: Final = timedelta(days=62)
@@ -84,6 +85,7 @@ class DaySession(msgspec.Struct, frozen=True, kw_only=True):
     day: date
     session: SessionRecord | None
     note: str
+    message: Message | None = None
     convergence: Convergence | None = None
     uncounted: list[UncountedAgent] = []
 
@@ -161,7 +163,7 @@ def market_day(portal: Portal, day: date) -> MarketDay:
     except TariffError:  # the list of checks says so
         utility, feed_in = [], []
     journal = portal.records.journal(NOTES, without=Duty.SLOT)
-    notes = {each.subject_s: each.note for each in journal if each.duty is Duty.SESSION}
+    notes = {each.subject_s: each.message or each.note for each in journal if each.duty is Duty.SESSION}
     households = _homes_on(portal, day)
     has_planners = portal.by_size.of_homes(("planners", day), None, lambda: any(map(_may_plan, households)))
     books = portal.views.books(slots.start, slots.stop)[::-1]
@@ -230,11 +232,12 @@ def _may_plan(home: Household) -> bool:
     return not home.is_hosted or home.is_flexible
 
 
-def _session(portal: Portal, day: date, notes: dict[int, str]) -> DaySession:
+def _session(portal: Portal, day: date, notes: dict[int, Text]) -> DaySession:
     slots = portal.slots_of(day)
     found = portal.views.sessions(slots.start, slots.stop)
     last = max(found, key=lambda each: (each.opened.at_s, each.opened.height), default=None)
-    return DaySession(day=day, session=last, note=notes.get(slots.start, ""))
+    note = notes.get(slots.start, "")
+    return DaySession(day=day, session=last, note=str(note), message=message_of(note) or None)
 
 
 def _convergence(client: Client, session_id: str) -> Convergence | None:

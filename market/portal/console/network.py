@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from math import floor
+from operator import itemgetter
 from typing import Final
 
 import msgspec
@@ -21,12 +22,22 @@ from market.portal.console.members import read_members
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.read_model.blocks import NOT_KEPT, Reader
-from market.service.health.files import gateway_root_ends_s, meter_root_ends_s, officer_ends_s
+from market.service.health.files import gateway_root_expiries, meter_root_expiries, officer_expiries
 from market.service.health.ledger import ask_gateway
 from network.client import Client, ClientError, LedgerBlock, Refused, list_all
 from network.wire.cometbft_pb2 import BLOCK_ID_FLAG_ABSENT, Block
 from wattloom import DAY_S
-from wattloom.health import NOTICE_DAYS, RENEW_DAYS, Check, Part, State, state_by_days_left, state_of_disk
+from wattloom.health import (
+    NOTICE_DAYS,
+    RENEW_DAYS,
+    Check,
+    Expiry,
+    Part,
+    State,
+    state_by_days_left,
+    state_of_disk,
+)
+from wattloom.messages import Message, message_of
 
 bp = Blueprint("network", __name__)
 
@@ -78,6 +89,7 @@ class Certificate(msgspec.Struct, frozen=True, kw_only=True):
     """A certificate, and how urgent it is to renew it."""
 
     name: str
+    message: Message
     ends_s: int
     days_left: int
     state: State
@@ -120,7 +132,7 @@ def network() -> PageResponse[NetworkPage]:
     checks = [each for each in portal.health.checks() if each.part is Part.LEDGER or each.name == "disk"]
     chain = None
     problem = ""
-    ends_s = officer_ends_s(portal.town)
+    on_ledger = officer_expiries(portal.town)
     with read_ledger() as reader:
         with ThreadPoolExecutor(len(reader.addresses)) as pool:
             gateways = list(
@@ -134,12 +146,18 @@ def network() -> PageResponse[NetworkPage]:
                 with reader.client_of([newest.address]) as client:
                     chain = _chain(client)
                     members = read_members(client)
-                ends_s |= {f"the authority of {each.organisation}": each.authority_ends_s for each in members}
+                on_ledger += [
+                    (
+                        Message("the authority of %(organisation)s", organisation=each.organisation),
+                        each.authority_ends_s,
+                    )
+                    for each in members
+                ]
             else:
                 problem = gettext("No gateway answers.")
         except ClientError as error:
             problem = unanswered(error)
-    certificates = _certificates(ends_s, gateways)
+    certificates = _certificates(on_ledger, gateways)
     figures = NetworkPage(
         chain=chain, problem=problem, checks=checks, gateways=gateways, certificates=certificates
     )
@@ -230,20 +248,31 @@ def _last_blocks(client: Client, height: int) -> Iterator[LedgerBlock]:
         yield from client.blocks(height, to_height=height)
 
 
-def _certificates(on_ledger: dict[str, int], gateways: list[GatewayRow]) -> list[Certificate]:
+def _certificates(on_ledger: list[Expiry], gateways: list[GatewayRow]) -> list[Certificate]:
     portal = the_portal()
     real_s = time.time()
     ledger_s = min(real_s, portal.now_s()) if portal.town.is_simulated else real_s
-    of_gateways = {f"the TLS certificate of {each.address}": each.certificate_ends_s for each in gateways}
+    of_gateways = [
+        (Message("the TLS certificate of %(address)s", address=each.address), each.certificate_ends_s)
+        for each in gateways
+    ]
     groups = (  # TLS goes by the real clock, even in a simulation
         (on_ledger, ledger_s, NOTICE_DAYS),
-        (meter_root_ends_s(portal.town) | gateway_root_ends_s(portal.town), real_s, NOTICE_DAYS),
+        (meter_root_expiries(portal.town) + gateway_root_expiries(portal.town), real_s, NOTICE_DAYS),
         (of_gateways, real_s, RENEW_DAYS),  # all others last ten years
     )
     found = []
-    for ends_s, now_s, warn_days in groups:
-        for name in filter(ends_s.get, ends_s):
-            days = (ends_s[name] - now_s) / DAY_S
+    for expiries, now_s, warn_days in groups:
+        for name, ends_s in filter(itemgetter(1), expiries):
+            days = (ends_s - now_s) / DAY_S
             state = state_by_days_left(days, warn_days)
-            found.append(Certificate(name=name, ends_s=ends_s[name], days_left=floor(days), state=state))
+            found.append(
+                Certificate(
+                    name=str(name),
+                    message=message_of(name),
+                    ends_s=ends_s,
+                    days_left=floor(days),
+                    state=state,
+                )
+            )
     return sorted(found, key=lambda each: each.days_left)

@@ -22,7 +22,7 @@ from market.portal.console.proposals import ShownProposal, awaiting_vote
 from market.portal.console.words import day_of_text, rounded
 from market.portal.context import the_portal
 from market.portal.health import shown_checks
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.money.community import DaySurplus, surplus_days
 from market.portal.periods import Period, asked_period, days_of
 from market.portal.trading.price_days import DayPrices, price_days
@@ -113,7 +113,7 @@ def overview() -> PageResponse[Overview]:
             with read_ledger() as reader:
                 market, proposals = with_ledger(market, portal, reader.client), awaiting_vote(reader.client)
     except SQLAlchemyError as error:
-        problem = gettext("The market cannot be shown: %(reason)s", reason=reason_of(error))
+        problem = gettext("The market cannot be shown: %(reason)s", reason=translated(reason_of(error)))
     except ClientError as error:
         problem = unanswered(error)
     figures = Overview(

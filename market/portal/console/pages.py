@@ -29,7 +29,7 @@ from market.portal.form_results import refuse_in_form
 from market.portal.people.access import require_office
 from market.portal.remedy_links import with_remedy
 from network.client import ClientError
-from wattloom.messages import Text
+from wattloom.messages import Text, message_of
 
 PAGES: Final = (
     overview.bp,
@@ -64,7 +64,7 @@ def _ledger_away(error: ClientError) -> ResponseReturnValue:
 
 @bp.errorhandler(ConsoleError)
 def _explain(error: ConsoleError) -> ResponseReturnValue:
-    return refusal(str(error), error.status)
+    return refusal(message_of(error), error.status)
 
 
 def refusal(problem: Text, status: int) -> ResponseReturnValue:

@@ -13,7 +13,7 @@ from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import cents
 from market.portal.context import the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from network.client import Client, ClientError, list_all, whole
 from network.consortium.governance import proposed_action, view_proposal
 from network.consortium.parameter_votes import changes_of, risks_of
@@ -41,7 +41,7 @@ class ShownProposal(msgspec.Struct, frozen=True, kw_only=True):
     yes, no, needed : votes, one for each active validator; of an open proposal
     awaited : electors who have not voted on an open proposal
     commands : by which the utility votes for it and against it; empty if it cannot
-    risks : how the values of an open proposal can stop a part of a market, in English
+    risks : how the values of an open proposal can stop a part of a market
     """
 
     number: int
@@ -148,7 +148,7 @@ def _shown(client: Client, listed: Proposal) -> ShownProposal:
         needed=view.needed,
         awaited=awaited,
         commands=_commands(proposal.number) if the_portal().town.settings.organisation in awaited else [],
-        risks=risks_of(client, proposal),
+        risks=list(map(translated, risks_of(client, proposal))),
     )
 
 

@@ -19,6 +19,7 @@ from market.portal.language import gettext
 from market.portal.people.access import guests_too
 from network.client import ClientError
 from wattloom.logs import log
+from wattloom.messages import message_of
 
 bp = Blueprint("utilities", __name__)
 
@@ -52,7 +53,7 @@ def book() -> ResponseReturnValue:
             office.book_payment(bank, town.settings.organisation, first, partner, cents)
     except UtilitiesError as error:
         found = _read(month)
-        return render_template("utilities.html", figures=found, refusal=str(error), **_words(found)), 422
+        return render_template("utilities.html", figures=found, refusal=error, **_words(found)), 422
     log_statement(the_portal().records, the_author(), first, partner, cents)
     log.info("statement booked", partner=partner, month=month, cents=cents, by=the_account().name)
     return redirect(url_for(".show", month=month, done="booked"), 303)
@@ -74,7 +75,7 @@ def _read_from_ledger(month: str) -> UtilitiesMonth:
         with read_ledger() as reader:
             return office.read_itemised_month(reader.client, the_portal().town, first)
     except UtilitiesError as error:
-        raise ConsoleError(str(error)) from error
+        raise ConsoleError(message_of(error)) from error
 
 
 def _words(found: UtilitiesMonth) -> dict[str, object]:

@@ -21,6 +21,7 @@ from market.read_model.search import IndexEntry
 from market.tariffs.tariff import TariffError
 from market.town.heartbeat import read_heartbeat
 from network.describing.results import SCALES, TIMES_S
+from wattloom.messages import Text
 
 DEEPEST: Final = 20
 """Deeper JSON is shown as text."""
@@ -45,7 +46,7 @@ BINARY: Final = re.compile(
 class ConsoleError(Exception):
     """A page cannot be shown; the sentence is for the operator, and `status` is HTTP's."""
 
-    def __init__(self, sentence: str, status: int = 400) -> None:
+    def __init__(self, sentence: Text, status: int = 400) -> None:
         super().__init__(sentence)
         self.status = status
 

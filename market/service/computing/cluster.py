@@ -17,6 +17,7 @@ from market.town.settings import ClusterSettings, SettingsError
 from wattloom.health import Part, State
 from wattloom.loaded_certificates import note_loaded
 from wattloom.logs import log
+from wattloom.messages import Message, Text, message_of, raised_message, system_reason
 from wattloom.supervision import Supervisor, Task
 
 ANSWER_WITHIN_S: Final = 20
@@ -27,8 +28,6 @@ RETRY_S: Final = 30
 
 GATHER_S: Final = 1
 """How long a check waits for new workers to name their release, s. A later answer counts at the next one."""
-
-UNREACHABLE: Final = "cannot be reached from the scheduler; check its address, its port and the firewall"
 
 CLUSTER: Final = Task(
     Part.MARKET,
@@ -56,7 +55,7 @@ class Cluster:
         self._connection: _Connection | None = None
         self._watching: asyncio.Task[NoReturn] | None = None
         self._was_tried = asyncio.Event()
-        self._failures: list[str] = []
+        self._failures: list[Message] = []
         tls_errors.dask_setup()
         logging.getLogger("distributed").setLevel(logging.CRITICAL)  # the check reports each fault once
         dask.config.set({"distributed.admin.large-graph-warning-threshold": "1GB"})  # for the joint plan
@@ -75,7 +74,7 @@ class Cluster:
         """Return the result of a packed task, or raise `WorkersFailed`."""
         connection = self._connection
         if connection is None:
-            raise WorkersFailed("the cluster is not connected")
+            raise WorkersFailed(Message("the cluster is not connected"))
         computing = asyncio.create_task(connection.compute(packed, timeout_s))
         outcomes: list[asyncio.Future[Any]] = [computing, connection.fault]
         try:
@@ -88,7 +87,7 @@ class Cluster:
         try:
             result = computing.result()
         except WorkersFailed as error:
-            self._failures = [*self._failures[-1:], str(error)]
+            self._failures = [*self._failures[-1:], message_of(error)]
             self._tasks.fails(CLUSTER, error)
             raise
         self._failures = []
@@ -105,15 +104,22 @@ class Cluster:
             try:
                 await self._use_until_fault()
             except Exception as error:  # noqa: BLE001 - Dask passes on whatever a worker raises
-                reason = f"{self._settings.scheduler} is not used: {_describe(error)}"
+                reason = Message(
+                    "%(scheduler)s is not used: %(reason)s",
+                    scheduler=self._settings.scheduler,
+                    reason=_describe(error),
+                )
                 self._tasks.fails(CLUSTER, WorkersFailed(reason))
             self._was_tried.set()
             await asyncio.sleep(RETRY_S)
 
-    def _report(self, problem: str) -> None:
+    def _report(self, problem: Text) -> None:
         """Warn of workers that take no tasks, and of repeated failures until a task succeeds."""
         if not self.width:
-            problem = f"{self._settings.scheduler} is not used: {problem or 'its workers restart'}"
+            reason = problem or Message("its workers restart")
+            problem = Message(
+                "%(scheduler)s is not used: %(reason)s", scheduler=self._settings.scheduler, reason=reason
+            )
         elif len(self._failures) > 1:
             problem = self._failures[-1]
         if problem:
@@ -144,7 +150,7 @@ class Cluster:
         finally:
             self.width = 0
             self._connection = None
-            connection.fail("the connection is closed")
+            connection.fail(Message("the connection is closed"))
             with suppress(Exception):  # the scheduler may be gone
                 await client.close(timeout=POLL_S)
 
@@ -153,7 +159,7 @@ class _Connection:
     """One connection to the scheduler. The future `fault` gets the reason why it can no longer be used."""
 
     def __init__(self, client: Client) -> None:
-        self.fault: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        self.fault: asyncio.Future[Text] = asyncio.get_running_loop().create_future()
         self.workers = WorkerWatch()
         self._client = client
         self._releases: dict[str, str] = {}
@@ -165,7 +171,7 @@ class _Connection:
         self._has_room = asyncio.Event()
         self._next_task = asyncio.Lock()
 
-    def fail(self, reason: str) -> None:
+    def fail(self, reason: Text) -> None:
         if not self.fault.done():
             self.fault.set_result(reason)
         if self._restarting is not None:
@@ -177,7 +183,7 @@ class _Connection:
         """Restart stuck workers, check the release of new ones, and return the number of usable threads."""
         scheduler = self._client.scheduler
         if scheduler is None:
-            raise ConnectionError("the connection is closed")
+            raise ConnectionError(Message("the connection is closed"))
         async with asyncio.timeout(ANSWER_WITHIN_S):
             workers = (await scheduler.identity(n_workers=-1))["workers"]
         stuck = self.workers.update(workers)
@@ -193,12 +199,21 @@ class _Connection:
             if found == release():
                 self._usable[worker] = threads
             elif found is not None:
-                self.workers.faults[worker] = f"runs {found}, but the service runs {release()}"
+                self.workers.faults[worker] = Message(
+                    "the worker %(worker)s runs %(found)s, but the service runs %(needed)s",
+                    worker=worker,
+                    found=found,
+                    needed=release(),
+                )
             elif worker in self._unreachable:
-                self.workers.faults[worker] = UNREACHABLE
+                self.workers.faults[worker] = Message(
+                    "the worker %(worker)s cannot be reached from the scheduler; check its address, its "
+                    "port and the firewall",
+                    worker=worker,
+                )
         self._has_room.set()
         if not (self._usable or is_restarting or self.workers.may_recover):
-            raise WorkersFailed(self.workers.first_fault() or "it has no workers")
+            raise WorkersFailed(self.workers.first_fault() or Message("it has no workers"))
         return sum(self._usable.values())
 
     async def _ask_releases(self, workers: list[str]) -> None:
@@ -226,7 +241,8 @@ class _Connection:
 
     async def _restart(self, workers: list[str]) -> None:
         log.warning(
-            "stuck workers are restarted", faults={name: self.workers.faults.get(name) for name in workers}
+            "stuck workers are restarted",
+            faults={name: str(self.workers.faults.get(name)) for name in workers},
         )
         with suppress(Exception):  # a worker that stays stuck is tried again
             await self._client.restart_workers(workers, timeout=3 * ANSWER_WITHIN_S, raise_for_error=False)
@@ -244,7 +260,9 @@ class _Connection:
                 future = self._submit(packed)
                 return bytes(await future)
         except TimeoutError:
-            raise WorkersFailed(f"a task has not ended within {timeout_s:.0f} s") from None
+            raise WorkersFailed(
+                Message("a task has not ended within %(seconds)s s", seconds=f"{timeout_s:.0f}")
+            ) from None
         except Exception as error:  # Dask passes on whatever a worker raises
             raise WorkersFailed(_describe(error)) from error
         finally:
@@ -255,7 +273,7 @@ class _Connection:
 
     def _submit(self, packed: bytes) -> "Future[bytes]":
         if not self._usable:
-            raise WorkersFailed("no worker takes tasks")
+            raise WorkersFailed(Message("no worker takes tasks"))
         return self._client.submit(
             run_packed, release(), packed, pure=False, workers=list(self._usable), allow_other_workers=True
         )
@@ -266,14 +284,23 @@ def load_security(settings: ClusterSettings, folder: Path) -> Security:
     files = {name: folder / getattr(settings, name) for name in ("ca", "certificate", "key")}
     for name, file in files.items():
         if not file.is_file():
-            raise SettingsError(f"{file} is missing; put it there, or correct cluster.{name} in market.toml")
+            raise SettingsError(
+                Message(
+                    "%(file)s is missing; put it there, or correct cluster.%(setting)s in market.toml",
+                    file=file,
+                    setting=name,
+                )
+            )
     try:
         context = ssl.create_default_context(cafile=files["ca"])
         context.load_cert_chain(files["certificate"], files["key"], password="")
     except OSError as error:
         raise SettingsError(
-            f"the files under [cluster] in market.toml cannot be used ({error.strerror}); they must be "
-            "readable PEM files, and the key must belong to the certificate and have no password"
+            Message(
+                "the files under [cluster] in market.toml cannot be used (%(reason)s); they must be "
+                "readable PEM files, and the key must belong to the certificate and have no password",
+                reason=system_reason(error),
+            )
         ) from error
     note_loaded(files["ca"])
     note_loaded(files["certificate"], is_chain=True)
@@ -285,10 +312,17 @@ def load_security(settings: ClusterSettings, folder: Path) -> Security:
     )
 
 
-def _describe(error: BaseException) -> str:
+def _describe(error: BaseException) -> Message:
     """Return the first cause of an error, because Dask reports a refused certificate as a timeout."""
+    if own := raised_message(error):
+        return own
     while isinstance(error.__cause__, Exception):
         error = error.__cause__
     if isinstance(error, ssl.SSLError) or "SSLError" in str(error):
-        return f"TLS has failed; check that all certificates are valid and from the same CA ({error})"
-    return " ".join(str(error).split())[:300] or "the scheduler or a worker does not answer"
+        return Message(
+            "TLS has failed; check that all certificates are valid and from the same CA (%(reason)s)",
+            reason=error,
+        )
+    return message_of(" ".join(str(error).split())[:300]) or Message(
+        "the scheduler or a worker does not answer"
+    )

@@ -4,6 +4,8 @@ import time
 from collections.abc import Mapping
 from typing import Any, Final
 
+from wattloom.messages import Message, Text
+
 SILENT_S: Final = 20
 """A worker that has sent no heartbeat for this long gets no further task, s. Dask removes it later."""
 
@@ -23,7 +25,7 @@ class WorkerWatch:
 
     def __init__(self) -> None:
         self.threads: dict[str, int] = {}
-        self.faults: dict[str, str] = {}
+        self.faults: dict[str, Message] = {}
         self.may_recover = False
         self._heard: dict[str, tuple[float, float]] = {}
         self._stuck_since_s: dict[str, float] = {}
@@ -44,11 +46,13 @@ class WorkerWatch:
             # Dask cannot stop a thread, and its scheduler takes such a worker for idle.
             has_abandoned = bool(counts.get("cancelled"))
             if now_s - heard_s > SILENT_S:
-                self.faults[address] = "does not answer"
+                self.faults[address] = Message("the worker %(worker)s does not answer", worker=address)
             elif has_abandoned:
-                self.faults[address] = "runs an abandoned task"
+                self.faults[address] = Message("the worker %(worker)s runs an abandoned task", worker=address)
             elif worker["status"] != "running":
-                self.faults[address] = f"is {worker['status']}"
+                self.faults[address] = Message(
+                    "the worker %(worker)s is %(status)s", worker=address, status=worker["status"]
+                )
             else:
                 self.threads[address] = worker["nthreads"]
             is_computing |= bool(counts.get("executing"))
@@ -60,6 +64,6 @@ class WorkerWatch:
         self._stuck_since_s = stuck_since_s
         return [address for address, since_s in stuck_since_s.items() if now_s - since_s >= STUCK_S]
 
-    def first_fault(self) -> str:
+    def first_fault(self) -> Text:
         """Describe one worker that takes no tasks; empty if there is none."""
-        return next((f"the worker {address} {fault}" for address, fault in self.faults.items()), "")
+        return next(iter(self.faults.values()), "")

@@ -20,6 +20,7 @@ from market.homes.home import Home
 from market.households.aliases import alias_of
 from market.households.household import Household
 from wattloom.errors import WattloomError
+from wattloom.messages import Message
 
 YOUNG_OBJECTS: Final = 50_000
 """The garbage collector's threshold in a worker. Tasks create many objects, but hardly any cycles."""
@@ -96,12 +97,20 @@ def pack(task: Callable[[], object], *, is_anonymous: bool) -> bytes:
 def run_packed(needed_release: str, packed: bytes) -> bytes:
     """Run a task in a worker, and return its serialised result, or its own error, for `result_of`."""
     if release() != needed_release:
-        raise WorkersFailed(f"a worker runs {release()}, but the service runs {needed_release}")
+        raise WorkersFailed(
+            Message(
+                "a worker runs %(found)s, but the service runs %(needed)s",
+                found=release(),
+                needed=needed_release,
+            )
+        )
     gc.set_threshold(YOUNG_OBJECTS)
     try:
         return pickle.dumps(unpack(packed)(), pickle.HIGHEST_PROTOCOL)
     except (MemoryError, ImportError, OSError) as error:  # tasks are pure, so these come from the machine
-        raise WorkersFailed(f"a worker has failed with {type(error).__name__}: {error}") from None
+        raise WorkersFailed(
+            Message("a worker has failed with %(kind)s: %(reason)s", kind=type(error).__name__, reason=error)
+        ) from None
     except Exception as error:  # noqa: BLE001 - the service raises it again
         return _pack_error(error)
 

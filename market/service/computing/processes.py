@@ -11,6 +11,7 @@ import msgspec
 
 from market.service.computing.packing import WorkersFailed, release, run_packed
 from wattloom import logs
+from wattloom.messages import Message
 from wattloom.processes import STARTERS, ProcessIdentity, end_with_starters
 
 MIN_PROCESSES: Final = 2
@@ -41,7 +42,9 @@ class Processes:
             except (OSError, RuntimeError) as error:  # with a timeout, and a broken or closed pool
                 if self._pool is pool:
                     await self.close()
-                reason = str(error).partition(". ")[0] or f"a task has not ended within {timeout_s:.0f} s"
+                reason = str(error).partition(". ")[0] or Message(
+                    "a task has not ended within %(seconds)s s", seconds=f"{timeout_s:.0f}"
+                )
                 raise WorkersFailed(reason) from error
 
     async def close(self) -> None:

@@ -28,6 +28,7 @@ from market.service.private_trading import desk_of
 from market.town.agenda import DutyResult
 from market.town.key_faults import UNREADABLE_KEY
 from network.client import Refused, list_all_async
+from wattloom.messages import Message, join_messages, message_of
 
 
 async def answer_requests(market: Market, at_s: int) -> DutyResult:
@@ -43,7 +44,12 @@ async def answer_requests(market: Market, at_s: int) -> DutyResult:
     async for asked in closing_requests(market.utility, settings.market_id, answers.slots, closing_s):
         await answers.answer(asked, homes)
     failures = sorted(answers.failures.items())
-    return DutyResult("; ".join(f"{number} offers not made: {reason}" for reason, number in failures))
+    return DutyResult(
+        join_messages(
+            Message("%(count)s offers not made: %(reason)s", count=count, reason=message_of(reason))
+            for reason, count in failures
+        )
+    )
 
 
 class _Answers:
@@ -81,9 +87,9 @@ class _Answers:
                 except Refused as refusal:
                     self.failures[refusal.code] += 1
                 except KeyFileError:
-                    self.failures[UNREADABLE_KEY] += 1
+                    self.failures[str(UNREADABLE_KEY)] += 1
                 except Unreadable:
-                    self.failures[UNREADABLE_TRADE] += 1
+                    self.failures[str(UNREADABLE_TRADE)] += 1
 
     async def _offer(
         self, home: Household, asked: RequestSummary, basis: SharingBasis, rivals: Sequence[Offer]

@@ -22,6 +22,7 @@ from market.town.agenda import INCOMPLETE, DutyResult
 from market.town.folder import Town
 from market.town.records import Records
 from network.client import Refused, list_all_async, whole
+from wattloom.messages import Message
 
 PERIODS_PAGE = 50
 
@@ -56,7 +57,12 @@ async def archive_days(market: Market) -> list[DutyResult]:
             except Refused as refusal:
                 if refusal.code != NotYetFinal.code:  # else the ledger's time lags; tomorrow will do
                     failures.append(
-                        DutyResult(f"{market.day(start_s)} is not archived: {refusal}", INCOMPLETE)
+                        DutyResult(
+                            Message(
+                                "%(day)s is not archived: %(reason)s", day=market.day(start_s), reason=refusal
+                            ),
+                            INCOMPLETE,
+                        )
                     )
     return failures
 

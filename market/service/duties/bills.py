@@ -36,6 +36,7 @@ from market.service.duties.private_trades import absent_sellers, delivered_in, t
 from market.service.duties.registration import admit_late
 from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
+from market.service.health.moment import some_of
 from market.service.market import Market
 from market.town.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
 from market.town.key_faults import UNREADABLE_KEY
@@ -43,11 +44,12 @@ from market.town.periods import LATE_DAYS
 from market.town.readings.day_readings import readings_of
 from market.units import NANO
 from network.client import Refused, list_all_async, whole
+from wattloom.messages import Message, Text, join_messages, joined
 
 MARGIN_S: Final = 3_600
 """Safety margin before the ledger stops accepting a day's corrections, s."""
 
-TOO_LATE: Final = "readings came too late to correct the bills; invoices bill them by the tariff"
+TOO_LATE: Final = Message("readings came too late to correct the bills; invoices bill them by the tariff")
 
 MAX_NAMED: Final = 20
 """Largest number of meters or homes that a note in the journal lists."""
@@ -76,7 +78,7 @@ class _Selection:
     absent: Sequence[str]
     signed: dict[str, str]
     lost: Collection[str]
-    warnings: list[str]
+    warnings: list[Message]
 
 
 async def bills_on_ledger(market: Market, day: date) -> dict[str, HomeBill]:
@@ -98,12 +100,14 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         return period
     homes = await _select_homes(market, day, period, private)
     if not homes.readings:
-        return _result("no bills: no home's readings are complete", homes.warnings)
+        return _result(Message("no bills: no home's readings are complete"), homes.warnings)
     parties = [market.town.party(home) for home in homes.readings]
     stored = market.records.billed_homes(market.slots_of(day).start).difference(homes.lost)
     sums_version, lacking = _standing_sums(homes.before, parties, stored)
     if lacking:
-        homes.warnings.append(f"the sums stay until the readings of {name_some(lacking)} are back")
+        homes.warnings.append(
+            Message("the sums stay until the readings of %(homes)s are back", homes=name_some(lacking))
+        )
     counted = trades_of_day(market, homes.declared, day, also_billed=parties)
     earlier = await asyncio.to_thread(_earlier_bills, market, period, homes)
     statements = await asyncio.to_thread(_build_statements, market, day, period, homes, earlier, counted)
@@ -131,17 +135,17 @@ async def _period_to_bill(market: Market, day: date) -> Period | DutyResult:
         return DutyResult(TOO_LATE, INCOMPLETE, NoteKind.DAY_CLOSED)
     if (period := period or await open_late(market, day)) is None:
         has_begun = day >= min(market.town.tariffs.first_days(), default=date.max)
-        note = "no bills: the market was not open on that day"
-        return (
-            DutyResult(f"{note}; invoices bill it by the tariff", INCOMPLETE)
-            if has_begun
-            else DutyResult(note)
-        )
+        if has_begun:
+            note = Message("no bills: the market was not open on that day; invoices bill it by the tariff")
+            return DutyResult(note, INCOMPLETE)
+        return DutyResult(Message("no bills: the market was not open on that day"))
     is_closed = market.clock.seconds() + MARGIN_S > await closes_s(market, period)
     if is_closed and not await reopen(market, period):
         return DutyResult(TOO_LATE, INCOMPLETE, NoteKind.DAY_CLOSED)
     if period.provisional and day in market.town.spot_prices.waiting_days():
-        raise PricesAwaited("its spot prices are not set")  # a bill would make the fallback price final
+        raise PricesAwaited(
+            Message("its spot prices are not set")
+        )  # a bill would make the fallback price final
     return period
 
 
@@ -150,10 +154,14 @@ async def _select_homes(
 ) -> _Selection:
     """Choose the homes to bill; new homes are admitted to the ledger, and signed readings are committed."""
     slots = market.slots_of(day)
-    warnings = list[str]()
+    warnings = list[Message]()
     known, missing = await asyncio.to_thread(readings_of, market.town, market.records, day)
     if missing:
-        warnings.append(f"no readings of {name_some(['/'.join(each.meters) for each in missing])}")
+        warnings.append(
+            Message(
+                "no readings of %(meters)s", meters=name_some(["/".join(each.meters) for each in missing])
+            )
+        )
     households = market.records.households()
     before = await bills_on_ledger(market, day)
     declared = delivered_in(slots, private)
@@ -166,20 +174,34 @@ async def _select_homes(
     signed, lost = await commit_signed(market, day, known, before)
     if lost:
         known = {home: reading for home, reading in known.items() if home not in lost}
-        warnings.append(f"the records lack the signed readings of {name_some(lost)}, whose bills stay")
+        warnings.append(
+            Message(
+                "the records lack the signed readings of %(homes)s, whose bills stay", homes=name_some(lost)
+            )
+        )
     return _Selection(households, known, before, declared, absent, signed, lost, warnings)
 
 
 async def _admit_homes(
-    market: Market, new: Sequence[Household], day: date, warnings: list[str]
+    market: Market, new: Sequence[Household], day: date, warnings: list[Message]
 ) -> Collection[str]:
     """Admit homes to the ledger; return those that are refused, and add the reasons to `warnings`."""
     refused = await admit_late(market, new, day)
     if closed := [home for home in refused if home not in market.without_key]:
-        warnings.append(f"the ledger has closed {name_some(closed)} for good: add each under a new name")
+        warnings.append(
+            Message(
+                "the ledger has closed %(homes)s for good: add each under a new name", homes=name_some(closed)
+            )
+        )
     if waiting := [home for home in refused if home in market.without_key]:
         market.records.make_due(market.slots_of(day).start)
-        warnings.append(f"billed later, because {UNREADABLE_KEY}: {name_some(waiting)}")
+        warnings.append(
+            Message(
+                "billed later, because %(reason)s: %(homes)s",
+                reason=UNREADABLE_KEY,
+                homes=name_some(waiting),
+            )
+        )
     return refused
 
 
@@ -306,28 +328,36 @@ async def _settle_bills(
     if large:
         names = name_some([split_party(each)[1] for each in large])
         homes.warnings.append(
-            f"check readings and private trades of these bills, too large for their connections: {names}"
+            Message(
+                "check readings and private trades of these bills, too large for their connections: "
+                "%(homes)s",
+                homes=names,
+            )
         )
     return amounts, large
 
 
 def _summary(
     homes: _Selection, statements: Sequence[Statement], measured: Collection[str], amounts: Mapping[str, int]
-) -> str:
+) -> Message:
     """Say how many homes were billed in each way, and the total."""
-    counts = {
-        "by their meters": len(measured),
-        "of them signed": len(homes.signed),
-        "by estimates": sum(bool(each.estimated) for each in statements),
-        "for nothing after a move": len(homes.readings.keys() & homes.absent),
-    }
-    ways = "".join(f", {count} {way}" for way, count in counts.items() if count)
-    return f"{len(amounts)} homes billed{ways}, {sum(amounts.values()) / NANO:.2f} in all"
+    estimated = sum(bool(each.estimated) for each in statements)
+    moved = len(homes.readings.keys() & homes.absent)
+    parts = [Message("%(count)s homes billed", count=len(amounts))]
+    if measured:
+        parts.append(Message("%(count)s by their meters", count=len(measured)))
+    if homes.signed:
+        parts.append(Message("%(count)s of them signed", count=len(homes.signed)))
+    if estimated:
+        parts.append(Message("%(count)s by estimates", count=estimated))
+    if moved:
+        parts.append(Message("%(count)s for nothing after a move", count=moved))
+    return joined([*parts, Message("%(amount)s in all", amount=f"{sum(amounts.values()) / NANO:.2f}")])
 
 
-def _result(summary: str, warnings: Sequence[str], ending: str = "") -> DutyResult:
+def _result(summary: Message, warnings: Sequence[Message], ending: Text = "") -> DutyResult:
     """Return the entry for the journal; any warning makes the duty incomplete."""
-    return DutyResult("; ".join([summary, *warnings]) + ending, INCOMPLETE if warnings else DONE)
+    return DutyResult(join_messages([summary, *warnings, ending]), INCOMPLETE if warnings else DONE)
 
 
 def _standing_sums(
@@ -346,12 +376,16 @@ def _standing_sums(
     return max(lacking.values(), default=None), sorted(lacking)
 
 
-def _void_note(void: Collection[PrivateTrade]) -> str:
+def _void_note(void: Collection[PrivateTrade]) -> Text:
     buyers = sorted({each.party_id for each in void if each.energy_wh > 0})
     if not buyers:
         return ""
     sellers = sorted({each.party_id for each in void if each.energy_wh < 0})
-    return f"; private purchases of {name_some(buyers)} do not count, because {name_some(sellers)} has left"
+    return Message(
+        "private purchases of %(buyers)s do not count, because %(sellers)s has left",
+        buyers=name_some(buyers),
+        sellers=name_some(sellers),
+    )
 
 
 async def _absent_but_billed(
@@ -380,10 +414,9 @@ async def _absent_but_billed(
     return [each.home for party_id, each in absent.items() if party_id in bills or party_id in traded]
 
 
-def name_some(names: Sequence[str]) -> str:
+def name_some(names: Sequence[str]) -> Message:
     """Join the first `MAX_NAMED` names with commas, and add the count of the rest."""
-    more = len(names) - MAX_NAMED
-    return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
+    return some_of(names, MAX_NAMED)
 
 
 async def _withdraw(market: Market, unmeasured: Sequence[Statement], bills: Mapping[str, HomeBill]) -> None:

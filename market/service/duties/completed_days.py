@@ -13,6 +13,8 @@ from market.town.agenda import Duty, DutyResult, Event
 from market.town.readings.inbox import import_inbox
 from market.town.readings.incomplete_days import completed_days, load_incomplete_days, save_incomplete_days
 from market.town.records.journal import Entry
+from wattloom.health import messages_in
+from wattloom.messages import Message, Text, message_of
 
 
 async def bill_completed_days(market: Market) -> None:
@@ -28,7 +30,7 @@ async def bill_completed_days(market: Market) -> None:
     morning = Morning(market, Event(entry.at_s, Duty.BILL, entry.subject_s, entry.at_s))
     async with market.billing:
         file_notes = await asyncio.to_thread(import_inbox, town, records, int(market.clock.seconds()))
-        results = [DutyResult(note) for note in file_notes if note not in entry.note]
+        results = [DutyResult(note) for note in file_notes if not _has_note(entry, note)]
         if days := await asyncio.to_thread(completed_days, town, records):
             await apply_signed_readings(morning)
             await read_private_trades(morning)
@@ -37,7 +39,20 @@ async def bill_completed_days(market: Market) -> None:
             save_incomplete_days(town, set(awaited) - set(days))
     if note := DutyResult.join(results).note:
         now = local_time(int(market.clock.seconds()), market.settings.zone)
-        records.note(morning.event, entry.outcome, f"added at {now:%H:%M}: {note}; before that: {entry.note}")
+        before = entry.message or entry.note
+        added = Message(
+            "added at %(time)s: %(note)s; before that: %(before)s",
+            time=f"{now:%%H:%%M}",
+            note=note,
+            before=before,
+        )
+        records.note(morning.event, entry.outcome, added)
+
+
+def _has_note(entry: Entry, note: Text) -> bool:
+    if entry.message is None:  # a very long note, or one of an earlier release
+        return str(note) in entry.note
+    return message_of(note) in messages_in(entry.message)
 
 
 def _may_bill(market: Market, morning: Entry) -> bool:

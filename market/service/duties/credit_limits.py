@@ -21,6 +21,7 @@ from market.town.issuing_limit import fit_own_limit
 from market.units import NANO
 from network.client import Refused
 from wattloom import DAY_S
+from wattloom.messages import Message, prefixed
 
 RAISED: Final = "raised-credit.json"
 """The file that lists the homes whose credit limit this duty has scaled, or still has to grant. The limits of
@@ -35,7 +36,7 @@ async def follow_invoice_periods(market: Market) -> list[DutyResult]:
         terms = read_terms(folder, settings.day.invoice_period)
         raised = _read_raised(folder / RAISED)
     except BillingError as error:  # this must not block the bills
-        return [DutyResult(f"credit limits stay as they are: {error}")]
+        return [DutyResult(Message("credit limits stay as they are: %(reason)s", reason=error))]
     await fit_own_limit(market.town, market.utility, market.on_ledger, now_s=int(market.clock.seconds()))
     months = {home: PERIOD_MONTHS[terms.period_of(home)] for home in market.on_ledger}
     percent = _percent_on_ledger(market)
@@ -43,7 +44,7 @@ async def follow_invoice_periods(market: Market) -> list[DutyResult]:
     if scaled - raised:  # first, so that a crash leaves no limit that is never set back
         _write_raised(folder, raised := raised | scaled)
     lowered = set[str]()
-    refused = list[str]()
+    refused = list[Message]()
     for home in sorted(raised & months.keys()):
         party_id = market.town.party(home)
         usual_nano = settings.credit * months[home] * NANO
@@ -60,10 +61,18 @@ async def follow_invoice_periods(market: Market) -> list[DutyResult]:
             if home not in scaled:
                 lowered.add(home)
         except Refused as refusal:
-            refused.append(f"{home}: {refusal}")
+            refused.append(prefixed(home, refusal))
     if lowered:
         _write_raised(folder, raised - lowered)
-    return [DutyResult(f"{len(refused)} credit limits are not changed; {refused[0]}")] if refused else []
+    if not refused:
+        return []
+    return [
+        DutyResult(
+            Message(
+                "%(count)s credit limits are not changed; %(first)s", count=len(refused), first=refused[0]
+            )
+        )
+    ]
 
 
 def _percent_on_ledger(market: Market) -> dict[str, int]:
@@ -88,7 +97,9 @@ def _read_raised(file: Path) -> set[str]:
     except FileNotFoundError:
         return set()
     except msgspec.DecodeError as error:
-        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup, or delete it") from error
+        raise BillingError(
+            Message("%(file)s: is damaged; restore it from a backup, or delete it", file=file)
+        ) from error
 
 
 def _write_raised(folder: Path, homes: set[str]) -> None:

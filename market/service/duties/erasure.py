@@ -33,10 +33,11 @@ from market.town.readings.inbox import HOMES
 from market.town.records import Records
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, read_text
+from wattloom.messages import Message, Remedy, Text, join_messages, year_and_month
 from wattloom.processes import check_stop
 from wattloom.yaml_form import parse_texts
 
-NOT_WRITTEN: Final = "its last invoices are not written; run `wattloom market invoices`"
+NOT_WRITTEN: Final = Message("its last invoices are not written; run `wattloom market invoices`")
 
 
 def last_day(household: Household, today: date) -> date:
@@ -58,49 +59,66 @@ def ask_for_erasure(records: Records, household: Household, today: date) -> None
     )
 
 
-def erase_due(town: Town, records: Records, today: date) -> list[str]:
+def erase_due(town: Town, records: Records, today: date) -> list[Message]:
     """Erase the homes that are due, and return a note for each. One that is blocked is tried again daily."""
     notes = []
     for household in records.households():
         if household.wants_erasure and household.until is not None and erasure_day(household.until) <= today:
             check_stop()
             try:
-                unsettled = "; ".join(_unsettled(town, records, household.home, household.until))
+                unsettled = join_messages(_unsettled(town, records, household.home, household.until))
                 if unsettled := unsettled or _never_invoiced(town, records, household, household.until):
-                    notes.append(f"{household.home} is not erased yet: {unsettled}")
+                    notes.append(
+                        Message(
+                            "%(home)s is not erased yet: %(reason)s", home=household.home, reason=unsettled
+                        )
+                    )
                     continue
                 _erase(town, records, household.home)
             except (OSError, WattloomError) as error:
-                notes.append(f"{household.home} is not erased yet: {error}")
+                notes.append(
+                    Message("%(home)s is not erased yet: %(reason)s", home=household.home, reason=error)
+                )
             else:
-                notes.append(f"{household.home} is erased")
+                notes.append(Message("%(home)s is erased", home=household.home))
     return notes
 
 
-def _unsettled(town: Town, records: Records, home: str, until: date) -> Iterator[str]:
+def _unsettled(town: Town, records: Records, home: str, until: date) -> Iterator[Message]:
     """Yield each reason why a home's readings, address or bank account are still needed, with the remedy."""
     if (run := last_run(town)) is not None:
         if not run.is_finished or run.through < until.replace(day=1):
             yield NOT_WRITTEN
         elif _lacks_corrections(town, records, until, run.through):
-            yield "its invoices may need a correction; run `wattloom market invoices`"
+            yield Message("its invoices may need a correction; run `wattloom market invoices`")
         for held in (each for each in run.held if each.home == home):
-            yield f"its invoice for {held.month:%Y-%m} is held back: {held.reasons[0]}"
+            reason = run.message_for(held.reasons[0])
+            yield Message(
+                "its invoice for %(month)s is held back: %(reason)s",
+                month=year_and_month(held.month),
+                reason=reason,
+            )
         if any(each.home == home for each in run.unpaid):
-            yield "its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`"
+            yield Message("its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`")
     elif not town.mode.bills_automatically or _awaits_first_run(town, records, home):
         yield NOT_WRITTEN
     writes_invoices = (town.path / CUSTOMERS).is_file()
     if writes_invoices and any(each.home == home for each in records.open_corrections()):
-        yield "a late correction is open; see `wattloom market late-corrections`"
+        yield Message("a late correction is open; see `wattloom market late-corrections`")
     if not desk_of(town, home).is_settled():
-        yield "money of its private trades is still in purses; the service moves it once it is free"
+        yield Message("money of its private trades is still in purses; the service moves it once it is free")
     waiting = waiting_numbers(town.invoices)
     for item in open_items(town.invoices, home):
         if item.open_cents and item.number in waiting:
-            yield f"the payment of invoice {item.number} waits; see `wattloom market bank-files`"
+            yield Message(
+                "the payment of invoice %(number)s waits; see `wattloom market bank-files`",
+                number=item.number,
+            )
         elif item.open_cents < 0:
-            yield f"it is owed money of invoice {item.number}; pay it with `wattloom market refund`"
+            yield Message(
+                "it is owed money of invoice %(number)s; pay it with `wattloom market refund`",
+                number=item.number,
+            )
 
 
 def _awaits_first_run(town: Town, records: Records, home: str) -> bool:
@@ -124,7 +142,7 @@ def _lacks_corrections(town: Town, records: Records, until: date, through: date)
     return last_change(town) is not None or any(start_s <= after_s for start_s in records.due_days())
 
 
-def _never_invoiced(town: Town, records: Records, household: Household, until: date) -> str:
+def _never_invoiced(town: Town, records: Records, household: Household, until: date) -> Text:
     """Return a message with the remedy if a home's last month has no invoice; otherwise return "".
 
     This can happen in a market that does not bill automatically, because its runs skip months without files.
@@ -142,8 +160,8 @@ def _never_invoiced(town: Town, records: Records, household: Household, until: d
         return ""
     if month in invoiced_months(town.invoices).get(household.home, ()):
         return ""
-    remedy = "import its readings and write the invoices, or set first_invoiced_month in market.toml"
-    return f"it has no invoice for {month:%Y-%m}; {remedy}"
+    remedy = Remedy("import its readings and write the invoices, or set first_invoiced_month in market.toml")
+    return Message("it has no invoice for %(month)s", month=year_and_month(month), remedy=remedy)
 
 
 def _erase(town: Town, records: Records, home: str) -> None:
@@ -156,7 +174,9 @@ def _erase(town: Town, records: Records, home: str) -> None:
             if folder.exists():
                 shutil.rmtree(folder)
         except RecursionError:  # a home can create deeply nested folders in its inbox
-            raise OSError(f"{folder}: has too deep folders; delete it with `rm -r`") from None
+            raise OSError(
+                Message("%(folder)s: has too deep folders; delete it with `rm -r`", folder=folder)
+            ) from None
     files.make_folder(town.keys / home)  # the pseudonym stays taken
     with declared_trades(town) as declared:
         if declared:

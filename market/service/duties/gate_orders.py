@@ -28,8 +28,9 @@ from market.town.agenda import INCOMPLETE, DutyResult
 from market.town.clock import LedgerClock, LiveClock
 from market.town.order_books import ask_misfit
 from wattloom.errors import WattloomError
-from wattloom.health import Part, is_foreseen, reason_of
+from wattloom.health import Part, is_foreseen, messages_in, reason_of
 from wattloom.logs import log
+from wattloom.messages import Message, message_of
 from wattloom.processes import check_stop
 from wattloom.supervision import Task
 
@@ -75,16 +76,16 @@ async def order_before(market: Market, at_s: int) -> None:
     if not isinstance(market.clock, LedgerClock):  # a test ledger's time is too fast for the usual lead
         await market.clock.wait_until(due_s)
     market.ordered_for_s = slot.start_s
-    result = DutyResult("no orders: the book had closed", INCOMPLETE)
+    result = DutyResult(Message("no orders: the book had closed"), INCOMPLETE)
     try:
         if market.clock.seconds() <= slot.start_s - gate_closure_s:
             result = await _order(market, slot, due_s)
     except Exception as error:
         check_stop()
         log.warning("no orders are placed", reason=reason_of(error), exc_info=not is_foreseen(error))
-        result = DutyResult(f"no orders: {reason_of(error)}", INCOMPLETE)
+        result = DutyResult(Message("no orders: %(reason)s", reason=reason_of(error)), INCOMPLETE)
     # A late agenda may not have recorded earlier notes yet.
-    if str(result.note) not in str(market.gate_orders.note):
+    if result.note and message_of(result.note) not in messages_in(market.gate_orders.note):
         market.gate_orders = DutyResult.join([market.gate_orders, result])
 
 
@@ -97,7 +98,7 @@ async def _order(market: Market, slot: OrderSlot, due_s: int) -> DutyResult:
     if (period := await _peer_to_peer_period(market, slot)) is None:
         return DutyResult()
     if misfit := await ask_misfit(market.utility, market.settings, slot.start_s):
-        return DutyResult(f"no orders: {misfit}", INCOMPLETE)
+        return DutyResult(Message("no orders: %(reason)s", reason=misfit), INCOMPLETE)
     if market.order_instead is not None and await market.order_instead(slot.start_s):
         return DutyResult()
     agents = await _ordering_agents(market, slot, due_s)

@@ -7,6 +7,7 @@ from market.grid.figures import figures_of
 from market.grid.limits import read_limits
 from market.service.market import Market
 from wattloom.health import CheckDefinition, Part
+from wattloom.messages import Message, join_messages
 
 LIMITS: Final = CheckDefinition(
     Part.MARKET,
@@ -16,7 +17,7 @@ LIMITS: Final = CheckDefinition(
 )
 
 
-async def check_limits(market: Market, at_s: int) -> list[str]:
+async def check_limits(market: Market, at_s: int) -> list[Message]:
     """Check plans against grid limits from `at_s` to the end of tomorrow; return tomorrow's problems."""
     today = market.day(at_s)
     problems = []
@@ -25,11 +26,11 @@ async def check_limits(market: Market, at_s: int) -> list[str]:
         slots = market.slots_of(day)
         limits = await read_limits(market.reader, market.settings.organisation, slots)
         groups = figures_of(limits, slots, market.settings.zone, from_s=at_s)
-        latest = [sentence for each in groups for sentence in each.problems]
+        latest = [message for each in groups for message in each.messages]
         problems += latest
     if problems:
-        more = f"; and {len(problems) - 3} more" if len(problems) > 3 else ""
-        market.tasks.report(LIMITS.warning("; ".join(problems[:3]) + more))
+        more = Message("and %(count)s more", count=len(problems) - 3) if len(problems) > 3 else ""
+        market.tasks.report(LIMITS.warning(join_messages([*problems[:3], more])))
     else:
-        market.tasks.report(LIMITS.ok("no plan passes a limit of the grid"))
+        market.tasks.report(LIMITS.ok(Message("no plan passes a limit of the grid")))
     return latest

@@ -41,6 +41,7 @@ from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 from wattloom import DAY_S
 from wattloom.logs import log
+from wattloom.messages import Message, day_and_time
 from wattloom.processes import check_stop
 
 STALE_S: Final = 2 * DAY_S
@@ -218,7 +219,7 @@ async def proof_of(
     baselines = records.baselines(event.baselines.digest) or remade or {}
     if not baselines and digest_of(baselines) != event.baselines.digest:
         raise GridError(
-            "its baselines are not in the records; deliver the meter files since the backup again"
+            Message("its baselines are not in the records; deliver the meter files since the backup again")
         )
     statements = records.statements(event.period_start_s, event.period_start_s + 1)
     metered_wh = {
@@ -283,7 +284,8 @@ async def audit_event(
 
 
 async def _prove(market: Market, event: GridEvent, remade: Mapping[str, Baseline]) -> DutyResult:
-    named = f"{event.programme_id} of {local_time(event.start_s, market.settings.zone):%Y-%m-%d %H:%M}"
+    start = day_and_time(local_time(event.start_s, market.settings.zone))
+    named = Message("%(programme)s of %(start)s", programme=event.programme_id, start=start)
     outages = read_outages(market.town)
     awaits_s = min(after_running(outages, event.end_s, READINGS_S), event.end_s + LONGEST_WAIT_S)
     homes = market.records.households() if market.clock.seconds() < awaits_s else []
@@ -300,9 +302,17 @@ async def _prove(market: Market, event: GridEvent, remade: Mapping[str, Baseline
         done = (await market.utility.submit("services:prove", proof, GridEvent)).result
     except (GridError, Refused, ReadingsAwaited) as error:
         if not isinstance(error, GridError) and error.code == ReadingsAwaited.code:
-            return DutyResult(f"{named} waits for measured readings")
-        return DutyResult(f"{named} is not proven: {error}", INCOMPLETE)
+            return DutyResult(Message("%(event)s waits for measured readings", event=named))
+        return DutyResult(
+            Message("%(event)s is not proven: %(reason)s", event=named, reason=error), INCOMPLETE
+        )
     delivered_kwh, asked_kwh = done.delivered_wh / WH_PER_KWH, done.asked_wh / WH_PER_KWH
     return DutyResult(
-        f"{named}: {delivered_kwh:.1f} of {asked_kwh:.1f} kWh delivered, {done.paid_nano / NANO:.2f} paid"
+        Message(
+            "%(event)s: %(delivered)s of %(asked)s kWh delivered, %(paid)s paid",
+            event=named,
+            delivered=f"{delivered_kwh:.1f}",
+            asked=f"{asked_kwh:.1f}",
+            paid=f"{done.paid_nano / NANO:.2f}",
+        )
     )

@@ -33,6 +33,7 @@ from market.service.duties.masked_session import (
     passing_deadlines,
     prepares_plans,
 )
+from market.service.health.moment import all_of
 from market.service.market import Market
 from market.town.agenda import DutyResult, NoteKind
 from market.transactive.hosted_plan import Beginning, begin_joint
@@ -40,6 +41,7 @@ from market.transactive.sessions import circle_seats, enter_joint, read_joint
 from market.transactive.waiting import read_circle, until_ended
 from network.client import ClientError, Refused, whole
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, message_of
 
 
 class SessionAwaited(WattloomError):
@@ -51,14 +53,14 @@ class PlansAlone(Exception):
 
     def result(self) -> DutyResult:
         """Return the note for the journal."""
-        return DutyResult(str(self))
+        return DutyResult(message_of(self))
 
 
 class _Missed(PlansAlone):
     """The member should have taken part, so the health check warns."""
 
     def result(self) -> DutyResult:
-        return DutyResult.fault(f"did not join the joint session, {self}", NoteKind.MISSED_JOINT_SESSION)
+        return DutyResult.fault(message_of(self), NoteKind.MISSED_JOINT_SESSION)
 
 
 async def community_to_plan_with(market: Market, period: Period) -> Community | None:
@@ -82,7 +84,10 @@ async def community_to_plan_with(market: Market, period: Period) -> Community | 
     opens_s = period.slot_start_s - community.charter.planning.lead_s
     if opens_s >= market.settings.calendar.start_of(int(market.clock.seconds())) + period.slot_s:
         raise SessionAwaited(
-            f"the session waits until the joint session opens at {_time_of_day(market, opens_s)}"
+            Message(
+                "the session waits until the joint session opens at %(time)s",
+                time=_time_of_day(market, opens_s),
+            )
         )
     if opens_s > market.clock.seconds():
         await market.clock.wait_until(opens_s)
@@ -133,10 +138,17 @@ async def plan_jointly(
     notes = []
     if at_home and not in_circles:
         notes += [
-            "agents at home only follow the price, because a joint session needs mask_in_circles = true"
+            Message(
+                "agents at home only follow the price, because a joint session needs mask_in_circles = true"
+            )
         ]
     elif count > len(homes):
-        notes += [f"the joint session has no room for {count - len(homes)} homes: they only follow the price"]
+        notes += [
+            Message(
+                "the joint session has no room for %(count)s homes: they only follow the price",
+                count=count - len(homes),
+            )
+        ]
     return DutyResult.join([*results, *map(DutyResult, notes)])
 
 
@@ -146,27 +158,38 @@ async def _require_can_enter(market: Market, period: Period, community: Communit
     try:
         require_same_units(market.town, community.charter)
     except CharterError as error:
-        raise _Missed(f"because {error}") from error
+        raise _Missed(Message("did not join the joint session, because %(reason)s", reason=error)) from error
     if not homes:
-        raise PlansAlone("no home can take part in the joint session")
+        raise PlansAlone(Message("no home can take part in the joint session"))
     if market.clock.seconds() > window.closes_s:
         opens, closes = (_time_of_day(market, each) for each in (window.opens_s, window.closes_s))
-        advice = _advice(market, market.day(period.slot_start_s), opens)
-        raise _Missed(f"which was open from {opens} to {closes}{advice}")
+        raise _Missed(_too_late(market, market.day(period.slot_start_s), opens, closes))
     slots = market.slots_of(market.day(period.slot_start_s))
     limits = await read_limits(market.utility, market.settings.organisation, slots)
     if congestion.among([each.limits for each in limits.groups], homes):
-        raise PlansAlone("the homes plan without the other utilities, because the grid has limits that day")
+        raise PlansAlone(
+            Message("the homes plan without the other utilities, because the grid has limits that day")
+        )
 
 
-def _advice(market: Market, day: date, opens: str) -> str:
-    """Return the remedy for a missed session, if the tariff or the settings explain why it was missed."""
+def _too_late(market: Market, day: date, opens: str, closes: str) -> Message:
+    """Say that the joint session had closed, and how to be in time from now on."""
+    missed = Message(
+        "did not join the joint session, which was open from %(opens)s to %(closes)s",
+        opens=opens,
+        closes=closes,
+    )
     advised = spot_session_time(market.settings, day)
     if opens < advised and market.town.tariff().follows_spot(day):
-        return f", so agree on a new charter with a session from {advised} on, when spot prices are known"
+        return Message(
+            "%(missed)s, so agree on a new charter with a session from %(time)s on, when spot "
+            "prices are known",
+            missed=missed,
+            time=advised,
+        )
     if opens < market.settings.day.session:
-        return f', so set session = "{opens}" in market.toml'
-    return ""
+        return Message('%(missed)s, so set session = "%(time)s" in market.toml', missed=missed, time=opens)
+    return missed
 
 
 async def _enter(market: Market, start: Beginning, homes: list[str], agents: list[str]) -> str:
@@ -182,7 +205,10 @@ async def _enter(market: Market, start: Beginning, homes: list[str], agents: lis
     except Refused as refusal:
         if refusal.code != CannotEnter.code:
             raise
-        raise _Missed(f"because {refusal.details['reason']}") from refusal
+        reason = message_of(str(refusal.details["reason"]))
+        raise _Missed(
+            Message("did not join the joint session, because %(reason)s", reason=reason)
+        ) from refusal
 
 
 async def pause_live_balance(market: Market, days: Iterable[date]) -> None:
@@ -229,9 +255,13 @@ async def _describe(market: Market, session_id: str) -> list[DutyResult]:
     if view.progress.phase is Phase.VOID:
         return [result, *notes]
     planning = {organisation_of(each.party_id) for each in seats if each.fate is Fate.COUNTED}
-    note = f"{result.note} in the joint session of {' and '.join(sorted(planning))}"
+    note = Message(
+        "%(plans)s in the joint session of %(utilities)s",
+        plans=result.note,
+        utilities=all_of(sorted(planning)),
+    )
     if missing := [each for each in joint.members if each not in planning]:
-        note += f", without {' and '.join(missing)}"
+        note = Message("%(plans)s, without %(utilities)s", plans=note, utilities=all_of(missing))
     return [DutyResult(note), *notes]
 
 

@@ -17,6 +17,7 @@ from market.town.agenda import INCOMPLETE, DutyResult
 from market.town.periods import LATE_DAYS
 from network.client import Refused, list_all_async
 from wattloom import DAY_S
+from wattloom.messages import Message
 
 RECENT_DAYS: Final = OFFER_WITHIN_S // DAY_S + 2
 """Number of days that a morning looks at: those that can still be offered, and the one before."""
@@ -45,7 +46,10 @@ async def offer_complete_days(market: Market, yesterday: date) -> list[DutyResul
         if market.clock.seconds() <= market.slots_of(day).stop + OFFER_WITHIN_S:
             results.append(await _offer(market, day, homes, community.charter))
         elif day == oldest:  # so that the journal says it once
-            note = f"{day}: not shared with other utilities, because its bills were not complete in time"
+            note = Message(
+                "%(day)s: not shared with other utilities, because its bills were not complete in time",
+                day=day,
+            )
             results.append(DutyResult(note, INCOMPLETE))
     return results
 
@@ -54,13 +58,23 @@ async def _offer(market: Market, day: date, homes: Collection[str], charter: Cha
     bills = await bills_on_ledger(market, day)
     # A rest that lacks a home would be corrected at this utility's expense, so it is better not offered.
     if unbilled := sorted(home for home in homes if market.town.party(home) not in bills):
-        whose = f" of {name_some(unbilled)}" if bills else ""
-        return DutyResult(f"{day}: sharing with other utilities waits for the bills{whose}")
+        if not bills:
+            return DutyResult(Message("%(day)s: sharing with other utilities waits for the bills", day=day))
+        return DutyResult(
+            Message(
+                "%(day)s: sharing with other utilities waits for the bills of %(homes)s",
+                day=day,
+                homes=name_some(unbilled),
+            )
+        )
     try:
         require_same_units(market.town, charter)  # the market may have changed since it signed
         await submit_once(market.utility, "metering:offer_rest", _period_of(market, day))
     except (CharterError, Refused) as refusal:
-        return DutyResult(f"{day}: not shared with other utilities: {refusal}", INCOMPLETE)
+        return DutyResult(
+            Message("%(day)s: not shared with other utilities: %(reason)s", day=day, reason=refusal),
+            INCOMPLETE,
+        )
     return DutyResult()
 
 

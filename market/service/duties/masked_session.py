@@ -37,7 +37,7 @@ from market.transactive.sessions import circle_seats, open_masked
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import Deadline, until_ended
 from market.units import NANO, WH_PER_KWH
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, message_of, prefixed
 
 WITHIN_S: Final = 600
 """Time limit for a session's iterations, s; the service's other duties wait for the session."""
@@ -52,12 +52,14 @@ TOO_MANY_FOR_ADMM: Final = Message(
 )
 
 _FATES: Final = {
-    Fate.SILENT: "fell out, because no answer came in time",
-    Fate.BESIDE_SILENT: "fell out through no fault of their own, in a circle with a silent agent",
-    Fate.IMPOSSIBLE_SUM: "fell out with an impossible sum of their circle, by whose fault is not known",
-    Fate.KEPT_OUT: "kept out after repeated faults",
-    Fate.WAITING: "wait for the rest of their circle, or for three newcomers",
-    Fate.ABSENT: "did not join",
+    Fate.SILENT: Message("fell out, because no answer came in time"),
+    Fate.BESIDE_SILENT: Message("fell out through no fault of their own, in a circle with a silent agent"),
+    Fate.IMPOSSIBLE_SUM: Message(
+        "fell out with an impossible sum of their circle, by whose fault is not known"
+    ),
+    Fate.KEPT_OUT: Message("kept out after repeated faults"),
+    Fate.WAITING: Message("wait for the rest of their circle, or for three newcomers"),
+    Fate.ABSENT: Message("did not join"),
 }
 
 
@@ -137,9 +139,21 @@ async def plan_day(
     seats = await circle_seats(coordinator, session_id) if in_circles else []
     results = describe(view, seats, shares=not is_peer_to_peer(period))
     if left_out:
-        notes += [f"a session takes {most} agents at home: {len(left_out)} more only follow the price"]
+        notes += [
+            Message(
+                "a session takes %(most)s agents at home: %(count)s more only follow the price",
+                most=most,
+                count=len(left_out),
+            )
+        ]
     if beyond:
-        notes += [f"a session takes {MAX_MASKED_HOMES} homes: {len(beyond)} more only follow the price"]
+        notes += [
+            Message(
+                "a session takes %(most)s homes: %(count)s more only follow the price",
+                most=MAX_MASKED_HOMES,
+                count=len(beyond),
+            )
+        ]
     return DutyResult.join([*results, *map(DutyResult, notes)])
 
 
@@ -198,34 +212,73 @@ def describe(view: MaskedView, seats: Sequence[CircleSeat] = (), *, shares: bool
     counted = [each.party_id for each in seats if each.fate is Fate.COUNTED]
     if progress.phase is Phase.VOID:
         missing = sorted(masking.public_keys.keys() - set(view.answered)) if view.round else []
-        reason = f"{progress.reason}: {some_of(missing)}" if missing else progress.reason
-        instead = "neighbours share at the middle price" if shares else "agents order without one"
-        notes = [f"no joint plan ({reason}): {instead}"]
+        reason = (
+            prefixed(message_of(progress.reason), some_of(missing))
+            if missing
+            else message_of(progress.reason)
+        )
+        if shares:
+            notes = [
+                Message("no joint plan (%(reason)s): neighbours share at the middle price", reason=reason)
+            ]
+        else:
+            notes = [Message("no joint plan (%(reason)s): agents order without one", reason=reason)]
     else:
         agents = len({*masking.public_keys, *counted} - {host})
-        verb = "share" if shares else "trade"
-        notes = [f"{progress.participants} homes plan to {verb} {view.bought_wh / WH_PER_KWH:.1f} kWh"]
+        energy = f"{view.bought_wh / WH_PER_KWH:.1f}"
+        if shares:
+            notes = [
+                Message(
+                    "%(count)s homes plan to share %(energy)s kWh", count=progress.participants, energy=energy
+                )
+            ]
+        else:
+            notes = [
+                Message(
+                    "%(count)s homes plan to trade %(energy)s kWh", count=progress.participants, energy=energy
+                )
+            ]
         if agents:
             notes += [
-                f"{agents} of them by masked decisions of their own, in {progress.iteration} iterations"
+                Message(
+                    "%(count)s of them by masked decisions of their own, in %(iteration)s iterations",
+                    count=agents,
+                    iteration=progress.iteration,
+                )
             ]
         if (agents or seats) and not progress.converged:
-            notes += ["plans have not converged, so their price may be poor"]
+            notes += [Message("plans have not converged, so their price may be poor")]
     too_few = [each.party_id for each in seats if each.fate is Fate.TOO_FEW]
     if host in too_few:
-        notes += [f"fewer than {MIN_AGENTS} hosted homes cannot hide each other: they only follow the price"]
+        notes += [
+            Message(
+                "fewer than %(count)s hosted homes cannot hide each other: they only follow the price",
+                count=MIN_AGENTS,
+            )
+        ]
     if (alike := len({*masking.too_few_alike, *too_few} - {host})) and not masking.too_few_agents:
         notes += [
-            f"{alike} agents at home are too few in their groups of the grid: they only follow the price"
+            Message(
+                "%(count)s agents at home are too few in their groups of the grid: they only follow "
+                "the price",
+                count=alike,
+            )
         ]
     if masking.too_few_agents and all(each.fate is not Fate.WAITING for each in seats):
-        notes += [f"fewer than {MIN_AGENTS} agents at home have joined: they only follow the price"]
+        notes += [
+            Message(
+                "fewer than %(count)s agents at home have joined: they only follow the price",
+                count=MIN_AGENTS,
+            )
+        ]
     results = list(map(DutyResult, notes))
     for fate, words in _FATES.items():
         if named := [each.party_id for each in seats if each.fate is fate]:
-            note = f"{words}: {some_of(named)}"
+            note = prefixed(words, some_of(named))
             results.append(DutyResult(note) if fate is Fate.WAITING else DutyResult.fault(note))
     if named := [each.party_id for each in seats if each.kept_out_until_s and each.round]:
-        note = f"kept out from now on for a week, after repeated faults: {some_of(named)}"
+        note = Message(
+            "kept out from now on for a week, after repeated faults: %(homes)s", homes=some_of(named)
+        )
         results.append(DutyResult.fault(note))
     return results

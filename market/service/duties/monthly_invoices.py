@@ -14,6 +14,7 @@ from market.service.market import Market
 from market.town.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, DutyResult, Event, NoteKind
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message, message_of
 
 
 async def write_invoices(market: Market, event: Event) -> DutyResult:
@@ -25,7 +26,9 @@ async def write_invoices(market: Market, event: Event) -> DutyResult:
     if market.invoicing is None or not _has_customers(market):
         return await _write(market, market.day(event.subject_s))
     waiting = market.records.entries(WAITS, from_s=event.at_s, without=[NoteKind.UNDER_WAY])
-    failures = [each.note for each in waiting if each.at_s == event.at_s and each.duty is event.duty]
+    failures = [
+        each.message or each.note for each in waiting if each.at_s == event.at_s and each.duty is event.duty
+    ]
     market.invoicing.begin(partial(_write_and_note, market, event))
     # A failure's note stays until a run succeeds.
     return DutyResult(failures[0], WAITS) if failures else DutyResult(UNDER_WAY, WAITS, NoteKind.UNDER_WAY)
@@ -36,7 +39,7 @@ async def _write_and_note(market: Market, event: Event) -> None:
         result = await _write(market, market.day(event.subject_s), due_on=market.day(event.at_s))
     except (WattloomError, OSError) as error:
         log.warning("duty fails", duty="invoices", reason=str(error))
-        result = DutyResult(str(error), WAITS)
+        result = DutyResult(message_of(error), WAITS)
     market.records.note(event, result.status, result.note, result.kind)
 
 
@@ -60,7 +63,7 @@ async def _write_unfinished(market: Market) -> None:
     except InvoicesBusy:
         return  # a clerk's run is in progress
     except WattloomError as error:  # the bills are done all the same
-        result = DutyResult(str(error), INCOMPLETE)
+        result = DutyResult(message_of(error), INCOMPLETE)
     note_run(market.records, result)
 
 
@@ -85,7 +88,9 @@ async def _write(market: Market, through: date, *, due_on: date = date.max) -> D
     invoices are reported, because its journal entry was lost.
     """
     if not _has_customers(market):
-        return DutyResult(f"no invoices: there is no {CUSTOMERS}", kind=NoteKind.NO_INVOICES)
+        return DutyResult(
+            Message("no invoices: there is no %(file)s", file=CUSTOMERS), kind=NoteKind.NO_INVOICES
+        )
     now_s = int(market.clock.seconds())  # not the duty's time: payment terms run from the real date
     earlier = last_run(market.town)
     if market.invoicing is None:

@@ -9,7 +9,7 @@ from typing import Final
 
 from chaincode.metering.records import Missed, PeriodRef
 from market.billing.bills.correction_deadline import CORRECT_S
-from market.billing.invoicing.months import name_days
+from market.billing.invoicing.months import named_days
 from market.holds.declarations import PrivateTrade
 from market.office.invoice_runs.late_invoicing import add_late_correction, mark_outdated, unmark
 from market.office.invoice_runs.report import note_change
@@ -34,12 +34,14 @@ from network.client import Refused, whole
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import prefixed
+from wattloom.messages import Message, joined, prefixed
 
 RECENT_DAYS: Final = 3
 """Number of mornings, once a day's estimates are due, on which even its billed homes are checked for gaps."""
 
-CLOSED_DURING_STOP: Final = "the ledger closed during a stop; invoices bill new readings by the tariff"
+CLOSED_DURING_STOP: Final = Message(
+    "the ledger closed during a stop; invoices bill new readings by the tariff"
+)
 
 
 @dataclass(slots=True)
@@ -194,7 +196,7 @@ async def bill_days(morning: Morning, starts_s: Collection[int]) -> list[DutyRes
     market, yesterday_s = morning.market, morning.event.subject_s
     due = market.records.due_days()
     results = list[DutyResult]()
-    closed: dict[str, list[date]] = {TOO_LATE: [], CLOSED_DURING_STOP: []}
+    closed: list[tuple[Message, list[date]]] = [(TOO_LATE, []), (CLOSED_DURING_STOP, [])]
     for start_s in sorted(starts_s):
         day = market.day(start_s)
         if market.slots_of(day).stop > market.clock.seconds():
@@ -206,11 +208,15 @@ async def bill_days(morning: Morning, starts_s: Collection[int]) -> list[DutyRes
         except Refused as refusal:
             log.warning("bills refused", day=str(day), reason=str(refusal))
             market.records.make_due(start_s)
-            note = f"the ledger refuses the bills: {refusal.code}; they are tried again tomorrow"
+            note = Message(
+                "the ledger refuses the bills: %(code)s; they are tried again tomorrow", code=refusal.code
+            )
             result = DutyResult(note, INCOMPLETE)
         except PricesAwaited as awaited:
             market.records.make_due(start_s)
-            result = DutyResult(f"no bills: {awaited}; they are tried again tomorrow", INCOMPLETE)
+            result = DutyResult(
+                Message("no bills: %(reason)s; they are tried again tomorrow", reason=awaited), INCOMPLETE
+            )
         else:
             if start_s in due:
                 note_change(market.town, market.records, day)
@@ -218,12 +224,12 @@ async def bill_days(morning: Morning, starts_s: Collection[int]) -> list[DutyRes
         if start_s == yesterday_s:
             results.append(result)
         elif result.kind is NoteKind.DAY_CLOSED:
-            closed[str(result.note)].append(day)
+            next(days for note, days in closed if note == result.note).append(day)
         else:
             results.append(DutyResult(prefixed(day, result.note), result.status))
-    for note, days in closed.items():
+    for note, days in closed:
         if days:  # insert next to the newest day, because the journal truncates long notes
-            results.insert(-1, DutyResult(f"{', '.join(name_days(days))}: {note}", INCOMPLETE))
+            results.insert(-1, DutyResult(prefixed(joined(named_days(days)), note), INCOMPLETE))
     return results
 
 

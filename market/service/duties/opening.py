@@ -54,6 +54,7 @@ from market.town.proofs import sealed_tariff
 from network.client import Refused
 from network.consortium.parameter_risks import LONGEST_GATE_S
 from wattloom.logs import log
+from wattloom.messages import Message
 
 LEDGER_LAG_S: Final = 30
 """How far the ledger's time may be behind the market's, s."""
@@ -76,7 +77,7 @@ async def open_own_account(market: Market) -> None:
         await submit_once(market.utility, "accounts:open", utility)
 
 
-async def open_days(market: Market) -> list[str]:
+async def open_days(market: Market) -> list[Message]:
     """Publish the prices and sharing key of the coming days on the ledger, as far as the tariff is valid.
 
     Returns notes for the journal, such as a tariff change or the reason why a day stays closed.
@@ -91,8 +92,12 @@ async def open_days(market: Market) -> list[str]:
     except TariffError as error:
         noted = read_next(market.town)
         stated = noted.waiting.tariff if noted and noted.waiting else None
-        stays = "the old tariff stays" if stated is None else f"the change to {stated.name} stays"
-        notes.append(f"{stays}: {error}")
+        if stated is None:
+            notes.append(Message("the old tariff stays: %(reason)s", reason=error))
+        else:
+            notes.append(
+                Message("the change to %(tariff)s stays: %(reason)s", tariff=stated.name, reason=error)
+            )
     market.lacks_days = True
     rules = await read_rules(market.utility)
     if await open_books(market, rules):
@@ -100,17 +105,17 @@ async def open_days(market: Market) -> list[str]:
     await follow_gate(market, rules)
     if vote := missing_vote(rules_version):
         log.warning("the market is closed", reason=str(vote))
-        return [*notes, str(vote)]
+        return [*notes, vote]
     days = _days_to_open(market, rules)
     for day in days:
         try:
             if await market.period(day) is None:
                 note_opened(market.town, day, rules_version)  # first, so that it is true after a crash
                 if await _open_day(market, day, stated):
-                    notes.append(f"the changed tariff holds from {day} on")
+                    notes.append(Message("the changed tariff holds from %(day)s on", day=day))
                 notes += await change_over(market, day)
         except (TariffError, BillingError, Refused) as error:
-            notes.append(f"the market is closed from {day} on: {error}")
+            notes.append(Message("the market is closed from %(day)s on: %(reason)s", day=day, reason=error))
             note_opened(market.town, await _last_opened(market), rules_version)
             if isinstance(error, PricesUnconfirmed):
                 note_unpriced(market.town, day)
@@ -166,13 +171,13 @@ def _today(market: Market) -> date:
     return market.day(int(market.clock.seconds()))
 
 
-async def _follow_file(market: Market) -> list[str]:
+async def _follow_file(market: Market) -> list[Message]:
     try:
         notes = await asyncio.to_thread(follow_tariff_file, market.town, _today(market))
         if notes:
             market.tariff = market.town.tariff()
     except (TariffError, BillingError) as error:
-        return [f"a change of tariff cannot be noted: {error}"]
+        return [Message("a change of tariff cannot be noted: %(reason)s", reason=error)]
     return notes
 
 

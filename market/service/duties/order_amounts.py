@@ -14,8 +14,9 @@ from market.negotiation.errors import Unreadable
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from network.client import list_all_async
+from wattloom.messages import Message
 
-UNREADABLE_TRADE: Final = "a file of private trades cannot be read"
+UNREADABLE_TRADE: Final = Message("a file of private trades cannot be read")
 
 
 async def untraded_wh(

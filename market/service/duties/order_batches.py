@@ -16,6 +16,7 @@ from market.service.market import Market, in_turns
 from market.town.agenda import INCOMPLETE, DutyResult
 from network.client import ClientError, Refused
 from wattloom.logs import log
+from wattloom.messages import Message
 
 UNANSWERED: Final = "unanswered"
 
@@ -79,7 +80,9 @@ async def send_batches(
     unanswered = refused.pop(UNANSWERED, 0)
     results = [summarise_orders(placed + refused.total(), placed, refused, places=MAX_BATCHED_ORDERS)]
     if unanswered:
-        results.append(DutyResult(f"the ledger has not confirmed {unanswered} orders", INCOMPLETE))
+        results.append(
+            DutyResult(Message("the ledger has not confirmed %(count)s orders", count=unanswered), INCOMPLETE)
+        )
     return DutyResult.join(results)
 
 

@@ -26,6 +26,7 @@ from market.town.order_books import ask_misfit
 from network.client import Receipt, Refused
 from network.transactions import NONCE_BYTES, TransactionExpired, sign
 from wattloom.logs import log
+from wattloom.messages import Message, joined
 
 ORDER_WITHIN_S: Final = 300
 """Validity of a slot's order transactions, s of machine time from when the slot's duty was due."""
@@ -39,7 +40,7 @@ async def place_orders(
 ) -> DutyResult:
     """Place an order for each home's shortfall (positive) or surplus; the note is empty if all succeed."""
     if misfit := await ask_misfit(market.utility, market.settings, slot_start_s):
-        return DutyResult(f"no orders: {misfit}", INCOMPLETE)
+        return DutyResult(Message("no orders: %(reason)s", reason=misfit), INCOMPLETE)
     left_wh, unreadable = await untraded_wh(market, slot_start_s, wanted_wh)
     orders = await _orders_of(market, slot_start_s, left_wh)
     return await send_orders(market, list(orders.items()), due_s=due_s, unreadable=unreadable)
@@ -80,7 +81,10 @@ def with_left_out(
 ) -> DutyResult:
     """Add to a slot's result the homes that could not order because of a damaged file."""
     left_out = [
-        DutyResult(f"no order, because {reason}: {some_of(sorted(homes))}", INCOMPLETE)
+        DutyResult(
+            Message("no order, because %(reason)s: %(homes)s", reason=reason, homes=some_of(sorted(homes))),
+            INCOMPLETE,
+        )
         for reason, homes in ((UNREADABLE_KEY, without_key), (UNREADABLE_TRADE, unreadable))
         if homes
     ]
@@ -169,10 +173,26 @@ def summarise_orders(
     late = (
         wanted - in_book - displaced - sum(count for code, count in refused.items() if code not in TOO_LATE)
     )
-    reasons = [f"{no_room} found no place among the {places:,} of a full book"] if no_room else []
-    reasons += [f"{late} came too late"] if late else []
+    reasons = (
+        [
+            Message(
+                "%(count)s found no place among the %(places)s of a full book",
+                count=no_room,
+                places=f"{places:,}",
+            )
+        ]
+        if no_room
+        else []
+    )
+    reasons += [Message("%(count)s came too late", count=late)] if late else []
     reasons += [
-        f"{refused[code]} refused with {code}" for code in sorted(refused.keys() - TOO_LATE - {BookFull.code})
+        Message("%(count)s refused with %(code)s", count=refused[code], code=code)
+        for code in sorted(refused.keys() - TOO_LATE - {BookFull.code})
     ]
-    note = f"{in_book} of {wanted} orders are in the book: {', '.join(reasons)}"
+    note = Message(
+        "%(count)s of %(wanted)s orders are in the book: %(reasons)s",
+        count=in_book,
+        wanted=wanted,
+        reasons=joined(reasons),
+    )
     return DutyResult(note, INCOMPLETE if no_room or late else DONE)

@@ -27,12 +27,13 @@ from market.town.key_faults import UNREADABLE_KEY
 from market.units import WH_PER_KWH
 from network.client import Refused
 from wattloom.logs import log
+from wattloom.messages import Message
 
 ASKED_AT_ONCE: Final = 1_000
 
-NOTHING_KNOWN: Final = DutyResult("no session: nothing is known of the homes yet")
-TOO_FEW: Final = DutyResult("no session: fewer than two homes trade")
-UNDER_RULES_1: Final = DutyResult("no session: neighbours share after delivery")
+NOTHING_KNOWN: Final = DutyResult(Message("no session: nothing is known of the homes yet"))
+TOO_FEW: Final = DutyResult(Message("no session: fewer than two homes trade"))
+UNDER_RULES_1: Final = DutyResult(Message("no session: neighbours share after delivery"))
 """The note for a day that was opened under rules 1, which have no session that only plans."""
 
 
@@ -46,8 +47,18 @@ async def agree_on_day(market: Market, event: Event) -> DutyResult:
         results = [_refused_by_vote(refusal)]
     for home, reason in (left_out | without_key).items():
         log.warning("home stays out of the session", party_id=market.town.party(home), reason=reason)
-    for cause, homes in (("no plan is found", left_out), (UNREADABLE_KEY, without_key)):
-        results += [DutyResult(f"left out, because {cause}: {some_of(sorted(homes))}")] if homes else []
+    for cause, homes in ((Message("no plan is found"), left_out), (UNREADABLE_KEY, without_key)):
+        results += (
+            [
+                DutyResult(
+                    Message(
+                        "left out, because %(reason)s: %(homes)s", reason=cause, homes=some_of(sorted(homes))
+                    )
+                )
+            ]
+            if homes
+            else []
+        )
     return DutyResult.join(results)
 
 
@@ -55,10 +66,12 @@ def _refused_by_vote(refusal: Refused) -> DutyResult:
     """Return the note for a session that the members' rules forbid; raise refusals that a retry may cure."""
     if refusal.code == PriceCapTooHigh.code:
         highest = str(refusal.details["highest_nano_per_wh"])
-        note = f"no session: the members allow no price above {highest} nano per Wh"
+        note = Message("no session: the members allow no price above %(price)s nano per Wh", price=highest)
         return DutyResult(note, kind=NoteKind.PRICE_CAP, detail=highest)
     if refusal.code == GateClosed.code and (closure_s := refusal.details["gate_closure_s"]):
-        return DutyResult(f"no session: the members' gate closes {closure_s} s before the day")
+        return DutyResult(
+            Message("no session: the members' gate closes %(seconds)s s before the day", seconds=closure_s)
+        )
     raise refusal
 
 
@@ -66,9 +79,9 @@ async def _agree(
     market: Market, event: Event, left_out: dict[str, str], without_key: dict[str, str]
 ) -> DutyResult:
     if market.settings.trading.coordination == "none":
-        shares = market.settings.trading.kind == "sharing"
-        instead = "share after delivery" if shares else "trade in the order book"
-        return DutyResult(f"no session: neighbours {instead}")
+        if market.settings.trading.kind == "sharing":
+            return DutyResult(Message("no session: neighbours share after delivery"))
+        return DutyResult(Message("no session: neighbours trade in the order book"))
     day = market.day(event.subject_s)
     period = await market.period(day)
     if period is None:
@@ -118,7 +131,7 @@ async def _day_problems(
     limits_wh = {home: mandate.limit_wh * slots.step // 3_600 for home, mandate in mandates.items()}
     trading = [home for home in willing if limits_wh.get(home.home)]
     agents = market.hosting.agents_of(trading)
-    left_out |= {agent.household.home: agent.model_fault for agent in agents if agent.model_fault}
+    left_out |= {agent.household.home: str(agent.model_fault) for agent in agents if agent.model_fault}
     agents = [agent for agent in agents if not agent.model_fault]
     unlimited = await day_problems_between_ticks(
         market.hosting.executor, agents, slots, at_s=event.at_s, left_out=left_out

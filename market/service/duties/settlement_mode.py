@@ -13,6 +13,7 @@ from market.billing.bills.key import NO_SHARING, BillingError, SharingKey
 from market.service.duties.cap_switch import waits_for_partners
 from market.service.market import Market
 from market.town.settings import TradingSettings
+from wattloom.messages import Message, joined
 
 
 async def key_to_open(market: Market, day: date) -> SharingKey:
@@ -21,8 +22,10 @@ async def key_to_open(market: Market, day: date) -> SharingKey:
         return market.town.sharing_key()
     if await _is_under_charter(market, day):
         raise BillingError(
-            "a member of a joint community cannot be peer-to-peer; "
-            'leave the charter, or set kind = "sharing" under [trading]'
+            Message(
+                "a member of a joint community cannot be peer-to-peer; leave the charter, or set "
+                'kind = "sharing" under [trading]'
+            )
         )
     return NO_SHARING
 
@@ -63,31 +66,33 @@ def with_stand_ins(market: Market, period: OpenPeriod) -> OpenPeriod:
     return replace(period, stand_ins=True, at_usual_price=True)
 
 
-async def change_over(market: Market, day: date) -> list[str]:
+async def change_over(market: Market, day: date) -> list[Message]:
     """Return a note if a day that has just been opened is settled differently from the day before."""
     periods = {each: await market.period(each) for each in (day - timedelta(days=1), day)}
     return describe_days(market.settings.trading, periods)[1:]
 
 
-def describe_days(trading: TradingSettings, periods: Mapping[date, Period | None]) -> list[str]:
+def describe_days(trading: TradingSettings, periods: Mapping[date, Period | None]) -> list[Message]:
     """Return a sentence on how the first open day is settled, and one for each later change of mode."""
     days = [(day, _describe(trading, period)) for day, period in periods.items() if period is not None]
-    changes = [f"from {day} on {after}" for (_, before), (day, after) in pairwise(days) if after != before]
+    changes = [
+        Message("from %(day)s on %(terms)s", day=day, terms=after)
+        for (_, before), (day, after) in pairwise(days)
+        if after != before
+    ]
     return [days[0][1], *changes] if days else []
 
 
-def _describe(trading: TradingSettings, period: Period) -> str:
-    sharing = f"neighbours share at {_price(period)}"
+def _describe(trading: TradingSettings, period: Period) -> Message:
+    sharing = Message("neighbours share at the price of their sharing key")
+    if period.has_community_price:
+        sharing = Message("neighbours share at the community price")
     if is_peer_to_peer(period):
-        sharing = "homes trade peer-to-peer, and pay their tariff for the rest"
+        sharing = Message("homes trade peer-to-peer, and pay their tariff for the rest")
     if period.stand_ins:
-        sharing += "; neighbours stand in for missed trades"
+        sharing = joined([sharing, Message("neighbours stand in for missed trades")], "; ")
     if not period.by_meter:
-        return "bills follow rules 1: a trade counts as energy even if it is not delivered"
+        return Message("bills follow rules 1: a trade counts as energy even if it is not delivered")
     if trading.coordination == "none":
-        return f"bills follow the meter, and {sharing}"
-    return f"bills follow the meter: sessions only plan, and {sharing}"
-
-
-def _price(period: Period) -> str:
-    return "the community price" if period.has_community_price else "the price of their sharing key"
+        return Message("bills follow the meter, and %(sharing)s", sharing=sharing)
+    return Message("bills follow the meter: sessions only plan, and %(sharing)s", sharing=sharing)

@@ -30,6 +30,7 @@ from network.client import Refused
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message, message_of
 
 DAY: Final = timedelta(days=1)
 
@@ -48,9 +49,9 @@ CLOCKS_DIFFER: Final = {"TRANSACTION_EXPIRED", "VALIDITY_TOO_FAR"}
 """Refusals that say nothing about the prices, so the duty tries again."""
 
 BILLED_BY: Final = {
-    Origin.EXCHANGE: "the exchange's spot prices",
-    Origin.PREVIOUS_DAY: "the spot prices of the previous day",
-    Origin.FALLBACK: "the fallback price",
+    Origin.EXCHANGE: Message("the exchange's spot prices"),
+    Origin.PREVIOUS_DAY: Message("the spot prices of the previous day"),
+    Origin.FALLBACK: Message("the fallback price"),
 }
 
 
@@ -62,7 +63,7 @@ class _SourceAwaited(PricesAwaited):
     """A day that has begun is waiting for an unreachable price source. This does not block later days."""
 
 
-async def set_prices(market: Market) -> list[str]:
+async def set_prices(market: Market) -> list[Message]:
     """Set the spot prices of the days that are due, where known; return a note for each problem."""
     notes = []
     unanswered = []
@@ -71,18 +72,20 @@ async def set_prices(market: Market) -> list[str]:
         try:
             notes += await _set_day(market, day, exchange)
         except _SourceAwaited as awaited:
-            unanswered.append(str(awaited))
+            unanswered.append(message_of(awaited))
         except PricesAwaited:
             break
         except (TariffError, BillingError) as error:
-            notes.append(f"the spot prices of {day} cannot be set: {error}")
+            notes.append(
+                Message("the spot prices of %(day)s cannot be set: %(reason)s", day=day, reason=error)
+            )
     notes += unanswered[:1]
     for note in notes:
         log.warning(note)
     return notes
 
 
-async def await_prices(market: Market, day: date) -> list[str]:
+async def await_prices(market: Market, day: date) -> list[Message]:
     """Set a day's spot prices if they are due, and return notes on their source for the journal.
 
     Raises `PricesAwaited` while the day's session must wait for them.
@@ -90,10 +93,14 @@ async def await_prices(market: Market, day: date) -> list[str]:
     kept = market.town.spot_prices
     notes = await _set_day(market, day, _query(market)) if day in kept.waiting_days() else []
     found = kept.read(day)
-    return notes or ([] if found is None else [f"{day} goes by {BILLED_BY[found.origin]}"])
+    return notes or (
+        []
+        if found is None
+        else [Message("%(day)s goes by %(prices)s", day=day, prices=BILLED_BY[found.origin])]
+    )
 
 
-async def fetch_late_prices(market: Market) -> list[str]:
+async def fetch_late_prices(market: Market) -> list[Message]:
     """Fetch and store real prices for days with substitutes, so that invoices use them; return notes."""
     town = market.town
     now_s = market.clock.seconds()
@@ -103,12 +110,14 @@ async def fetch_late_prices(market: Market) -> list[str]:
         days = days_to_correct(town, market.day(int(now_s)))
         found = await asyncio.to_thread(ask_late, town, days, market.price_servers)
     except TariffError as error:
-        return [f"late spot prices cannot be asked for: {error}"]
+        return [Message("late spot prices cannot be asked for: %(reason)s", reason=error)]
     for day, prices in found.items():
         note_change(town, market.records, day)  # first, so that a stop in between loses no correction
         town.spot_prices.write(day, Stage.LATE, prices)
     market.late_asked_s = now_s
-    return [f"the spot prices of {day} have come, and count on its invoices" for day in found]
+    return [
+        Message("the spot prices of %(day)s have come, and count on its invoices", day=day) for day in found
+    ]
 
 
 def _query(market: Market) -> ExchangeQuery:
@@ -120,13 +129,13 @@ def _query(market: Market) -> ExchangeQuery:
     return ExchangeQuery(market.town, due, market.price_servers)
 
 
-async def _set_day(market: Market, day: date, exchange: ExchangeQuery) -> list[str]:
+async def _set_day(market: Market, day: date, exchange: ExchangeQuery) -> list[Message]:
     """Set a day's final spot prices. Each step is safe to repeat after a crash."""
     kept = market.town.spot_prices
-    notes = list[str]()
+    notes = list[Message]()
     eve_s = moment_s(day - DAY, "00:00", market.settings)
     if market.clock.seconds() < eve_s:
-        raise PricesAwaited(f"the spot prices of {day} come the day before")
+        raise PricesAwaited(Message("the spot prices of %(day)s come the day before", day=day))
     tariff = market.town.tariff(before=day + DAY)
     period = await market.period(day)
     opening = kept.read(day, Stage.PROVISIONAL)
@@ -150,12 +159,19 @@ async def _set_day(market: Market, day: date, exchange: ExchangeQuery) -> list[s
             now = await market.period(day)
             if now is None or now.provisional:  # otherwise an earlier attempt has succeeded
                 prices = opening
-                notes = [f"{day} goes by {BILLED_BY[Origin.FALLBACK]}: the ledger refuses others: {refusal}"]
+                notes = [
+                    Message(
+                        "%(day)s goes by %(prices)s: the ledger refuses others: %(reason)s",
+                        day=day,
+                        prices=BILLED_BY[Origin.FALLBACK],
+                        reason=refusal,
+                    )
+                ]
     if market.clock.seconds() < period.end_s:
         try:
             await set_book_prices(market, day, tariff.with_spot(prices))
         except Refused as refusal:
-            notes.append(f"{day} has no order books: {refusal}")
+            notes.append(Message("%(day)s has no order books: %(reason)s", day=day, reason=refusal))
     kept.finish(day, prices)
     market.spot_unavailable_s.pop(day, None)
     return notes
@@ -163,30 +179,42 @@ async def _set_day(market: Market, day: date, exchange: ExchangeQuery) -> list[s
 
 async def _find(
     market: Market, spot: Spot, period: Period, opening: DayPrices, exchange: ExchangeQuery
-) -> tuple[DayPrices, list[str]]:
+) -> tuple[DayPrices, list[Message]]:
     """Return a day's prices from a source, or substitutes with a note. May raise `PricesAwaited`."""
     day = market.day(period.slot_start_s)
     now_s = market.clock.seconds()
     until_s = moment_s(day - DAY, spot.wait_until, market.settings)
     if now_s < min(until_s, moment_s(day - DAY, market.settings.day.session, market.settings)):
-        raise PricesAwaited(f"the spot prices of {day} are asked for at the session's time")
+        raise PricesAwaited(
+            Message("the spot prices of %(day)s are asked for at the session's time", day=day)
+        )
     asked_s, reason = market.spot_asked
     if now_s >= until_s or abs(now_s - asked_s) >= ASK_AGAIN_S:  # the clock may have been set back
         try:
             return await asyncio.to_thread(exchange.of_day, day), []
         except NoPrice as error:
-            reason = str(error)
+            reason = message_of(error)
             if isinstance(error, SourceUnavailable) and now_s >= period.slot_start_s:
                 since_s = market.spot_unavailable_s.setdefault(day, now_s)
                 if now_s < (last_s := _bills_wait_until_s(market, period, since_s)):
                     raise _SourceAwaited(
-                        f"{reason}; the day stays open until {market.day(last_s)}"
+                        Message(
+                            "%(reason)s; the day stays open until %(day)s",
+                            reason=reason,
+                            day=market.day(last_s),
+                        )
                     ) from error
             market.spot_asked = now_s, reason
     if now_s < until_s:
-        raise PricesAwaited(f"{reason}; the session waits until {spot.wait_until}")
+        raise PricesAwaited(
+            Message("%(reason)s; the session waits until %(time)s", reason=reason, time=spot.wait_until)
+        )
     prices = _substitute(market, spot, day, opening)
-    return prices, [f"{day} goes by {BILLED_BY[prices.origin]}: {reason}"]
+    return prices, [
+        Message(
+            "%(day)s goes by %(prices)s: %(reason)s", day=day, prices=BILLED_BY[prices.origin], reason=reason
+        )
+    ]
 
 
 def _bills_wait_until_s(market: Market, period: Period, unavailable_since_s: float) -> int:

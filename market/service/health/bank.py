@@ -13,7 +13,7 @@ from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK, ISSUED
 from market.service.health.moment import CheckMoment, some_of
 from wattloom.health import Check, CheckDefinition, Part
-from wattloom.messages import Remedy
+from wattloom.messages import Message, Remedy
 
 STATEMENTS: Final = CheckDefinition(
     Part.MARKET,
@@ -44,12 +44,27 @@ def _statements(folder: Path, today: date, _changed_ns: tuple[int, ...]) -> Chec
     if late := [each.item for each in found.overdue if is_unanswered(each.item, today)]:
         oldest = min(each.expected_on or today for each in late)
         numbers = some_of([each.number for each in late])
-        return STATEMENTS.warning(f"no statement shows the direct debits since {oldest}: invoices {numbers}")
+        return STATEMENTS.warning(
+            Message(
+                "no statement shows the direct debits since %(day)s: invoices %(invoices)s",
+                day=oldest,
+                invoices=numbers,
+            )
+        )
     long_due = (each.item for each in found.overdue if each.days > STATEMENT_DAYS)
     if unseen := [each.number for each in long_due if each.due_on > (until or date.min)]:
-        return STATEMENTS.warning(f"no statement has come since these invoices were due: {some_of(unseen)}")
+        return STATEMENTS.warning(
+            Message(
+                "no statement has come since these invoices were due: %(invoices)s", invoices=some_of(unseen)
+            )
+        )
     if found.uncounted:
         return STATEMENTS.warning(
-            f"the ledger lacks payments or returns of invoices {some_of(found.uncounted)}"
+            Message(
+                "the ledger lacks payments or returns of invoices %(invoices)s",
+                invoices=some_of(found.uncounted),
+            )
         )
-    return STATEMENTS.ok("none is due yet" if until is None else f"they reach to {until}")
+    return STATEMENTS.ok(
+        Message("none is due yet") if until is None else Message("they reach to %(day)s", day=until)
+    )

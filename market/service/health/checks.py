@@ -37,9 +37,11 @@ from market.town.read_model_lag import lag_of
 from market.town.records import Records
 from market.town.records.journal import Entry
 from market.town.size_cache import SizeCache
+from market.translation import later
 from wattloom.databases import DatabaseUnusable, require_primary
 from wattloom.health import Check, CheckDefinition, Part, dated, is_foreseen, reason_of
 from wattloom.logs import log
+from wattloom.messages import Message
 
 FRESH_S: Final = 1.0
 """How long the list of checks is cached, s; anybody may request the portal's `/healthz`."""
@@ -49,7 +51,9 @@ HANGING_S: Final = 60
 which keeps its connections open.
 """
 
-START_DATABASE: Final = "Start the database server, or mend its connection or disk. No restart is needed."
+START_DATABASE: Final = later(
+    "Start the database server, or mend its connection or disk. No restart is needed."
+)
 
 RECORDS: Final = CheckDefinition(
     Part.MARKET,
@@ -70,7 +74,8 @@ DECLARED: Final = CheckDefinition(
     Part.HOLDS,
     "declared_trades",
     "All homes: bills wait for the hold node's database.",
-    f'{START_DATABASE} If the database is lost, see "Replace a lost database" in the manual.',
+    "Start the database server, or mend its connection or disk. No restart is needed. "
+    'If the database is lost, see "Replace a lost database" in the manual.',
 )
 HANGING: Final = CheckDefinition(
     Part.MARKET,
@@ -122,7 +127,10 @@ class Health:
                 self._looking_since_s = math.inf
                 self._looking.release()
         elif (took_s := time.monotonic() - self._looking_since_s) > HANGING_S:
-            return [HANGING.failing("the checks hang", since_s=int(time.time() - took_s)), *self._found]
+            return [
+                HANGING.failing(Message("the checks hang"), since_s=int(time.time() - took_s)),
+                *self._found,
+            ]
         return self._found
 
 
@@ -156,7 +164,7 @@ def _look(
             views = None  # otherwise the checks would report its missing days as unbilled
             found.append(VIEWS_BEHIND.warning(lag))
         else:
-            found.append(VIEWS.ok("the database answers"))
+            found.append(VIEWS.ok(Message("the database answers")))
     except (SQLAlchemyError, DatabaseUnusable) as error:
         views = None
         found.append(VIEWS.failing(reason_of(error)))
@@ -178,18 +186,18 @@ def _look(
 def _records(town: Town, records: Records) -> Check:
     require_primary(town.records_url)
     records.require_writable()
-    return RECORDS.ok("the database answers")
+    return RECORDS.ok(Message("the database answers"))
 
 
 def _accounts(town: Town) -> Check:
     town.require_accounts()
     require_primary(town.accounts_url)
-    return ACCOUNTS.ok("the database answers")
+    return ACCOUNTS.ok(Message("the database answers"))
 
 
 def _declared(town: Town) -> Check:
     with hold_database(town):
-        return DECLARED.ok("the database answers")
+        return DECLARED.ok(Message("the database answers"))
 
 
 def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterator[Check]:
@@ -229,7 +237,7 @@ def _guarded(name: str, probe: Callable[[], Iterable[Check]]) -> Iterator[Check]
             "Operators: some checks are missing, so a fault may go unseen.",
             "Remove the cause that the check names.",
         )
-        yield blind.failing(f"break off: {reason_of(error)}")
+        yield blind.failing(Message("break off: %(reason)s", reason=reason_of(error)))
 
 
 def _dated(moment: CheckMoment, checks: list[Check]) -> list[Check]:

@@ -33,6 +33,7 @@ from network.client import Client, list_all
 from wattloom import DAY_S
 from wattloom.databases import DatabaseUnusable, read_once
 from wattloom.health import NOTICE_DAYS, RENEW_DAYS, Check, CheckDefinition, Part, State
+from wattloom.messages import Message
 
 READ_KEYS_AGAIN_S: Final = 3_600
 """How long the members' certificates are not read again, s; a large market has tens of thousands."""
@@ -102,7 +103,9 @@ def check_issuing_limit(town: Town, client: Client) -> Check:
         is_warning=needed_nano > WARNING_SHARE * own.limit_nano,
     )
     needed, limit = money(to_cents(needed_nano)), money(to_cents(own.limit_nano))
-    return ISSUING_LIMIT.found(state, f"the market needs {needed} of its limit of {limit}")
+    return ISSUING_LIMIT.found(
+        state, Message("the market needs %(needed)s of its limit of %(limit)s", needed=needed, limit=limit)
+    )
 
 
 def check_expiry(
@@ -115,10 +118,14 @@ def check_expiry(
     today, cache = moment.today, moment.cache
     present = cache.of_homes("present", today, lambda: [e.home for e in homes if (e.until or today) >= today])
     if (low := read_note(file_of(town, LOW_CREDIT), LowCredit)) and low.names:
-        yield CREDIT.warning(f"more than three quarters of the credit are used: {some_of(low.names)}")
+        yield CREDIT.warning(
+            Message("more than three quarters of the credit are used: %(homes)s", homes=some_of(low.names))
+        )
     if (keys := _key_ends(moment, present)).ending:
         first = moment.day(keys.first_end_s)
-        yield MEMBER_CERTIFICATES.warning(f"certificates end from {first} on: {some_of(keys.ending)}")
+        yield MEMBER_CERTIFICATES.warning(
+            Message("certificates end from %(day)s on: %(names)s", day=first, names=some_of(keys.ending))
+        )
     if views is not None and town.settings.has_agenda:
         # Mandates are announced months before they end, so the cache's own expiry is soon enough.
         yield from cache.of_homes("agents", today, lambda: list(_agent_mandates(moment, views, present)))
@@ -158,7 +165,9 @@ def _agent_mandates(moment: CheckMoment, views: Views, homes: Sequence[str]) -> 
     ends_s = views.mandates_ending(moment.now_s + NOTICE_DAYS * DAY_S)
     if ending := {home: ends_s[party] for home in homes if (party := moment.town.party(home)) in ends_s}:
         first = moment.day(min(ending.values()))
-        yield AGENT_MANDATES.warning(f"mandates end from {first} on: {some_of(sorted(ending))}")
+        yield AGENT_MANDATES.warning(
+            Message("mandates end from %(day)s on: %(homes)s", day=first, homes=some_of(sorted(ending)))
+        )
 
 
 def _sepa_mandates(moment: CheckMoment, records: Records, homes: Sequence[str]) -> Iterator[Check]:
@@ -182,7 +191,9 @@ def _sepa_mandates(moment: CheckMoment, records: Records, homes: Sequence[str]) 
         if lapses_by(soon) and not lapses_by(moment.today):
             lapsing.append(home)
     if lapsing:
-        yield SEPA_MANDATES.warning(f"unused mandates lapse before {soon}: {some_of(lapsing)}")
+        yield SEPA_MANDATES.warning(
+            Message("unused mandates lapse before %(day)s: %(homes)s", day=soon, homes=some_of(lapsing))
+        )
 
 
 @lru_cache(maxsize=1)
@@ -200,4 +211,8 @@ def _api_tokens(moment: CheckMoment) -> Iterator[Check]:
         return
     if ending:
         labels = some_of([each.label for each in ending])
-        yield API_TOKENS.warning(f"tokens end from {moment.day(ending[0].until_s)} on: {labels}")
+        yield API_TOKENS.warning(
+            Message(
+                "tokens end from %(day)s on: %(labels)s", day=moment.day(ending[0].until_s), labels=labels
+            )
+        )

@@ -34,14 +34,15 @@ from wattloom.health import (
     RENEW_DAYS,
     Check,
     CheckDefinition,
+    Expiry,
     Part,
     State,
     check_certificates,
     check_disks,
     state_by_days_left,
 )
-from wattloom.loaded_certificates import expiry_of
-from wattloom.messages import Remedy, message_of
+from wattloom.loaded_certificates import expiry_of, file_expiries
+from wattloom.messages import Message, Remedy, Text, join_messages, joined, message_of
 
 REFUSED_FILES: Final = 20
 
@@ -124,7 +125,7 @@ CUSTOMER_FILE: Final = CheckDefinition(
     Part.MARKET,
     "customers",
     "The homes concerned: they get no invoice.",
-    f"Import the missing customers, or correct {CUSTOMERS}, before invoices are due.",
+    "Import the missing customers, or correct customers.yaml, before invoices are due.",
 )
 METER_FILES: Final = CheckDefinition(
     Part.MARKET,
@@ -140,20 +141,23 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
     folders = (town.path, town.path / "ledger", town.invoices, town.inbox)
     yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own
     yield KEYS.run(partial(_keys, moment))
-    if faults := list(dict.fromkeys(polled_faults(town, moment.cache).values())):
-        yield DAMAGED_FILES.failing(faults[0] + (f"; and {len(faults) - 1} more" if faults[1:] else ""))
+    if faults := list({str(each): each for each in polled_faults(town, moment.cache).values()}.values()):
+        more = Message("and %(count)s more", count=len(faults) - 1) if faults[1:] else ""
+        yield DAMAGED_FILES.failing(join_messages([faults[0], more]))
     # Keys are replaced only under the service's lock, and taking that lock changes its file.
     lock = stamp_of(town.path / "service.lock"), moment.is_served
     if unfinished := moment.cache.get("unfinished keys", lock, partial(check_unfinished_keys, town)):
         yield unfinished
     if homes := sorted(refused_homes(town)):
-        yield REFUSED_HOMES.warning(f"cannot be registered on the ledger: {some_of(homes)}")
+        yield REFUSED_HOMES.warning(
+            Message("cannot be registered on the ledger: %(homes)s", homes=some_of(homes))
+        )
     try:
         moment.cache.get(
             "whole invoices", folder_stamps(town.invoices), partial(require_whole, town.invoices)
         )
     except BillingError as lost:
-        yield INVOICE_FILES.failing(str(lost))
+        yield INVOICE_FILES.failing(message_of(lost))
     if not town.is_simulated:
         yield from check_backup(town, now_s=moment.now_s, cache=moment.cache)
     if moment.last is not None or not town.is_simulated:  # else its day is unknown
@@ -162,7 +166,9 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
         yield SPOT.run(partial(_spot_prices, moment))
     refused = [each.path.stem for each in file_notes(town, REFUSED_FILES)[0] if each.is_refused]
     yield (
-        METER_FILES.warning(f"refused: {some_of(refused)}") if refused else METER_FILES.ok("none is refused")
+        METER_FILES.warning(Message("refused: %(files)s", files=some_of(refused)))
+        if refused
+        else METER_FILES.ok(Message("none is refused"))
     )
 
 
@@ -174,14 +180,22 @@ def _spot_prices(moment: CheckMoment) -> Check:
         spot = town.tariff(before=tomorrow + timedelta(days=1)).spot if tomorrow in waiting else None
         substituted = days_to_correct(town, today)
     except TariffError as error:
-        return SPOT.warning(f"cannot be used: {error}")
+        return SPOT.warning(Message("cannot be used: %(reason)s", reason=error))
     if late := [day for day in waiting if day <= today]:
-        problems.append(f"no final prices for {some_of(late)}")
+        problems.append(Message("no final prices for %(days)s", days=some_of(late)))
     if spot is not None and moment.market_s >= _warns_at_s(town, spot, today):
-        problems.append(f"no prices for {tomorrow} yet; at {spot.wait_until} it gets a substitute")
+        problems.append(
+            Message(
+                "no prices for %(day)s yet; at %(time)s it gets a substitute",
+                day=tomorrow,
+                time=spot.wait_until,
+            )
+        )
     if substituted:
-        problems.append(f"invoices have a substitute until the prices of {some_of(substituted)} come")
-    return SPOT.warning("; ".join(problems)) if problems else SPOT.ok("none are late")
+        problems.append(
+            Message("invoices have a substitute until the prices of %(days)s come", days=some_of(substituted))
+        )
+    return SPOT.warning(join_messages(problems)) if problems else SPOT.ok(Message("none are late"))
 
 
 def _warns_at_s(town: Town, spot: Spot, today: date) -> int:
@@ -195,19 +209,19 @@ def _warns_at_s(town: Town, spot: Spot, today: date) -> int:
 def _keys(moment: CheckMoment) -> Check:
     town = moment.town
     now_s = min(moment.market_s, moment.now_s) if town.is_simulated else moment.now_s
-    own_ends_s = officer_ends_s(town) | meter_root_ends_s(town)
-    roots = gateway_root_ends_s(town)
+    own = [*officer_expiries(town), *meter_root_expiries(town)]
+    roots = gateway_root_expiries(town)
     groups = (
-        (ISSUED_KEYS if town.has_issuing_authority() else KEYS, own_ends_s, now_s, NOTICE_DAYS),
+        (ISSUED_KEYS if town.has_issuing_authority() else KEYS, own, now_s, NOTICE_DAYS),
         (GATEWAY_ROOT if town.settings.ledger.gateways else KEYS, roots, now_s, NOTICE_DAYS),
-        (OTHER_CERTIFICATES, _named_ends_s(town), moment.now_s, NOTICE_DAYS),
+        (OTHER_CERTIFICATES, file_expiries(_named_ends_s(town)), moment.now_s, NOTICE_DAYS),
         # A portal's certificate often lasts only 90 days.
-        (OTHER_CERTIFICATES, _loaded_ends_s(moment), moment.now_s, RENEW_DAYS),
+        (OTHER_CERTIFICATES, file_expiries(_loaded_ends_s(moment)), moment.now_s, RENEW_DAYS),
     )
     found = [
-        check_certificates(definition, ends_s, now_s=at_s, warn_days=days)
-        for definition, ends_s, at_s, days in groups
-        if ends_s
+        check_certificates(definition, expiries, now_s=at_s, warn_days=days)
+        for definition, expiries, at_s, days in groups
+        if expiries
     ]
     return max(found, key=lambda each: each.state.level)
 
@@ -237,7 +251,13 @@ def _loaded_ends_s(moment: CheckMoment) -> dict[str, int]:
 def check_unfinished_keys(town: Town) -> Check | None:
     """Return a failing check that names the members whose key replacement is unfinished, or None."""
     names = unfinished_replacements(town)
-    return UNFINISHED_KEYS.failing(f"the replacement of a key broke off: {some_of(names)}") if names else None
+    return (
+        UNFINISHED_KEYS.failing(
+            Message("the replacement of a key broke off: %(names)s", names=some_of(names))
+        )
+        if names
+        else None
+    )
 
 
 def check_home_keys(town: Town, homes: Sequence[Household]) -> Check | None:
@@ -247,36 +267,43 @@ def check_home_keys(town: Town, homes: Sequence[Household]) -> Check | None:
         return None
     if faults := {home: fault for home in noted if (fault := key_fault(town, home))}:
         first = next(iter(faults.values()))
-        return HOME_KEYS.warning(f"the keys of {some_of(list(faults))} cannot be read: {first}")
-    return HOME_KEYS.ok("they can be read again")
+        return HOME_KEYS.warning(
+            Message(
+                "the keys of %(homes)s cannot be read: %(reason)s", homes=some_of(list(faults)), reason=first
+            )
+        )
+    return HOME_KEYS.ok(Message("they can be read again"))
 
 
-def officer_ends_s(town: Town) -> dict[str, int]:
+def officer_expiries(town: Town) -> list[Expiry]:
     """Return the expiry of each officer's certificate, in Unix seconds."""
-    chains = {f"the certificate of keys/{name}": town.member(name).chain for name in OFFICERS}
-    return {name: min(map(_ends_s, chain)) for name, chain in chains.items()}
+    return [
+        (Message("the certificate of keys/%(name)s", name=name), min(map(_ends_s, town.member(name).chain)))
+        for name in OFFICERS
+    ]
 
 
-def meter_root_ends_s(town: Town) -> dict[str, int]:
+def meter_root_expiries(town: Town) -> list[Expiry]:
     """Return the expiry of the TLS root of the meters' service, if the market has one."""
     if not has_identity_service(town):
-        return {}
+        return []
     [root] = load_pem(MarketIdentityFolder(town).tls_path / "tls-ca.pem")
-    return {"the TLS root of the meters' service": _ends_s(root)}
+    return [(Message("the TLS root of the meters' service"), _ends_s(root))]
 
 
-def gateway_root_ends_s(town: Town) -> dict[str, int]:
+def gateway_root_expiries(town: Town) -> list[Expiry]:
     """Return the expiry of the gateways' newest TLS root."""
     ledger = town.settings.ledger
     roots = town.path / ledger.gateway_ca if ledger.gateways else town.ledger().tls_path / "tls-ca.pem"
-    return {f"the TLS root in {roots.name}": max(map(_ends_s, load_pem(roots)))}  # old ones may stay
+    end_s = max(map(_ends_s, load_pem(roots)))  # old ones may stay
+    return [(Message("the TLS root in %(file)s", file=roots.name), end_s)]
 
 
 def _ends_s(certificate: bytes) -> int:
     return to_seconds(load_certificate(certificate).not_valid_after_utc)
 
 
-def tariff_standing(town: Town) -> tuple[str, date | None]:
+def tariff_standing(town: Town) -> tuple[Text, date | None]:
     """Return a description of the tariff in force, and the last day with prices. May raise `TariffError`."""
     town.tariff()  # reads each copy
     stated = town.stated_tariff()
@@ -284,16 +311,20 @@ def tariff_standing(town: Town) -> tuple[str, date | None]:
     since = max(town.tariffs.first_days(), default=stated.valid_from)
     # The copies of releases up to 0.10.0 lack a default that the unchanged file now gets.
     is_changed = stated != kept.with_registers_stated()
-    summary = f"{kept.name} from {since}" + (f"; a change waits: {stated.name}" if is_changed else "")
+    summary = [Message("%(tariff)s from %(day)s", tariff=kept.name, day=since)]
+    if is_changed:
+        summary.append(Message("a change waits: %(tariff)s", tariff=stated.name))
     last = kept.valid_until if kept.end < stated.first else stated.valid_until
-    return summary if last is None else f"{summary}; without new prices the market closes after {last}", last
+    if last is not None:
+        summary.append(Message("without new prices the market closes after %(day)s", day=last))
+    return join_messages(summary), last
 
 
 def _tariff(moment: CheckMoment) -> Check:
     try:
         summary, last = tariff_standing(moment.town)
     except TariffError as error:
-        return TARIFF.failing(f"cannot be used: {error}")
+        return TARIFF.failing(Message("cannot be used: %(reason)s", reason=error))
     if not moment.town.mode.opens_days_ahead:  # in these modes, a month without prices is simply billed later
         return TARIFF.ok(moment.town.stated_tariff().name)
     try:
@@ -310,20 +341,32 @@ def check_customers(town: Town, records: Records, homes: Sequence[Household]) ->
     try:
         written = customers_in_file(town)
     except BillingError as error:
-        return CUSTOMER_FILE.warning(f"cannot be used: {error}")
+        return CUSTOMER_FILE.warning(Message("cannot be used: %(reason)s", reason=error))
     kept = records.customers()
     if written is None:
-        sentence = f"{len(kept)} in the records; name the utility in {CUSTOMERS}, or they get no invoice"
+        sentence = Message(
+            "%(count)s in the records; name the utility in %(file)s, or they get no invoice",
+            count=len(kept),
+            file=CUSTOMERS,
+        )
         return CUSTOMER_FILE.warning(sentence) if kept else None
-    counts = [f"{len(kept)} in the records"] if kept else []
+    counts = [Message("%(count)s in the records", count=len(kept))] if kept else []
     if (by_hand := len(written.homes.keys() - kept.keys())) or not kept:
-        counts.append(f"{by_hand} in {CUSTOMERS}")
+        counts.append(Message("%(count)s in %(file)s", count=by_hand, file=CUSTOMERS))
     advice = []
     if lacking := [each.home for each in homes if each.home not in kept and each.home not in written.homes]:
-        advice.append(f"add {some_of(lacking)}, or they get no invoice")
+        advice.append(Message("add %(homes)s, or they get no invoice", homes=some_of(lacking)))
     both = {
         home: replace(each, since=None, until=None) for home, each in written.homes.items() if home in kept
     }
     if stale := [home for home, each in both.items() if kept[home] != each]:
-        advice.append(f"delete {some_of(stale)} from {CUSTOMERS}: the records have other data, which counts")
-    return CUSTOMER_FILE.found(State.WARNING if advice else State.OK, "; ".join([", ".join(counts), *advice]))
+        advice.append(
+            Message(
+                "delete %(homes)s from %(file)s: the records have other data, which counts",
+                homes=some_of(stale),
+                file=CUSTOMERS,
+            )
+        )
+    return CUSTOMER_FILE.found(
+        State.WARNING if advice else State.OK, join_messages([joined(counts), *advice])
+    )

@@ -26,6 +26,7 @@ from market.town.book_gate import follow_book_gate
 from market.town.folder import Town
 from market.town.ledger import endpoint_of, require_stored_blocks
 from market.town.order_books import find_misfit
+from market.translation import later
 from network.application.timer_alarms import FAILED_TIMERS_QUERY, FailedTimers
 from network.client import Client, ClientError, Description, NodeDescription, Refused
 from network.signing import describe_signing
@@ -44,6 +45,7 @@ from wattloom.health import (
     reason_of,
     state_of_disk,
 )
+from wattloom.messages import Message, join_messages
 
 TIMEOUT_S: Final = 3.0
 NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
@@ -58,7 +60,7 @@ GATEWAYS: Final = CheckDefinition(
     "All homes, once no gateway answers: sessions, orders and bills wait. None is lost for a day.",
     "Run `wattloom network status` on the nodes' machines, and start the nodes or mend the connection.",
 )
-WAIT_FOR_NODE: Final = "Wait, or name a gateway that is up to date in market.toml."
+WAIT_FOR_NODE: Final = later("Wait, or name a gateway that is up to date in market.toml.")
 PROGRESS: Final = CheckDefinition(
     Part.LEDGER,
     "blocks",
@@ -78,7 +80,7 @@ CLOCK: Final = CheckDefinition(
     "All homes: the ledger refuses transactions that are signed for another time, and gates close unnoticed.",
     "Synchronise this machine's clock (`timedatectl set-ntp true`). If it is right, the validators' are not.",
 )
-OWN_LEDGER_AHEAD: Final = (
+OWN_LEDGER_AHEAD: Final = later(
     "Synchronise this machine's clock (`timedatectl set-ntp true`). If it is right, the ledger has run by a "
     "wrong one: wait until real time has caught up, or restore a backup from before that."
 )
@@ -152,13 +154,13 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
             )
         )
     yield _reach(gateways, is_own=is_own)
-    ends_s = {
-        f"the TLS certificate of {each.address}": each.certificate_ends_s
+    expiries = [
+        (Message("the TLS certificate of %(address)s", address=each.address), each.certificate_ends_s)
         for each in gateways
         if each.certificate_ends_s is not None
-    }
-    if ends_s:
-        yield check_certificates(TLS, ends_s, now_s=moment.now_s)
+    ]
+    if expiries:
+        yield check_certificates(TLS, expiries, now_s=moment.now_s)
     if nodes := [each.node for each in gateways if each.node is not None]:
         yield _disks(nodes)
     newest = max(gateways, key=lambda each: -1 if each.found is None else each.found.height)
@@ -168,7 +170,7 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
     with connect(identity=auditor) as client:
         for check in _time(client, newest.found, newest.lag_s, town.settings.monitoring.block_age_s):
             is_own_clock = is_own and check.name == CLOCK.name and check.state is not State.OK
-            yield CLOCK.failing(check.sentence, remedy=OWN_LEDGER_AHEAD) if is_own_clock else check
+            yield CLOCK.failing(check.text, remedy=OWN_LEDGER_AHEAD) if is_own_clock else check
         with suppress(ClientError):  # a lost gateway, which another check reports
             yield _timers(client)
             yield check_votes(moment, client)
@@ -178,7 +180,9 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
             with suppress(ClientError):  # a lost gateway, which another check reports
                 misfit = find_misfit(client, town.settings, newest.found.block_time_s + DAY_S)
                 yield (
-                    ORDER_BOOKS.failing(misfit) if misfit else ORDER_BOOKS.ok("their slots and days are ours")
+                    ORDER_BOOKS.failing(misfit)
+                    if misfit
+                    else ORDER_BOOKS.ok(Message("their slots and days are ours"))
                 )
         if not is_own:
             with connect(identity=town.member("utility")) as utility:
@@ -250,51 +254,74 @@ def _reach(gateways: list[Gateway], *, is_own: bool) -> Check:
     silent = [each.address for each in gateways if each.found is None]
     behind = [each.address for each in gateways if each.found is not None and each.found.behind_blocks]
     if behind and not silent:
-        return GATEWAYS.warning(f"catching up: {some_of(behind)}", remedy=WAIT_FOR_NODE)
+        return GATEWAYS.warning(
+            Message("catching up: %(gateways)s", gateways=some_of(behind)), remedy=WAIT_FOR_NODE
+        )
     if not silent:
-        return GATEWAYS.ok("answers" if len(gateways) == 1 else f"all {len(gateways)} answer")
+        return GATEWAYS.ok(
+            Message("answers") if len(gateways) == 1 else Message("all %(count)s answer", count=len(gateways))
+        )
     if len(silent) < len(gateways):
-        return GATEWAYS.warning(f"no answer from {some_of(silent)}; the market uses the others")
-    remedy = "The ledger runs inside the service: restart `wattloom market serve`." if is_own else ""
-    return GATEWAYS.failing(f"no gateway answers: {some_of(silent)}", remedy=remedy)
+        return GATEWAYS.warning(
+            Message("no answer from %(gateways)s; the market uses the others", gateways=some_of(silent))
+        )
+    remedy = later("The ledger runs inside the service: restart `wattloom market serve`.") if is_own else ""
+    return GATEWAYS.failing(
+        Message("no gateway answers: %(gateways)s", gateways=some_of(silent)), remedy=remedy
+    )
 
 
 def _disks(nodes: list[NodeDescription]) -> Check:
     """Check the nodes' disks. This only warns: the ledger goes on without a node, and its owner must act."""
     full = [
-        f"{each.name} ({each.disk_free_bytes / GB:.1f} GB free)"
+        Message("%(node)s (%(free)s GB free)", node=each.name, free=f"{each.disk_free_bytes / GB:.1f}")
         for each in nodes
         if state_of_disk(each.disk_free_bytes, each.disk_total_bytes) is not State.OK
     ]
     return (
-        DISKS.warning(f"nearly full: {some_of(full)}") if full else DISKS.ok("the gateways' nodes have room")
+        DISKS.warning(Message("nearly full: %(nodes)s", nodes=some_of(full)))
+        if full
+        else DISKS.ok(Message("the gateways' nodes have room"))
     )
 
 
 def _time(client: Client, found: Description, lag_s: float, block_age_s: int) -> Iterator[Check]:
     """Check progress and clock. In a stall the ledger's time stands still; with a wrong clock it moves on."""
     if found.behind_blocks and (lag_s <= block_age_s or _gone_on(client, found)):
-        yield PROGRESS.warning(f"the gateway lacks {found.behind_blocks} blocks", remedy=WAIT_FOR_NODE)
+        yield PROGRESS.warning(
+            Message("the gateway lacks %(count)s blocks", count=found.behind_blocks), remedy=WAIT_FOR_NODE
+        )
         return
     if lag_s > block_age_s:
-        later = _gone_on(client, found)
-        if later is None:
+        newer = _gone_on(client, found)
+        if newer is None:
             since_s = int(time.time() - lag_s)
-            yield PROGRESS.failing(f"no block after number {found.height}", since_s=since_s)
+            yield PROGRESS.failing(
+                Message("no block after number %(height)s", height=found.height), since_s=since_s
+            )
             return
-        if (caught_up_s := lag_s - _lag_s(later)) > NEXT_BLOCK_S and _lag_s(later) > block_age_s:
-            sentence = f"the gateway catches up, {caught_up_s:.0f} s just now"
+        if (caught_up_s := lag_s - _lag_s(newer)) > NEXT_BLOCK_S and _lag_s(newer) > block_age_s:
+            sentence = Message("the gateway catches up, %(seconds)s s just now", seconds=f"{caught_up_s:.0f}")
             yield PROGRESS.warning(sentence, remedy=WAIT_FOR_NODE)
             return
-        found = later
-        lag_s = _lag_s(later)
-    rests = ", and the ledger rests" if lag_s + NEXT_BLOCK_S < _age_s(found) else ""
-    yield PROGRESS.ok(f"the newest block is number {found.height}{rests}")
-    if -AHEAD_S <= lag_s <= block_age_s:
-        yield CLOCK.ok("agrees with the ledger's")
+        found = newer
+        lag_s = _lag_s(newer)
+    if lag_s + NEXT_BLOCK_S < _age_s(found):
+        yield PROGRESS.ok(
+            Message("the newest block is number %(height)s, and the ledger rests", height=found.height)
+        )
     else:
-        way = "ahead of" if lag_s > 0 else "behind"
-        yield CLOCK.failing(f"this machine's clock is about {abs(lag_s):.0f} s {way} the ledger's")
+        yield PROGRESS.ok(Message("the newest block is number %(height)s", height=found.height))
+    if lag_s > block_age_s:
+        yield CLOCK.failing(
+            Message("this machine's clock is about %(seconds)s s ahead of the ledger's", seconds=round(lag_s))
+        )
+    elif lag_s < -AHEAD_S:
+        yield CLOCK.failing(
+            Message("this machine's clock is about %(seconds)s s behind the ledger's", seconds=round(-lag_s))
+        )
+    else:
+        yield CLOCK.ok(Message("agrees with the ledger's"))
 
 
 def _gone_on(client: Client, before: Description) -> Description | None:
@@ -311,8 +338,8 @@ def _gone_on(client: Client, before: Description) -> Description | None:
 def _timers(client: Client) -> Check:
     failed = client.evaluate(FAILED_TIMERS_QUERY, None, FailedTimers).built_in
     if failed:
-        return TIMERS.failing(f"failed timers: {some_of(sorted(failed))}")
-    return TIMERS.ok("no built-in timer has failed")
+        return TIMERS.failing(Message("failed timers: %(timers)s", timers=some_of(sorted(failed))))
+    return TIMERS.ok(Message("no built-in timer has failed"))
 
 
 def _locked_out(utility: Client) -> Iterator[Check]:
@@ -322,7 +349,7 @@ def _locked_out(utility: Client) -> Iterator[Check]:
     except Refused as refused:
         if refused.code in (PartyBound.code, ClientRevoked.code):
             yield LOCKED_OUT.failing(
-                "the ledger refuses this folder's certificates: others have replaced them"
+                Message("the ledger refuses this folder's certificates: others have replaced them")
             )
     except ClientError:  # a lost gateway, which another check reports
         return
@@ -336,5 +363,9 @@ def _validators(client: Client, node: NodeDescription | None) -> Iterator[Check]
     if active and not health:
         return
     problems = [] if all(each.signs for each in health) else [describe_signing(health)]
-    problems += [f"{each.node} is suspended" for each in seats if each not in active]
-    yield VALIDATORS.warning("; ".join(problems)) if problems else VALIDATORS.ok(f"all {len(seats)} sign")
+    problems += [Message("%(node)s is suspended", node=each.node) for each in seats if each not in active]
+    yield (
+        VALIDATORS.warning(join_messages(problems))
+        if problems
+        else VALIDATORS.ok(Message("all %(count)s sign", count=len(seats)))
+    )

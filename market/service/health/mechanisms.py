@@ -113,7 +113,7 @@ def _private_trades(
         return _off("private_trades", "private_trades = true")
     lacks = _faults("private_trades", town, checks)
     receipts = checks.get("market.meter_receipts")
-    meters = "" if receipts is None else receipts.message or receipts.sentence
+    meters = "" if receipts is None else receipts.text
     if not _has_buyer(records, homes):
         remedy = Remedy(
             "enrol certified meters",
@@ -144,7 +144,7 @@ def _faults(name: Name, town: Town, checks: Mapping[str, Check]) -> list[Text]:
         each for key in MUST_NOT_FAIL[name] if (each := checks.get(key)) and each.state is State.FAILING
     ]
     not_ok = [each for key in MUST_BE_OK[name] if (each := checks.get(key)) and each.state is not State.OK]
-    return [each.message or each.sentence for each in (*failing, *not_ok)]
+    return [each.text for each in (*failing, *not_ok)]
 
 
 def _is_unplanned(town: Town, records: Records, planning: Sequence[Household], now_s: int) -> bool:

@@ -10,6 +10,7 @@ from market.town.records import Records
 from market.town.records.certified_meters import FindingKind
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
+from wattloom.messages import Message, message_of
 
 SHOWN_S: Final = 7 * DAY_S
 """How long a finding or a revocation stays in the checks, s."""
@@ -59,17 +60,22 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
     if not meters:
         return
     since_s = moment.market_s - SHOWN_S
-    found = {kind: list[str]() for kind in FindingKind}
+    found = {kind: list[Message]() for kind in FindingKind}
     for finding in records.meter_findings(since_s=since_s):
         if finding.kind is not FindingKind.REFUSED or meters[finding.lfdi].revoked_s is None:
             found[finding.kind].append(
-                f"{meters[finding.lfdi].meter} on {moment.day(finding.day_start_s)} ({finding.detail})"
+                Message(
+                    "%(meter)s on %(day)s (%(detail)s)",
+                    meter=meters[finding.lfdi].meter,
+                    day=moment.day(finding.day_start_s),
+                    detail=message_of(finding.text),
+                )
             )
     households = records.households()
     last_s = records.last_signed_days()
     homes = homes_of_meters(households, moment.today)
     silent = [
-        f"{each.meter} has signed nothing after {last}"
+        Message("%(meter)s has signed nothing after %(day)s", meter=each.meter, day=last)
         for each in meters.values()
         if each.revoked_s is None
         and each.meter in homes
@@ -77,7 +83,11 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
         < moment.today - timedelta(days=SILENT_DAYS)
     ]
     revoked = [
-        f"{each.meter}, whose signatures count before {moment.day(each.void_from_s or each.revoked_s)}"
+        Message(
+            "%(meter)s, whose signatures count before %(day)s",
+            meter=each.meter,
+            day=moment.day(each.void_from_s or each.revoked_s),
+        )
         for each in meters.values()
         if each.revoked_s is not None and each.revoked_s >= since_s
     ]
@@ -86,15 +96,19 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
         each.meter: each.until_s for each in formers if 0 <= moment.market_s - each.until_s < REMOVED_S
     }
     removed = [
-        f"{each.meter} was taken out on {moment.day(removed_s[each.meter])}, and is not revoked"
+        Message(
+            "%(meter)s was taken out on %(day)s, and is not revoked",
+            meter=each.meter,
+            day=moment.day(removed_s[each.meter]),
+        )
         for each in meters.values()
         if each.revoked_s is None and each.meter in removed_s and each.meter not in homes
     ]
     for concern, faults, fine in (
-        (SIGNED, [*found[FindingKind.REFUSED], *silent], "no certified meter is silent or refused"),
-        (REVOKED, revoked, "no meter was revoked in the last week"),
-        (REMOVED, removed, "no meter that was taken out lately keeps its certificate"),
-        (REPLAYED, found[FindingKind.REPLAYED], "no signed reading came twice, or changed"),
-        (CONTRADICTED, found[FindingKind.CONTRADICTED], "no file contradicts a signed reading"),
+        (SIGNED, [*found[FindingKind.REFUSED], *silent], Message("no certified meter is silent or refused")),
+        (REVOKED, revoked, Message("no meter was revoked in the last week")),
+        (REMOVED, removed, Message("no meter that was taken out lately keeps its certificate")),
+        (REPLAYED, found[FindingKind.REPLAYED], Message("no signed reading came twice, or changed")),
+        (CONTRADICTED, found[FindingKind.CONTRADICTED], Message("no file contradicts a signed reading")),
     ):
         yield concern.warning(some_of(faults)) if faults else concern.ok(fine)

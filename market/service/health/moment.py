@@ -11,6 +11,7 @@ from market.town.heartbeat import Heartbeat
 from market.town.records import Records
 from market.town.records.journal import Entry
 from market.town.size_cache import SizeCache
+from wattloom.messages import Message, day_and_time, joined
 
 NAMED: Final = 5
 
@@ -53,12 +54,23 @@ class CheckMoment:
         """Return the local day of a time."""
         return local_time(at_s, self.town.settings.zone).date()
 
-    def shown(self, at_s: int) -> str:
-        """Format a time as YYYY-MM-DD HH:MM in the market's time zone."""
-        return f"{local_time(at_s, self.town.settings.zone):%Y-%m-%d %H:%M}"
+    def shown(self, at_s: int) -> Message:
+        """Return a time to the minute, in the market's time zone."""
+        return day_and_time(local_time(at_s, self.town.settings.zone))
 
 
-def some_of(names: Sequence[object]) -> str:
-    """Join the first `NAMED` names with commas, and add the count of the rest."""
-    more = len(names) - NAMED
-    return ", ".join(map(str, names[:NAMED])) + (f" and {more} more" if more > 0 else "")
+def all_of(names: Sequence[object]) -> Message:
+    """Join names or messages with the word "and"."""
+    if len(names) < 2:
+        return joined(names)
+    return Message("%(first)s and %(second)s", first=all_of(names[:-1]), second=names[-1])
+
+
+def some_of(names: Sequence[object], most: int = NAMED) -> Message:
+    """Join the first `most` names, days or messages with commas, and add the count of the rest."""
+    named = joined(names[:most])
+    return (
+        Message("%(names)s and %(count)s more", names=named, count=len(names) - most)
+        if len(names) > most
+        else named
+    )

@@ -11,7 +11,7 @@ from market.town.records import Records
 from market.town.records.change_log import NoticeState
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
-from wattloom.messages import Remedy
+from wattloom.messages import Message, Remedy
 
 LATE_DAYS: Final = 7
 
@@ -29,6 +29,10 @@ def check_notices(moment: CheckMoment, records: Records) -> Iterator[Check]:
     with records.change_log() as log:
         waiting = log.notices([NoticeState.TO_POST])
     if late := sorted({each.home for each in waiting if moment.now_s - each.at_s > LATE_DAYS * DAY_S}):
-        yield NOTICES.warning(f"letters have waited for over {LATE_DAYS} days: {some_of(late)}")
+        yield NOTICES.warning(
+            Message(
+                "letters have waited for over %(days)s days: %(homes)s", days=LATE_DAYS, homes=some_of(late)
+            )
+        )
     elif waiting:
-        yield NOTICES.ok("no letter is late")
+        yield NOTICES.ok(Message("no letter is late"))

@@ -21,7 +21,7 @@ from market.service.health.moment import NAMED, CheckMoment, some_of
 from market.town.folder import Town
 from market.town.records import Records
 from wattloom.health import Check, CheckDefinition, Part
-from wattloom.messages import Remedy
+from wattloom.messages import Message, Remedy, joined
 
 PAYMENTS: Final = CheckDefinition(
     Part.MARKET,
@@ -56,7 +56,7 @@ def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
 
     def probe() -> Check:
         if not (folder / BANK / WAITING).exists():
-            return PAYMENTS.ok("no payment waits")
+            return PAYMENTS.ok(Message("no payment waits"))
         with records.change_log() as log:
             last_change = log.last_row()  # approvals and requests are logged
         inputs = moment.today, last_change, stamp_of(folder / BANK), stamp_of(moment.town.path / CUSTOMERS)
@@ -77,8 +77,8 @@ def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
 def _approvers(town: Town) -> Check:
     people = {account.person for account in payout_approvers(town)}
     if len(people) < 2:
-        return APPROVERS.warning("fewer than two people can approve payouts")
-    return APPROVERS.ok(f"{len(people)} people can approve payouts")
+        return APPROVERS.warning(Message("fewer than two people can approve payouts"))
+    return APPROVERS.ok(Message("%(count)s people can approve payouts", count=len(people)))
 
 
 @lru_cache(maxsize=1)
@@ -86,10 +86,10 @@ def _waiting(folder: Path, today: date, customers: bytes, asked: frozenset[int],
     """Check waiting payments; cached, because anybody may ask and years of invoices are slow to read."""
     plan = preview(folder, today=today, customers=decode(customers, MarketCustomers))
     plan.hold_for_approval(set(asked))
-    problems = [str(each) for each in plan.waiting[:NAMED]]
+    problems = [each.message for each in plan.waiting[:NAMED]]
     if (more := len(plan.waiting) - NAMED) > 0:
-        problems.append(f"{more} more payments wait")
+        problems.append(Message("%(count)s more payments wait", count=more))
     named = {each.invoice.number for each in plan.waiting}
     if ready := [each.invoice.number for each in plan.ready if each.invoice.number not in named]:
-        problems.append(f"ready for a new file: invoices {some_of(ready)}")
-    return PAYMENTS.warning(". ".join(problems)) if problems else PAYMENTS.ok("no payment waits")
+        problems.append(Message("ready for a new file: invoices %(invoices)s", invoices=some_of(ready)))
+    return PAYMENTS.warning(joined(problems, ". ")) if problems else PAYMENTS.ok(Message("no payment waits"))

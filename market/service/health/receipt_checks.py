@@ -63,7 +63,7 @@ def _check_hosted(moment: CheckMoment, meters: dict[str, CertifiedMeter]) -> Che
     return RECEIPTS.warning(sentence)
 
 
-def _reason(moment: CheckMoment, meter: CertifiedMeter, homes: str) -> Message:
+def _reason(moment: CheckMoment, meter: CertifiedMeter, homes: Message) -> Message:
     """Say why the meters of some homes cannot sign; they are all in the state of `meter`."""
     state = meter.readiness.state
     if (from_s := meter.readiness.keys_from_s) is not None:
@@ -100,7 +100,7 @@ def _reason(moment: CheckMoment, meter: CertifiedMeter, homes: str) -> Message:
     )
 
 
-def _stopped(homes: str) -> Message:
+def _stopped(homes: Message) -> Message:
     return Message(
         "the meters of %(homes)s have stopped calling the market",
         homes=homes,

@@ -11,30 +11,36 @@ from chaincode.api import Page
 from chaincode.metering.records import HomeBill, PageOfPeriod, Period, PeriodRef, Sums, SumsRef
 from market.endpoint import Endpoint
 from market.service.health.ledger import TIMEOUT_S
+from market.service.health.servers import RUNS
 from market.town.folder import Town
 from market.town.heartbeat import Process
 from network.client import Client, ClientError, Refused, ReleaseTooOld, whole
 from network.client.release import find_too_old, newer_rules, this_release
 from wattloom.health import Check, CheckDefinition, Part, State
+from wattloom.messages import Message, message_of
 from wattloom.supervision import Supervisor, Task
 
 DECLARE_EVERY_S: Final = 60
 
-RUNS_TOO_OLD: Final = "runs, but is too old for its ledger: install the newest release, and restart it"
+RUNS_TOO_OLD: Final = Message(
+    "runs, but is too old for its ledger: install the newest release, and restart it"
+)
 
 PARTS: Final[dict[Process, Part]] = {"service": Part.MARKET, "portal": Part.PORTAL}
 
 RELEASE: Final = {
-    part: CheckDefinition(
-        part,
+    Part.MARKET: CheckDefinition(
+        Part.MARKET,
         "release",
-        f"Nobody while it is a warning. Once it fails, all homes: {suffers}.",
-        f"Install the newest release of Wattloom, and restart `wattloom market {command}`.",
-    )
-    for part, suffers, command in (
-        (Part.MARKET, "bills and invoices wait for the upgrade", "serve"),
-        (Part.PORTAL, "pages lack the details and proofs of bills", "portal"),
-    )
+        "Nobody while it is a warning. Once it fails, all homes: bills and invoices wait for the upgrade.",
+        "Install the newest release of Wattloom, and restart `wattloom market serve`.",
+    ),
+    Part.PORTAL: CheckDefinition(
+        Part.PORTAL,
+        "release",
+        "Nobody while it is a warning. Once it fails, all homes: pages lack the details and proofs of bills.",
+        "Install the newest release of Wattloom, and restart `wattloom market portal`.",
+    ),
 }
 
 DECLARING: Final = {
@@ -59,12 +65,20 @@ def declare_release(town: Town, endpoint: Endpoint, process: Process, tasks: Sup
     ):
         found = client.declare(process)
         if (newer := newer_rules(found.rules_version)) is None:
-            tasks.report(concern.ok(f"{this_release()} knows the ledger's rules {found.rules_version}"))
+            tasks.report(
+                concern.ok(
+                    Message(
+                        "%(release)s knows the ledger's rules %(rules)s",
+                        release=this_release(),
+                        rules=found.rules_version,
+                    )
+                )
+            )
             return
         try:
             _read_bills(town, client, found.block_time_s)
         except ReleaseTooOld as error:
-            tasks.report(concern.failing(str(error)))
+            tasks.report(concern.failing(message_of(error)))
         else:
             tasks.report(concern.warning(newer))
 
@@ -89,9 +103,9 @@ def with_too_old(checks: Sequence[Check]) -> list[Check]:
     found = {each.key: each for each in checks}
     for part, concern in RELEASE.items():
         own = found.get(f"{part}.release")
-        faults = [each.sentence for each in checks if each.part is part and each.state is not State.OK]
+        faults = [each.text for each in checks if each.part is part and each.state is not State.OK]
         if reason := find_too_old(faults, has_newer_rules=own is not None and own.state is not State.OK):
             found[f"{part}.release"] = concern.failing(reason)
-            if (runs := found.get(f"{part}.service")) and runs.sentence == "runs":
-                found[runs.key] = replace(runs, sentence=RUNS_TOO_OLD)
+            if (runs := found.get(f"{part}.service")) and runs.message == RUNS:
+                found[runs.key] = replace(runs, sentence=str(RUNS_TOO_OLD), message=RUNS_TOO_OLD)
     return list(found.values())

@@ -9,7 +9,9 @@ import msgspec
 
 from market.service.health.moment import CheckMoment
 from market.town.heartbeat import read_heartbeat
+from market.translation import later
 from wattloom.health import Check, CheckDefinition, Part, State
+from wattloom.messages import Message, system_reason
 from wattloom.monitoring import HEALTHZ, Report
 
 RESTART_S: Final = 300
@@ -17,6 +19,7 @@ RESTART_S: Final = 300
 
 TIMEOUT_S: Final = 3.0
 LONGEST_REPORT: Final = 1 << 20
+RUNS: Final = Message("runs")
 
 SERVICE: Final = CheckDefinition(
     Part.MARKET,
@@ -49,36 +52,38 @@ def check_service(moment: CheckMoment) -> Iterator[Check]:
     beat = moment.service
     if moment.is_served:
         if beat is None or beat.has_ended:
-            yield SERVICE.ok("is starting")
+            yield SERVICE.ok(Message("is starting"))
         elif beat.is_fresh(moment.now_s):
-            yield from (SERVICE.ok("runs"), *beat.checks)
+            yield from (SERVICE.ok(RUNS), *beat.checks)
         else:
-            remedy = "See that its disk has room. If so, the process hangs: restart it."
-            yield SERVICE.failing("runs, but gives no sign of life", since_s=beat.at_s, remedy=remedy)
+            remedy = later("See that its disk has room. If so, the process hangs: restart it.")
+            yield SERVICE.failing(
+                Message("runs, but gives no sign of life"), since_s=beat.at_s, remedy=remedy
+            )
     elif moment.town.is_simulated:
-        yield SERVICE.ok("is a simulation, and not running")
+        yield SERVICE.ok(Message("is a simulation, and not running"))
     elif not moment.town.mode.runs_continuously:
-        yield SERVICE.ok("is not running; start it when you bill, or book payments")
+        yield SERVICE.ok(Message("is not running; start it when you bill, or book payments"))
     elif beat is not None:
         yield _stopped(SERVICE, moment, beat.at_s, has_ended=beat.has_ended)
     elif moment.last is not None:  # a restored market, or one of an earlier release
         yield _stopped(SERVICE, moment, moment.last.at_s, has_ended=True)
     else:
-        yield SERVICE.warning("has not run yet")
+        yield SERVICE.warning(Message("has not run yet"))
 
 
 def check_portal(moment: CheckMoment) -> Iterator[Check]:
     """Yield the check that the portal runs, and the checks of its tasks; nothing if it has never run."""
     beat = read_heartbeat(moment.town, "portal")
     if beat is not None and beat.is_fresh(moment.now_s):
-        yield from (PORTAL.ok("runs"), *beat.checks)
+        yield from (PORTAL.ok(RUNS), *beat.checks)
     elif beat is not None and moment.town.mode.runs_continuously and not moment.town.is_simulated:
         yield _stopped(PORTAL, moment, beat.at_s, has_ended=beat.has_ended)
 
 
 def _stopped(concern: CheckDefinition, moment: CheckMoment, at_s: int, *, has_ended: bool) -> Check:
     state = State.WARNING if moment.now_s - at_s < RESTART_S else State.FAILING
-    sentence = "is stopped" if has_ended else "has crashed, or was killed"
+    sentence = Message("is stopped") if has_ended else Message("has crashed, or was killed")
     return concern.found(state, sentence, since_s=at_s)
 
 
@@ -96,8 +101,18 @@ def _ask(concern: CheckDefinition, port: int) -> list[Check]:
             connection.request("GET", HEALTHZ)
             report = msgspec.json.decode(connection.getresponse().read(LONGEST_REPORT), type=Report)
     except OSError as error:
-        return [concern.failing(f"does not answer on port {port}: {error.strerror or error}")]
+        return [
+            concern.failing(
+                Message(
+                    "does not answer on port %(port)s: %(reason)s", port=port, reason=system_reason(error)
+                )
+            )
+        ]
     except (HTTPException, msgspec.DecodeError):
         report = Report(State.OK, [])
     own = [each for each in report.checks if each.part is concern.part]
-    return [concern.ok("runs"), *own] if own else [concern.failing(f"another program has port {port}")]
+    return (
+        [concern.ok(RUNS), *own]
+        if own
+        else [concern.failing(Message("another program has port %(port)s", port=port))]
+    )

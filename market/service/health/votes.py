@@ -10,7 +10,7 @@ from chaincode.api import NotFound
 from chaincode.existence.records import Epoch, EpochRef
 from chaincode.governance.messages import PageRequest, Parameters, Proposal, SetParameters, Status
 from chaincode.governance.parameters import values_of
-from market.service.health.moment import CheckMoment
+from market.service.health.moment import CheckMoment, all_of
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.agenda import AHEAD, Duty, NoteKind, moment_s
 from market.town.order_books import read_book
@@ -24,6 +24,7 @@ from network.consortium.parameter_risks import (
 from network.consortium.parameter_votes import present_parameters
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
+from wattloom.messages import Message, join_messages, prefixed
 
 VOTES: Final = CheckDefinition(
     Part.MARKET,
@@ -37,7 +38,7 @@ class Conflict(NamedTuple):
     """Parameters, such as `market.hold_s`, and what their values do to this market."""
 
     names: tuple[str, ...]
-    effect: str
+    effect: Message
 
 
 def check_votes(moment: CheckMoment, client: Client) -> Check:
@@ -49,27 +50,32 @@ def check_votes(moment: CheckMoment, client: Client) -> Check:
         *_receipt_conflicts(moment, client, present),
     ]
     if not conflicts:
-        return VOTES.ok("the market can work with the values that the members have set")
+        return VOTES.ok(Message("the market can work with the values that the members have set"))
     proposals = list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal)
     executed = [each for each in proposals if each.status is Status.EXECUTED]
     executed.sort(key=lambda each: each.closed_at_s)
     values = values_of(present)
     sentences = []
     for conflict in conflicts:
-        origins = [
-            f"{name} is {values[name]}{_origin(executed, name, values[name])}" for name in conflict.names
-        ]
-        sentences.append(f"{' and '.join(origins)}: {conflict.effect}")
-    return VOTES.failing("; ".join(sentences))
+        origins = [_origin(executed, name, values[name]) for name in conflict.names]
+        sentences.append(prefixed(all_of(origins), conflict.effect))
+    return VOTES.failing(join_messages(sentences))
 
 
-def _origin(executed: Sequence[Proposal], name: str, value: int) -> str:
-    """Name the vote that has given a parameter its value. Later votes on its group may have repeated it."""
+def _origin(executed: Sequence[Proposal], name: str, value: int) -> Message:
+    """Say which value a parameter has, and by which vote, if there was one."""
     number = None
     for proposal in executed:
         if isinstance(proposal.action, SetParameters) and name in (values := values_of(proposal.action)):
             number = (number or proposal.number) if values[name] == value else None
-    return "" if number is None else f" since the vote on proposal {number}"
+    if number is None:
+        return Message("%(parameter)s is %(value)s", parameter=name, value=value)
+    return Message(
+        "%(parameter)s is %(value)s since the vote on proposal %(number)s",
+        parameter=name,
+        value=value,
+        number=number,
+    )
 
 
 def _price_conflicts(moment: CheckMoment, highest: int) -> Iterator[Conflict]:
@@ -85,10 +91,14 @@ def _price_conflicts(moment: CheckMoment, highest: int) -> Iterator[Conflict]:
     session = None if records is None else records.last_of(Duty.SESSION)
     if dearest > highest:
         yield Conflict(
-            names, f"the tariff has a price of {dearest}, so the ledger refuses days and bills with it"
+            names,
+            Message(
+                "the tariff has a price of %(price)s, so the ledger refuses days and bills with it",
+                price=dearest,
+            ),
         )
     elif records and session and records.kind_of(session) == (NoteKind.PRICE_CAP, str(highest)):
-        yield Conflict(names, "energy can be worth more to the homes, so they cannot plan together")
+        yield Conflict(names, Message("energy can be worth more to the homes, so they cannot plan together"))
 
 
 def _dearest_price(tariff: Tariff, now_s: int) -> int:
@@ -104,12 +114,18 @@ def _gate_conflicts(moment: CheckMoment, client: Client, gate_s: int) -> Iterato
         return
     names = ("market.gate_closure_s",)
     if gate_s > LONGEST_GATE_S and read_book(client, settings.market_id) is None:
-        yield Conflict(names, f"order books open only with a gate of up to {LONGEST_GATE_S} s")
+        yield Conflict(
+            names, Message("order books open only with a gate of up to %(seconds)s s", seconds=LONGEST_GATE_S)
+        )
     midnight_s = settings.slots_of(moment.today + timedelta(days=1)).start
     session_s = moment_s(moment.today, settings.day.session, settings)
     if settings.trading.coordination != "none" and session_s + gate_s >= midnight_s:
         yield Conflict(
-            names, f"the session at {settings.day.session} is too late, so homes cannot plan together"
+            names,
+            Message(
+                "the session at %(time)s is too late, so homes cannot plan together",
+                time=settings.day.session,
+            ),
         )
 
 
@@ -123,10 +139,16 @@ def _receipt_conflicts(moment: CheckMoment, client: Client, present: Parameters)
     values = values_of(present)
     yield from (Conflict(risk.names, risk.effect) for risk in RECEIPT_RISKS if risk.is_met(values))
     if rules.trees < meters:
-        yield Conflict(("existence.trees",), f"some of the {meters} meters get no keys for private trades")
+        yield Conflict(
+            ("existence.trees",),
+            Message("some of the %(count)s meters get no keys for private trades", count=meters),
+        )
     witnesses = max(meters, _enlisted_meters(client))
     if rules.needed > max(witnesses, USUAL_EXISTENCE.needed):
-        yield Conflict(("existence.needed",), f"there are only {witnesses} witnesses, so private trades stop")
+        yield Conflict(
+            ("existence.needed",),
+            Message("there are only %(count)s witnesses, so private trades stop", count=witnesses),
+        )
 
 
 def _enlisted_meters(client: Client) -> int:

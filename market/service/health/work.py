@@ -15,7 +15,7 @@ from market.office.invoice_runs.report import LAST_RUN, unfinished_run
 from market.office.invoice_runs.tariff_entry import read_next
 from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
-from market.town.agenda import BILL_WITHIN, INCOMPLETE, UNDER_WAY, WAITS, Duty, NoteKind, moment_s
+from market.town.agenda import BILL_WITHIN, INCOMPLETE, UNDER_WAY, WAITS, Duty, NoteKind, faults_in, moment_s
 from market.town.folder import Town
 from market.town.ledger_rules import missing_vote
 from market.town.readings.day_readings import readings_of
@@ -24,9 +24,10 @@ from market.town.readings.incomplete_days import completed_days, load_incomplete
 from market.town.readings.silent_meters import estimated_days
 from market.town.records import Records
 from market.town.records.journal import Entry
+from market.translation import later
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part, State
-from wattloom.messages import Message, Remedy
+from wattloom.messages import Message, Remedy, Text, join_messages
 
 BILLING_S: Final = 3_600
 """Delay after which bills count as overdue even if the journal has no entry for their duty, s."""
@@ -50,7 +51,7 @@ DAYS: Final = CheckDefinition(
     "All homes: nobody can plan or trade on a day that was not opened before it began.",
     "See that the service runs, and that tariff and sharing key cover the coming week.",
 )
-VOTE_FOR_RULES: Final = (
+VOTE_FOR_RULES: Final = later(
     "Ask the network's members to vote for new rules. For a solo ledger, run `wattloom ledger upgrade`."
 )
 READINGS: Final = CheckDefinition(
@@ -63,8 +64,7 @@ READINGS: Final = CheckDefinition(
 BILLS: Final = CheckDefinition(
     Part.MARKET,
     "bills",
-    "The homes without a bill: their invoice is held back. "
-    f"After {CORRECTION_DAYS} days the day has no sharing.",
+    "The homes without a bill: their invoice is held back. After 60 days the day has no sharing.",
     "Deliver missing readings, and see the journal for refusals. A completed day is billed within an hour.",
 )
 INVOICES: Final = CheckDefinition(
@@ -115,7 +115,7 @@ class FailingDuty(NamedTuple):
     duty: Duty
     times: int
     first_s: int
-    reason: str
+    reason: Text
 
 
 def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
@@ -135,7 +135,11 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
         if each.duty is not Duty.SESSION or calendar.day(each.subject_s) not in awaited
     ]
     by_duty = {duty: sorted(each for each in failed if each.duty is duty) for duty in Duty}
-    return [FailingDuty(duty, len(own), own[0].at_s, own[-1].note) for duty, own in by_duty.items() if own]
+    return [
+        FailingDuty(duty, len(own), own[0].at_s, own[-1].message or own[-1].note)
+        for duty, own in by_duty.items()
+        if own
+    ]
 
 
 def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
@@ -147,16 +151,19 @@ def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
         kind, faults = records.kind_of(entry)
         if faults and kind is not NoteKind.PRICE_CAP:
             concern = JOINT_SESSION if kind is NoteKind.MISSED_JOINT_SESSION else SESSION
-            yield concern.warning(f"for {moment.day(entry.subject_s)}: {faults}", since_s=entry.at_s)
+            named = join_messages(faults_in(entry.message or "")) or faults
+            finding = Message("for %(day)s: %(faults)s", day=moment.day(entry.subject_s), faults=named)
+            yield concern.warning(finding, since_s=entry.at_s)
     if (entry := records.last_of(Duty.INVOICES)) is not None:
+        note = entry.message or entry.note
         if entry.outcome == INCOMPLETE:
-            yield INVOICES.failing(f"some are held back: {entry.note}", since_s=entry.at_s)
+            yield INVOICES.failing(Message("some are held back: %(note)s", note=note), since_s=entry.at_s)
         elif entry.outcome == "done":
-            yield INVOICES.ok(entry.note)
+            yield INVOICES.ok(note)
         elif records.kind_of(entry)[0] is NoteKind.UNDER_WAY:
             yield _under_way(moment, entry)
         else:
-            yield INVOICES.failing(f"are not written: {entry.note}", since_s=entry.at_s)
+            yield INVOICES.failing(Message("are not written: %(note)s", note=note), since_s=entry.at_s)
 
 
 def check_held_readings(moment: CheckMoment, records: Records) -> Iterator[Check]:
@@ -174,7 +181,7 @@ def check_late_corrections(moment: CheckMoment, records: Records) -> Iterator[Ch
     if (moment.town.path / CUSTOMERS).is_file() and (
         warnings := waiting_warnings(records.open_corrections())
     ):
-        yield LATE_CORRECTIONS.warning("; ".join(warnings))
+        yield LATE_CORRECTIONS.warning(join_messages(warnings))
 
 
 def check_invoice_run(moment: CheckMoment) -> Iterator[Check]:
@@ -185,34 +192,51 @@ def check_invoice_run(moment: CheckMoment) -> Iterator[Check]:
     with suppress(FileNotFoundError, BillingError):  # the next run will report a damaged file
         begun_s = int((moment.town.invoices / LAST_RUN).stat().st_mtime)
         if moment.now_s - begun_s >= STUCK_S and (run := unfinished_run(moment.town, moment.cache)):
-            yield INVOICE_RUN.warning(f"the run of {run.today} is not finished", since_s=begun_s + STUCK_S)
+            yield INVOICE_RUN.warning(
+                Message("the run of %(day)s is not finished", day=run.today), since_s=begun_s + STUCK_S
+            )
 
 
 def _under_way(moment: CheckMoment, entry: Entry) -> Check:
     if moment.market_s - entry.at_s < STUCK_S:
         return INVOICES.ok(UNDER_WAY)
-    remedy = "After a stop, wait while the service writes the rest. If no new invoice appears, restart it."
-    return INVOICES.warning(f"are late, and {UNDER_WAY}", since_s=entry.at_s + STUCK_S, remedy=remedy)
+    remedy = later(
+        "After a stop, wait while the service writes the rest. If no new invoice appears, restart it."
+    )
+    return INVOICES.warning(
+        Message("are late, and are being written"), since_s=entry.at_s + STUCK_S, remedy=remedy
+    )
+
+
+def _failure(moment: CheckMoment, failing: FailingDuty) -> Message:
+    duty, time = failing.duty.label, moment.shown(failing.first_s)
+    if failing.times == 1:
+        return Message("%(duty)s, at %(time)s: %(reason)s", duty=duty, time=time, reason=failing.reason)
+    return Message(
+        "%(duty)s, %(count)s times from %(time)s on: %(reason)s",
+        duty=duty,
+        count=failing.times,
+        time=time,
+        reason=failing.reason,
+    )
 
 
 def _duties(moment: CheckMoment, last: Entry, failing: Sequence[FailingDuty]) -> Check:
     if failing:
-        failures = (
-            f"{each.duty.name.lower()}, {'at' if each.times == 1 else f'{each.times} times from'} "
-            f"{moment.shown(each.first_s)}{'' if each.times == 1 else ' on'}: {each.reason}"
-            for each in failing
-        )
-        return DUTIES.failing("; ".join(failures), since_s=min(each.first_s for each in failing))
+        failures = join_messages(_failure(moment, each) for each in failing)
+        return DUTIES.failing(failures, since_s=min(each.first_s for each in failing))
     slot_s = moment.town.settings.slot_s
-    sentence = f"the last was that of {moment.shown(last.at_s)}"
+    sentence = Message("the last was that of %(time)s", time=moment.shown(last.at_s))
     late_s = moment.market_s - last.at_s - slot_s
     if not moment.is_served or late_s < LATE_SLOTS * slot_s:
         return DUTIES.ok(sentence)
     state = State.WARNING if late_s < STUCK_S else State.FAILING
-    remedy = (
+    remedy = later(
         "After a stop, wait while the service catches up. If nothing else fails and it does not, restart it."
     )
-    return DUTIES.found(state, f"are late: {sentence}", since_s=last.at_s + slot_s, remedy=remedy)
+    return DUTIES.found(
+        state, Message("are late: %(last)s", last=sentence), since_s=last.at_s + slot_s, remedy=remedy
+    )
 
 
 def check_days(
@@ -256,14 +280,19 @@ def _due_days(
     waiting = [day for day in completed_days(moment.town, records) if day in unbilled]
     unbilled = {day: lacking for day, lacking in unbilled.items() if day not in waiting}
     if not unbilled:
-        next_up = f"the readings of {some_of(waiting)} are complete now, and are billed next"
-        yield BILLS.ok(next_up if waiting else "every day that is due is billed")
+        next_up = Message(
+            "the readings of %(days)s are complete now, and are billed next", days=some_of(waiting)
+        )
+        yield BILLS.ok(next_up if waiting else Message("every day that is due is billed"))
         return
     is_urgent = any(not billed[day] or (today - day).days > LATE_DAYS for day in unbilled)
-    counts = [f"{day} ({count} of {count + billed[day]} homes)" for day, count in sorted(unbilled.items())]
+    counts = [
+        Message("%(day)s (%(count)s of %(homes)s homes)", day=day, count=count, homes=count + billed[day])
+        for day, count in sorted(unbilled.items())
+    ]
     state = State.FAILING if is_urgent else State.WARNING
     since_s = _due_s(moment, min(unbilled))
-    yield BILLS.found(state, f"not billed: {some_of(counts)}", since_s=since_s)
+    yield BILLS.found(state, Message("not billed: %(days)s", days=some_of(counts)), since_s=since_s)
 
 
 def _due_s(moment: CheckMoment, day: date) -> int:
@@ -281,11 +310,13 @@ def _opened(closed: Sequence[date], today: date, vote: Message | None) -> Check:
     if vote:
         return DAYS.failing(vote, remedy=VOTE_FOR_RULES)
     if not closed:
-        return DAYS.ok("the market is open tomorrow, and has missed no day")
+        return DAYS.ok(Message("the market is open tomorrow, and has missed no day"))
     if closed[-1] > today:
-        return DAYS.failing(f"the market is not open on {some_of(closed)}")
-    remedy = "Import the readings of these days. The next morning opens and bills those that no invoice has."
-    return DAYS.warning(f"the market was closed on {some_of(closed)}", remedy=remedy)
+        return DAYS.failing(Message("the market is not open on %(days)s", days=some_of(closed)))
+    remedy = later(
+        "Import the readings of these days. The next morning opens and bills those that no invoice has."
+    )
+    return DAYS.warning(Message("the market was closed on %(days)s", days=some_of(closed)), remedy=remedy)
 
 
 def _readings(
@@ -297,12 +328,20 @@ def _readings(
     estimated = estimated_days(moment.town, records, moment.today)
     estimated_on = sorted({day for each in estimated.values() for day in each})
     if not days and not estimated_on:
-        return READINGS.ok("none are missing of the newest days")
+        return READINGS.ok(Message("none are missing of the newest days"))
     meters = sorted({"/".join(each.meters) for lacking in missing.values() for each in lacking})
     silent = sorted("/".join(each.meters) for each in homes if each.home in estimated)
-    problems = [f"no readings of {some_of(meters)} on {some_of(days)}"] if days else []
-    problems += [f"{some_of(silent)} estimated on {some_of(estimated_on)}"] if estimated_on else []
-    return READINGS.warning("; ".join(problems), since_s=_due_s(moment, min([*days, *estimated_on])))
+    problems = (
+        [Message("no readings of %(meters)s on %(days)s", meters=some_of(meters), days=some_of(days))]
+        if days
+        else []
+    )
+    problems += (
+        [Message("%(meters)s estimated on %(days)s", meters=some_of(silent), days=some_of(estimated_on))]
+        if estimated_on
+        else []
+    )
+    return READINGS.warning(join_messages(problems), since_s=_due_s(moment, min([*days, *estimated_on])))
 
 
 def _undelivered(town: Town, records: Records, day: date) -> list[Household]:

@@ -24,6 +24,7 @@ from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from network.client import AsyncClient, Refused, whole
 from network.identity_publishing import is_voted_out, rules_needed
+from wattloom.messages import Message, Text
 from wattloom.supervision import Supervisor
 
 AGAIN_S: Final = 3_600
@@ -58,13 +59,13 @@ class MeterRegistry:
         self._trusted: set[bytes] = set()
         self._needs_vote: set[bytes] = set()
         self._ended: set[str] = set()
-        self._refused: dict[tuple[str, str], tuple[float, str]] = {}
+        self._refused: dict[tuple[str, str], tuple[float, Text]] = {}
 
     async def voted_out(self, roots: Mapping[str, bytes]) -> list[str]:
         """Return those of the market's manufacturers that the ledger's members have voted out."""
         return [name for name in roots if await is_voted_out(self._market.utility, name)]
 
-    async def add_manufacturers(self, roots: Mapping[str, bytes]) -> list[str]:
+    async def add_manufacturers(self, roots: Mapping[str, bytes]) -> list[Text]:
         """Add trusted manufacturers to the ledger, if the utility may decide that without a vote."""
         faults = []
         for name, root in roots.items():
@@ -72,15 +73,17 @@ class MeterRegistry:
                 faults.append(fault)
         return faults
 
-    async def _add(self, name: str, root: bytes) -> str:
+    async def _add(self, name: str, root: bytes) -> Text:
         market = self._market
         found = await self._values([("registry", keys.manufacturer(name))])
         known = [decode(value.encode(), Manufacturer).root_certificate for value in found.values()]
         if known and canonical_certificate(known[0]) != canonical_certificate(root):
-            return f"the ledger has another root certificate of the manufacturer {name}"
+            return Message("the ledger has another root certificate of the manufacturer %(name)s", name=name)
         needed = rules_needed([root])
         if needed > 1 and (await market.utility.describe()).rules_version < needed:
-            return f"the certificates of the manufacturer {name} need rules {needed}"
+            return Message(
+                "the certificates of the manufacturer %(name)s need rules %(rules)s", name=name, rules=needed
+            )
         if market.town.has_issuing_authority():  # which cannot certify an administrator
             self._needs_vote.add(root)
         if not found and root not in self._needs_vote:
@@ -95,7 +98,7 @@ class MeterRegistry:
                 if refusal.code == NeedsVote.code:
                     self._needs_vote.add(root)
         if not found and root in self._needs_vote:
-            return f"the ledger's members have not voted for the manufacturer {name}"
+            return Message("the ledger's members have not voted for the manufacturer %(name)s", name=name)
         self._trusted.add(root)
         return ""
 
@@ -110,7 +113,7 @@ class MeterRegistry:
             if meter.installed_for != home and market.is_on_ledger(home)
         ]
 
-    async def install(self, meter: CertifiedMeter, home: str) -> str:
+    async def install(self, meter: CertifiedMeter, home: str) -> Text:
         """Tell the ledger that a meter measures a home from now on."""
         market = self._market
         now_s = self._market.clock.seconds()
@@ -124,7 +127,12 @@ class MeterRegistry:
             ).block_time_s
         except Refused as refusal:
             if refusal.code != AlreadyExists.code:
-                fault = f"the meter {meter.meter} is not installed for {home}: {refusal}"
+                fault = Message(
+                    "the meter %(meter)s is not installed for %(home)s: %(reason)s",
+                    meter=meter.meter,
+                    home=home,
+                    reason=refusal,
+                )
                 self._refused[meter.lfdi, home] = now_s, fault
                 return fault
             since_s = 0

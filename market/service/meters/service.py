@@ -30,6 +30,7 @@ from market.town.records.certified_meters import CertifiedMeter
 from network.client import Client
 from network.identity_publishing import LedgerPublisher
 from wattloom.health import Part, State
+from wattloom.messages import Message, Text
 from wattloom.processes import check_stop
 from wattloom.rpc.server import ANY_PORT
 from wattloom.supervision import Task
@@ -185,7 +186,7 @@ class MeterService:
             self._stack = stack.pop_all()
         return _Started(folder, server, deliveries, service, Relay(deliveries.outbox, client), simulated)
 
-    async def _work(self, own: _Started, *, asks_ledger: bool) -> list[str]:
+    async def _work(self, own: _Started, *, asks_ledger: bool) -> list[Text]:
         market = self._market
         now_s = int(self._market.clock.seconds())
         if (roots := own.folder.manufacturers()) != own.deliveries.manufacturers:
@@ -206,8 +207,11 @@ class MeterService:
             with suppress(TimeoutError):
                 await asyncio.wait_for(own.server.outbox.drained(), ANNOUNCED_WITHIN_S)
         faults += [
-            f"the manufacturer {name} was voted out; revoke its meters, "
-            "and delete its file in identity/manufacturers"
+            Message(
+                "the manufacturer %(name)s was voted out; revoke its meters, and delete its file in "
+                "identity/manufacturers",
+                name=name,
+            )
             for name in removed
         ]
         enrolled = await self._follow_revocations(own, meters, asks_ledger=asks_ledger)
@@ -230,10 +234,11 @@ class MeterService:
         await self._note_readiness(own, enrolled, epochs)
         if now_s >= self._relayed_s + _relays_every_s(epochs) and any(own.deliveries.outbox.glob("*.json")):
             self._relayed_s, relayed = now_s, await asyncio.to_thread(own.relay.run)
-            faults += [f"the ledger refuses a meter's tree: {code}" for code in set(relayed.refused.values())]
-        return faults + [
-            each.sentence for each in own.server.outbox.tasks.checks() if each.state is not State.OK
-        ]
+            faults += [
+                Message("the ledger refuses a meter's tree: %(code)s", code=code)
+                for code in set(relayed.refused.values())
+            ]
+        return faults + [each.text for each in own.server.outbox.tasks.checks() if each.state is not State.OK]
 
     async def _note_readiness(self, own: _Started, meters: list[CertifiedMeter], epochs: list[Epoch]) -> None:
         """Store each change in whether a meter can sign receipts, for the portal and the health checks."""

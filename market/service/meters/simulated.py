@@ -20,6 +20,7 @@ from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from network.client import Client
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, Text
 
 AT_ONCE: Final = 32
 """Meters that work at the same time, so that their transactions share blocks."""
@@ -59,7 +60,7 @@ class SimulatedMeters:
         for peer in self._peers:
             peer.close()
 
-    def enrol(self, meters: Sequence[CertifiedMeter], *, now_s: int) -> list[str]:
+    def enrol(self, meters: Sequence[CertifiedMeter], *, now_s: int) -> list[Text]:
         """Set the meters that run from now on, and enrol those that are new."""
         self._ids = {each.lfdi: each.meter for each in meters}
         self._running = {lfdi: each for lfdi, each in self._running.items() if lfdi in self._ids}
@@ -71,13 +72,13 @@ class SimulatedMeters:
 
         return self._each(start, [RunningMeter(folder) for folder in folders if folder.exists()])
 
-    def sign_days(self, today: date) -> list[str]:
+    def sign_days(self, today: date) -> list[Text]:
         """Sign and deliver the days that the simulation has finished."""
         days = [today - timedelta(days=back) for back in range(LOOKS_BACK_DAYS, 0, -1)]
         self._signed = {day: self._signed.get(day, set()) for day in days}
         return [fault for day in days for fault in self._sign(day)]
 
-    def _sign(self, day: date) -> list[str]:
+    def _sign(self, day: date) -> list[Text]:
         slots = self._town.settings.slots_of(day)
         signed = self._signed[day]
         if not (waiting := [each for each in self._running.values() if each.lfdi not in signed]):
@@ -111,7 +112,7 @@ class SimulatedMeters:
                     if len(meter.net_wh(slots)) < len(net_wh):
                         meter.read(slot_start_s=slots.start, slot_s=slots.step, net_wh=net_wh)
 
-    def certify(self, *, now_s: int) -> list[str]:
+    def certify(self, *, now_s: int) -> list[Text]:
         """Let each meter take the next step towards its certificate of existence, and witness for others."""
         client = self._client
         meters = [self._running[lfdi] for lfdi in self._ids if lfdi in self._running]
@@ -135,7 +136,7 @@ class SimulatedMeters:
         self._reported -= busy  # only these can have new keys, so the others save their calls
         return faults
 
-    def report(self, in_service: set[str]) -> list[str]:
+    def report(self, in_service: set[str]) -> list[Text]:
         """Let the meters report their keys to the market, if these may have changed."""
 
         def report(meter: RunningMeter) -> None:
@@ -145,13 +146,15 @@ class SimulatedMeters:
         due = (self._running.keys() & in_service) - self._reported
         return self._each(report, [self._running[lfdi] for lfdi in due])
 
-    def _each(self, step: Callable[[RunningMeter], object], meters: Iterable[RunningMeter]) -> list[str]:
-        def attempt(meter: RunningMeter) -> str:
+    def _each(self, step: Callable[[RunningMeter], object], meters: Iterable[RunningMeter]) -> list[Text]:
+        def attempt(meter: RunningMeter) -> Text:
             try:
                 if not self._stopped.is_set():
                     step(meter)
             except WattloomError as error:
-                return f"the simulated meter {self._ids[meter.lfdi]}: {error}"
+                return Message(
+                    "the simulated meter %(meter)s: %(reason)s", meter=self._ids[meter.lfdi], reason=error
+                )
             return ""
 
         with ThreadPoolExecutor(AT_ONCE) as pool:

@@ -1,3 +1,4 @@
+import ast
 import re
 from pathlib import Path
 
@@ -9,20 +10,30 @@ import market.portal
 from market.at_home.balance_link import BalanceStatus
 from market.billing.bank import account
 from market.billing.bank.journal import Doubt
-from market.billing.bank.reasons import REASONS, UNKNOWN
+from market.billing.bills.correction_deadline import CORRECTION_DAYS
 from market.billing.letters.outbox import MailState
 from market.billing.letters.reminders import Hindrance
 from market.office.partners.utilities import LINES
-from market.portal.community_words import MEMBERS, SENTENCES, member_sentences
+from market.portal.community_words import CHECKS, MEMBERS, SENTENCES, member_sentences
 from market.portal.language import LOCALES, catalogue
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
+from market.service.health.work import BILLS
 from market.town.refusals import RefusalReason
 from market.transactive.participant import Standing
-from tests.market.portal.message_sources import modules_with_messages
+from tests.market.portal.message_sources import (
+    check_definitions,
+    descriptions_of_fields,
+    modules_with_messages,
+    names_of_checks,
+    texts_of_checks,
+    texts_of_ledger,
+)
 
 WORDS = dict.fromkeys(("gettext", "_", "AccountError", "CellProblem", "NoHomeTable", "DocumentRefused"))
-WORDS |= {"ApprovalRefused": None}
 VALUE = r"%\(\w+\)s"
+ENGLISH = "%(english)s"
+"""The value that holds the ledger's own sentence, which translations leave out."""
+
 READERS = [("**.py", "python"), ("**.html", "jinja2")]
 
 
@@ -40,9 +51,10 @@ def has_words(sentence):
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.office)]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
-    sentences |= sentences_of_messages()
+    sentences |= sentences_of_messages() | descriptions_of_fields()
+    sentences |= names_of_checks() | texts_of_checks() | texts_of_ledger() | set(CHECKS.values())
     sentences |= {each.sentence for each in (*Standing, *BalanceStatus)}
-    sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in (*Doubt, *Hindrance, *MailState))}
+    sentences |= {each.sentence for each in (*Doubt, *Hindrance, *MailState)}
     sentences |= {each.value for each in RefusalReason}
     sentences |= set(account.WORDS.values())
     sentences |= {name for names in LINES.values() for name in names}
@@ -59,7 +71,22 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
 
 def test_translations_keep_their_values():
     for english, german in catalogue("de").items():
-        assert set(re.findall(VALUE, german)) == set(re.findall(VALUE, english))
+        assert set(re.findall(VALUE, german)) == set(re.findall(VALUE, english)) - {ENGLISH}, english
+
+
+def test_the_fixed_texts_of_checks_are_literals_so_that_babel_finds_them():
+    composed = [
+        f"{file}:{text.lineno}"
+        for file, call in check_definitions()
+        for text in (*call.args[2:], *(each.value for each in call.keywords if each.arg == "does"))
+        if not isinstance(text, ast.Constant | ast.Name)
+    ]
+    assert len(check_definitions()) > 90
+    assert composed == []
+
+
+def test_the_check_of_bills_names_the_ledgers_deadline():
+    assert f"After {CORRECTION_DAYS} days" in BILLS.affects
 
 
 def test_german_has_one_word_for_battery():

@@ -8,6 +8,7 @@ from chaincode.api.records import Int64Array, encode
 from network.client import Refused, ReleaseTooOld, StreamingClient, UnexpectedAnswer, read_result, whole
 from network.client.release import find_too_old
 from tests.network.notes import Name, Note
+from wattloom.messages import Message, message_of, prefixed
 
 NOTE = Note(name="n", text="a field that `Name` lacks")
 
@@ -79,11 +80,12 @@ def test_any_other_difference_is_still_an_unexpected_answer(data):
     with pytest.raises(UnexpectedAnswer) as raised:
         read_result(data, Name)
     assert (type(raised.value), raised.value.data) == (UnexpectedAnswer, data)
-    assert find_too_old([str(raised.value)], has_newer_rules=False) is None
-    assert "too old" in find_too_old([str(raised.value)], has_newer_rules=True)
+    assert find_too_old([message_of(raised.value)], has_newer_rules=False) is None
+    assert "too old" in str(find_too_old([message_of(raised.value)], has_newer_rules=True))
 
 
 def test_what_an_earlier_release_said_of_itself_does_not_count():
-    said = str(ReleaseTooOld(["Period.new"], data=b""))
-    assert find_too_old([f"bill: {said}; more"], has_newer_rules=False) == said
-    assert find_too_old([said.replace("with rules ", "with rules -")], has_newer_rules=False) is None
+    said = message_of(ReleaseTooOld(["Period.new"], data=b""))
+    assert find_too_old([prefixed("bill", said)], has_newer_rules=False) == said
+    said.parts["release"] = Message("release %(version)s with rules %(rules)s", version="0.1.0", rules=1)
+    assert find_too_old([said, str(said)], has_newer_rules=False) is None

@@ -7,7 +7,7 @@ import pytest
 from market.billing.bills.billed import read_billed
 from market.service.duties.bills import bill_day
 from market.service.health.release import RUNS_TOO_OLD, declare_release, with_too_old
-from market.service.health.servers import SERVICE
+from market.service.health.servers import RUNS, SERVICE
 from market.service.run import AGENDA
 from market.town.clock import ReplayClock
 from network.client import Client, Refused, ReleaseTooOld, release
@@ -17,6 +17,7 @@ from tests.market.service.duties.invoiced_month import DAYS
 from tests.market.service.town import OPENS, start_s
 from tests.network.later import widen_answers
 from wattloom.health import State
+from wattloom.messages import prefixed
 
 BILLED_BY = ["metering:read_period", "metering:list_bills", "metering:read_sums"]
 
@@ -77,8 +78,8 @@ async def test_a_market_declares_its_release_goes_on_under_newer_rules_and_bills
 
 def test_a_service_whose_duty_finds_it_too_old_does_not_just_run():
     error = ReleaseTooOld(["Trades.new"], data=b"")
-    checks = [SERVICE.ok("runs"), AGENDA.failing("bill is tried again: the disk is full")]
+    checks = [SERVICE.ok(RUNS), AGENDA.failing("bill is tried again: the disk is full")]
     assert with_too_old(checks) == checks
-    found = {each.key: each for each in with_too_old([checks[0], AGENDA.failing(f"bill: {error}")])}
-    assert found["market.service"].sentence == RUNS_TOO_OLD
+    found = {each.key: each for each in with_too_old([checks[0], AGENDA.failing(prefixed("bill", error))])}
+    assert found["market.service"].message == RUNS_TOO_OLD
     assert (found["market.release"].state, found["market.release"].sentence) == (State.FAILING, str(error))
