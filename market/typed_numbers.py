@@ -1,6 +1,7 @@
 """Parse amounts, prices and rates as people type them, such as 1'234.50, 1.234,50, 40.- or CHF 40."""
 
 import re
+from collections.abc import Mapping
 from decimal import Decimal
 from typing import Final
 
@@ -23,6 +24,9 @@ _GROUPED: Final = re.compile(
     r"(?P<whole>[1-9][0-9]{0,2}(?P<gap>[' .,])[0-9]{3}(?:(?P=gap)[0-9]{3})*)"
     r"(?:(?!(?P=gap))[.,](?:(?P<decimals>[0-9]+)|--?))?"
 )
+_QUANTITY: Final = re.compile(
+    r"(?P<sign>-?)(?P<before>[^0-9.,]*)(?P<number>[0-9.,' ]*[0-9])[.,]?(?P<after>[^0-9]*)"
+)
 
 
 def parse_number(text: str, *, decimals: int, units: tuple[str, ...] = ()) -> Decimal | None:
@@ -43,6 +47,28 @@ def parse_number(text: str, *, decimals: int, units: tuple[str, ...] = ()) -> De
         return None
     whole = re.sub("[^0-9]", "", found["whole"])
     return Decimal(f"{sign}{whole}.{fraction}" if fraction else f"{sign}{whole}")
+
+
+def parse_quantity(text: str, units: Mapping[str, int] | None = None) -> Decimal | None:
+    """Return a typed quantity such as 21,5 °C or .5 kWh in its field's unit, or None if it is invalid.
+
+    `units` has the accepted units in lower case, and how many of each equal the field's own unit.
+    """
+    text = " ".join(text.split()).casefold().translate(_SAME_SIGNS).removeprefix("+")
+    found = _QUANTITY.fullmatch(text) if len(text) <= MAX_CHARACTERS else None
+    if found is None:
+        return None
+    unit = (found["before"] + found["after"]).replace(" ", "")
+    parts = (units or {}).get(unit) if unit else 1
+    zero = "0" if found["number"][0] in ".," else ""
+    number = parse_number(found["sign"] + zero + found["number"], decimals=MAX_CHARACTERS)
+    return None if number is None or parts is None else number / parts
+
+
+def as_number(typed: str) -> str:
+    """Return a typed number as a settings file has it. Any other text is left for that file's reader."""
+    number = parse_quantity(typed)
+    return typed if number is None else f"{number:f}"
 
 
 def parse_cents(text: str, *, below: int) -> int | None:

@@ -1,6 +1,5 @@
 """Parse times and numbers in forms: with a decimal point or comma, and with or without a unit."""
 
-import math
 import re
 from collections.abc import Mapping
 from datetime import time
@@ -11,6 +10,7 @@ from flask import request
 
 from market.portal.formats import the_place
 from market.portal.language import gettext, locale
+from market.typed_numbers import parse_quantity
 from wattloom.errors import WattloomError
 
 Units = Mapping[str, int]
@@ -26,7 +26,6 @@ CENTS: Final[Units] = {
     for per in ("", "/kwh")
 }
 
-NUMBER: Final = re.compile(r"(?P<sign>[-+]?)(?P<before>[^\d.]*)(?P<digits>[\d.]+)(?P<after>\D*)")
 THOUSANDS: Final = re.compile(r"\D*(?P<before>[1-9]\d{0,2})(?P<mark>[.,])(?P<after>\d{3})\D*")
 
 
@@ -43,16 +42,8 @@ def read_number(name: str, units: Units, fields: Mapping[str, str] | None = None
     """
     typed = (request.form if fields is None else fields).get(name, "")
     _require_one_meaning(typed)
-    text = typed.strip().casefold().replace(",", ".").replace("\N{MINUS SIGN}", "-")
-    found = NUMBER.fullmatch(text)
-    if found is None:
-        return None
-    unit = "".join((found["before"] + found["after"]).split())
-    try:
-        value = float(found["sign"] + found["digits"]) / (units[unit] if unit else 1)
-    except (KeyError, ValueError):
-        return None
-    return value if math.isfinite(value) else None
+    value = parse_quantity(typed, units)
+    return None if value is None else float(value)
 
 
 def read_time(name: str) -> time:

@@ -5,7 +5,7 @@ from decimal import Decimal
 import pytest
 
 from market.office.invoice_runs.single_documents import DocumentRefused, cents_of, percent_of
-from market.typed_numbers import CENTS, MONEY, parse_number
+from market.typed_numbers import CENTS, MONEY, as_number, parse_number
 
 APOSTROPHE = "\N{RIGHT SINGLE QUOTATION MARK}"
 
@@ -37,3 +37,11 @@ def test_a_price_keeps_its_three_decimals_and_takes_only_its_own_unit():
     assert prices == [Decimal("16.919"), Decimal("16.919"), None]
     assert parse_number("1.234.567", decimals=2, units=MONEY) == 1_234_567
     assert [percent_of(each) for each in ("0 %", "8,1%", "")] == [0, Decimal("8.1"), None]
+
+
+@pytest.mark.parametrize(
+    ("typed", "written"),
+    [("31,50", "31.50"), ("-,5", "-0.5"), ("1.234,5", "1234.5"), ("100", "100"), ("", ""), ("5 kW", "5 kW")],
+)
+def test_a_typed_number_is_written_with_a_point_and_other_text_is_left(typed, written):
+    assert as_number(typed) == written
