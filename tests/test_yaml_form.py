@@ -56,8 +56,8 @@ def test_a_document_without_a_record_has_no_octal_and_no_sexagesimal_numbers_eit
     [
         ("items:\n\t- {name: a}", "line 2: .*write spaces in place of tabs"),
         ("items:\n  - {name: a\n  - {name: b}", "line 2: .*close each {"),
-        ("items:\n  - name: a\n   count: 2", "line 3: is not valid YAML at count .*indent it"),
-        ("items:\n  - name: a: b", "line 2: is not valid YAML at name .*in quotes"),
+        ("items:\n  - name: a\n   count: 2", "line 3: is not valid YAML at count; indent it"),
+        ("items:\n  - name: a: b", "line 2: is not valid YAML at name; .*in quotes"),
         ("items:\n  - name: a\n    count:2\n    taxed: no", "line 3: .*a colon and a space"),
         ("items:\n  - name: 'a\n  - name: b", "line 2: .*close the quotes"),
         ("items:\n  - name: a\x07", "line 2: .*control character U\\+0007"),
@@ -88,4 +88,4 @@ def test_any_damage_gives_a_record_or_a_sentence_with_a_remedy(read, at, lost, a
         told = read(GOOD[:at] + added + GOOD[at + lost :])
     except FieldError as error:
         told = error
-    assert isinstance(told, Order) or "; " in told.what
+    assert isinstance(told, Order) or "; " in str(told.what)

@@ -4,7 +4,6 @@ FieldError  a mistake as people read it: line, field and remedy
 WrongField  a mistake as a record's own check raises it; the file's reader adds the line
 """
 
-import codecs
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Final
 
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, Text, joined, message_of, prefixed, system_reason
+from wattloom.text import UTF_8, WINDOWS_1252, encoding_of
 
 MAX_FILE_BYTES: Final = 1 << 20
 
@@ -83,23 +83,22 @@ def read_text(path: Path, *, max_bytes: int = MAX_FILE_BYTES) -> str:
 
 
 def as_text(data: bytes) -> str:
-    """Decode UTF-8, or UTF-16 with a byte order mark, with any line ends; raise `FieldError` for the rest.
+    """Decode UTF-8 or UTF-16, with any line ends; raise `FieldError` for the rest.
 
-    Other encodings cannot be told apart, and a wrong guess would put a wrong name on an invoice.
+    Windows-1252 cannot be told from its neighbours, and a wrong guess would put a wrong name on an invoice.
     """
     if data.startswith((b"PK\3\4", b"%PDF", b"{\\rtf", b"\xd0\xcf\x11\xe0")):
         what = Message("is a document or a workbook; write it as plain text, in a text editor")
         raise FieldError(WHOLE_FILE, what)
-    encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8"
+    encoding = encoding_of(data)
+    not_utf8 = Message("is not UTF-8; save the file as UTF-8")
     try:
-        text = re.sub(r"\r\n?", "\n", data.decode(encoding)).removeprefix("\ufeff")
+        text = re.sub(r"\r\n?", "\n", data.decode(UTF_8 if encoding == WINDOWS_1252 else encoding))
     except UnicodeDecodeError as error:
-        line = len((data[: error.start] + b".").splitlines())
-        raise FieldError(
-            WHOLE_FILE, Message("is not UTF-8; save the file as UTF-8"), lines=(line,)
-        ) from error
+        line = len((error.object[: error.start] + b".").splitlines())
+        raise FieldError(WHOLE_FILE, not_utf8, lines=(line,)) from error
     if "\0" in text:
-        raise FieldError(WHOLE_FILE, Message("is not UTF-8; save the file as UTF-8"))
+        raise FieldError(WHOLE_FILE, not_utf8)
     if fence := re.match(r"\s*```", text):
         what = Message("begins with a code fence; take away the lines with ``` around the text")
         raise FieldError(WHOLE_FILE, what, lines=(fence[0].count("\n") + 1,))

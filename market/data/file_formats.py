@@ -23,16 +23,16 @@ from market.data.meter_table.split_tables import TablePart, inspect_part, join_t
 from market.data.meter_table.words import NOT_ELECTRICITY, read_name
 from market.data.splits.deliveries import Deliveries
 from market.data.splits.reading import REPORTS, read_part, record_points
-from market.data.standards.edifact import decoder_for, signs_of
+from market.data.standards.edifact import signs_of
 from market.data.standards.green_button import record_green_button
 from market.data.standards.mscons import Mscons, first_date_s
 from market.data.standards.nem12 import Nem12, is_nem12
 from market.data.standards.other_formats import (
     FAULTY_EDIFACT,
     READABLE,
-    START_BYTES,
     name_by_header,
     name_by_start,
+    read_start,
 )
 from market.data.tables.moments import Moment
 from market.data.tables.sources import OLD_WORKBOOK, ZIP, FilePart, Intake, Member, member_parts, parts_of
@@ -49,6 +49,7 @@ from market.data.tables.table import (
 )
 from wattloom import DAY_S
 from wattloom.messages import Message, Text, prefixed
+from wattloom.text import lenient_text
 
 
 class _Readers(NamedTuple):
@@ -124,10 +125,10 @@ def stated_date_s(file: Path) -> int:
     """Return the date that an EDIFACT file gives itself, Unix seconds; 0 for any other file."""
     try:
         with reading(file), opener(file)() as stream:
-            start = stream.read(START_BYTES)
+            start = read_start(stream)
     except DataError:  # the error is reported when the file is imported
         return 0
-    return first_date_s(decoder_for(start).decode(start))
+    return first_date_s(lenient_text(start))
 
 
 def _draft_later_questions(recording: Recording) -> None:
@@ -226,9 +227,8 @@ def _name_of_table(recording: Recording, part: FilePart) -> PartName | None:
         return None
     if part.source is not None:
         with part.source() as stream:
-            start = stream.read(START_BYTES)
-        text = decoder_for(start).decode(start)
-        if signs_of(text) or name_by_start(text):
+            start = read_start(stream)
+        if signs_of(lenient_text(start)) or name_by_start(start):
             return None
     named = _named(recording, part)
     return None if named.described else named
@@ -297,15 +297,14 @@ def _record_part(recording: Recording, part: FilePart, named: PartName, readers:
     """Read one sheet or file; raise `NoReadings` if it has no readings or its format is unsupported."""
     if part.source is not None:
         with part.source() as stream:
-            start = stream.read(START_BYTES)
-        text = decoder_for(start).decode(start)
-        if signs := signs_of(text):
+            start = read_start(stream)
+        if signs := signs_of(lenient_text(start)):
             with part.source() as stream:
                 readers.mscons.read(stream, signs)
             return
         # If the user has described the layout, any table may be read.
         is_described = recording.meanings or recording.given.layouts
-        if name := name_by_start(text) or ("" if is_described else name_by_header(start)):
+        if name := name_by_start(start) or ("" if is_described else name_by_header(start)):
             problem = Message("is %(format)s, which is not read", format=name)
             error = UnreadEdifact if name == FAULTY_EDIFACT else NoReadings
             raise error(file=recording.file, part=part.name, problem=problem, remedy=READABLE)

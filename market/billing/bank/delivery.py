@@ -9,7 +9,7 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from market.billing.bills.key import BillingError
-from market.data.standards.other_formats import START_BYTES, name_of_text_file
+from market.data.standards.other_formats import name_of_text_file, read_start
 from market.data.xml_documents import XmlRefused, parse_xml
 from wattloom.messages import Message, Text, join_messages, prefixed, system_reason
 
@@ -75,7 +75,7 @@ def documents_in(name: str, data: bytes) -> Iterator[tuple[str, Element]]:
 
 def _other_format(name: str, data: bytes) -> StatementError | None:
     """Return the error for a file in a known format other than XML, or None for any other file."""
-    known = name_of_text_file(data[:START_BYTES])
+    known = name_of_text_file(read_start(io.BytesIO(data)))
     return StatementError(name, Message("is %(name)s, which is not read", name=known)) if known else None
 
 

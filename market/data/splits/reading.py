@@ -17,7 +17,7 @@ from market.data.splits.eda_report import is_eda_report, read_eda_report
 from market.data.splits.messages import SDAT, is_message, read_message
 from market.data.splits.points import MILLI_WH_PER_KWH, STEP_S, PointDirection, SeriesKind, SplitFile
 from market.data.standards.flows import MEANINGS, Flow, record_flows
-from market.data.standards.other_formats import START_BYTES, name_by_header, name_by_start
+from market.data.standards.other_formats import name_by_header, name_by_start, read_start
 from market.data.tables.sources import FilePart, Intake, parts_of
 from market.data.tables.table import Block, DataError, NoReadings, reading
 from market.data.tables.wide_sheets import Streaming
@@ -89,8 +89,8 @@ def _other_format(part: FilePart) -> Text:
     if part.source is None:
         return ""
     with part.source() as stream:
-        start = stream.read(START_BYTES)
-    name = name_by_start(start.decode("latin-1")) or name_by_header(start)
+        start = read_start(stream)
+    name = name_by_start(start) or name_by_header(start)
     return name and Message("is %(name)s, which is not read", name=name)
 
 

@@ -4,7 +4,6 @@ pydifact parses segments at some 25 microseconds each, and a town's month has mi
 in bulk, a reader has each distinct segment parsed once, and one of plain codes and numbers is only split.
 """
 
-import codecs
 import re
 from collections.abc import Iterator
 from functools import lru_cache
@@ -15,6 +14,7 @@ from pydifact import Characters, Parser, Tokenizer
 from market.data.curves.recording import Recording
 from market.data.tables import table
 from wattloom.messages import Message
+from wattloom.text import lenient_text, read_characters
 
 START = re.compile(r"\s*(?:UNA(?P<signs>[^\w\s]{2}[.,][^\w\n][ *^]?[^\w\s])|UN[BH]\+)")
 DEFAULT_SIGNS = ":+.? '"
@@ -39,17 +39,6 @@ class Segment(NamedTuple):
             return ""
 
 
-def decoder_for(start: bytes) -> codecs.IncrementalDecoder:
-    """Choose a decoder from a file's first bytes. Latin-1 is the default, as codes and numbers are ASCII."""
-    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        name = "utf-16"
-    elif 0 in start[:2]:
-        name = "utf-16-le" if start[0] else "utf-16-be"
-    else:
-        name = "utf-8-sig" if start.startswith(codecs.BOM_UTF8) else "latin-1"
-    return codecs.getincrementaldecoder(name)(errors="replace")
-
-
 def signs_of(start: str) -> str | None:
     """Return the EDIFACT service characters from the start of a text; None if it is not EDIFACT."""
     found = START.match(start)
@@ -69,16 +58,14 @@ def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterat
     """
     release = signs[3].strip()
     end = signs[5]
-    data = stream.read(max(table.READ_BYTES, 4))
-    decoder = decoder_for(data)
     rest = ""
     number = 1
     size = 0
-    while data:
+    while data := read_characters(stream, table.READ_BYTES):
         if (size := size + len(data)) > table.MAX_BYTES:
             raise table.too_long(recording.file, table.MAX_BYTES)
         # Some senders break lines at a fixed width, within segments.
-        text = rest + decoder.decode(data).replace("\r", "").replace("\n", "")
+        text = rest + lenient_text(data).replace("\r", "").replace("\n", "")
         if number == 1:  # without its reserved blank, UNA would release its own terminator
             text = text.replace(f"UNA{signs[:4]}{end}", f"UNA{signs}", 1)
         texts = text.split(end)
@@ -90,7 +77,7 @@ def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterat
         if len(rest) > MAX_SEGMENT:
             problem = Message("has a segment of over %(count)s characters", count=f"{MAX_SEGMENT:,}")
             raise recording.fail(number, None, problem, AGAIN)
-        data = stream.read(table.READ_BYTES)
+
     if rest.strip(PADDING):
         problem = Message("is cut off within the segment %(text)s", text=repr(rest[:20]))
         raise recording.fail(number, None, problem, AGAIN)

@@ -1,9 +1,10 @@
 """Detect known but unsupported file formats, so that the error message can name the format."""
 
-import codecs
 import re
+from typing import IO
 
 from wattloom.messages import Message, Text
+from wattloom.text import lenient_text, read_characters
 
 START_BYTES = 4_096
 """Number of bytes at the start of a file that are used to detect its format."""
@@ -22,12 +23,14 @@ EDIFACT_MESSAGES = {
     "UTILTS": Message("time series or formulas"),
 }
 FAULTY_EDIFACT = Message("EDIFACT with other text or a faulty header before its first message")
-BY_START: dict[str, Text] = {
-    r"%PDF-": Message("a PDF document"),
-    r"\x89PNG|\xff\xd8\xff|GIF8[79]a": Message("a picture"),
-    r"7z\xbc\xaf|Rar!\x1a|BZh[1-9]1AY|\xfd7zXZ|\x28\xb5\x2f\xfd": Message(
+BY_BYTES = {
+    rb"\x89PNG|\xff\xd8\xff|GIF8[79]a": Message("a picture"),
+    rb"7z\xbc\xaf|Rar!\x1a|BZh[1-9]1AY|\xfd7zXZ|\x28\xb5\x2f\xfd": Message(
         "an archive other than zip or gzip"
     ),
+}
+BY_START: dict[str, Text] = {
+    r"%PDF-": Message("a PDF document"),
     r"PAR1\x15": Message("a Parquet file"),
     r"SQLite format 3": Message("an SQLite database"),
     r"-----BEGIN (PGP MESSAGE|PKCS7|CMS)": Message("an encrypted message"),
@@ -73,14 +76,22 @@ def edifact_name(kind: str) -> Text:
     return Message("EDIFACT %(kind)s (%(meaning)s)", kind=kind, meaning=EDIFACT_MESSAGES[kind])
 
 
-def name_by_start(start: str) -> Text:
-    """Return the format's name from a file's first bytes, decoded as Latin-1; empty if it is unknown."""
-    return next((name for pattern, name in BY_START.items() if re.match(pattern, start)), "")
+def read_start(stream: IO[bytes]) -> bytes:
+    """Return the first bytes of a file, which show its format."""
+    return read_characters(stream, START_BYTES)
+
+
+def name_by_start(start: bytes) -> Text:
+    """Return the format's name from a file's first bytes; empty if it is unknown."""
+    text = lenient_text(start)
+    binary = (name for pattern, name in BY_BYTES.items() if re.match(pattern, start))
+    textual = (name for pattern, name in BY_START.items() if re.match(pattern, text))
+    return next(binary, "") or next(textual, "")
 
 
 def name_by_header(start: bytes) -> Text:
     """Return the name of a CSV file's format, detected from its first bytes; empty if it is unknown."""
-    rows = [line for line in _decoded(start).splitlines() if len(re.findall("[;,\t]", line)) > 1]
+    rows = [line for line in lenient_text(start).splitlines() if len(re.findall("[;,\t]", line)) > 1]
     for patterns, name in BY_HEADER.items():
         if any(all(re.search(each, row, re.IGNORECASE) for each in patterns) for row in rows):
             return name
@@ -92,17 +103,11 @@ def name_of_text_file(start: bytes) -> Text:
 
     The result is empty for XML and for all other content.
     """
-    text = _decoded(start)
+    text = lenient_text(start)
     if text.lstrip().startswith("<"):
         return ""
     is_table = sum(len(re.findall("[;,\t]", line)) > 1 for line in text.splitlines()) > 1 and "\0" not in text
-    return name_by_start(text) or name_by_header(start) or (Message("a CSV file") if is_table else "")
-
-
-def _decoded(start: bytes) -> str:
-    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return start.decode("utf-16", errors="replace")
-    return start.removeprefix(codecs.BOM_UTF8).decode("latin-1")
+    return name_by_start(start) or name_by_header(start) or (Message("a CSV file") if is_table else "")
 
 
 def root_of(text: str) -> str:

@@ -69,7 +69,8 @@ def parquet_blocks(file: Path, content: Opener, block_rows: int | None = None) -
                 before += len(rows)
     except pa.ArrowException as failure:
         remedy = Message("check that it is a whole Parquet file")
-        raise DataError(file=file, problem=Message("cannot be read"), remedy=remedy) from failure
+        problem = Message("cannot be read: %(reason)s", reason=failure)  # no page reads Parquet
+        raise DataError(file=file, problem=problem, remedy=remedy) from failure
 
 
 def _open_parquet(file: Path, stream: IO[bytes]) -> tuple[parquet.ParquetFile, list[str]]:

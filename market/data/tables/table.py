@@ -10,19 +10,17 @@ DataError
 └── Unclear      the file may be correct, but only a person can say what it means
 """
 
-import codecs
 import csv
 import gzip
 import io
 import lzma
 import re
+import threading
 import unicodedata
 import zipfile
 import zlib
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from copy import copy
 from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import IO, Final, NamedTuple, Self, cast
@@ -34,11 +32,12 @@ from wattloom.messages import (
     Text,
     join_messages,
     joined,
-    message_of,
     prefixed,
     raised_message,
     system_reason,
+    with_values,
 )
+from wattloom.text import UTF_8, encoding_of, is_plain_ascii, read_characters
 
 MAX_SENTENCE_CHARACTERS: Final = 4_000
 
@@ -51,12 +50,7 @@ def shortened(sentence: str) -> str:
 
 def with_short_values(text: Text) -> Text:
     """Shorten each value of a message."""
-    if isinstance(text, str):
-        return shortened(text)
-    short = copy(text)
-    short.values = {name: shortened(value) for name, value in text.values.items()}
-    short.parts = {name: message_of(with_short_values(part)) for name, part in text.parts.items()}
-    return short
+    return shortened(text) if isinstance(text, str) else with_values(text, shortened)
 
 
 class DataError(WattloomError):
@@ -156,6 +150,10 @@ HEADER_WITHIN_LINES = 40
 """A header may be preceded by this many lines of title."""
 SEPARATORS = ";\t|,"
 """The comma is tried last, because it also occurs in numbers."""
+SAMPLE_LINES, SAMPLE_WIDTH = 100, 500
+"""The part of a table in which its separator is looked for, which bounds the time that this takes."""
+_DETECTOR_LOCK: Final = threading.Lock()
+"""CleverCSV changes a global limit while it works."""
 LOOK_AT_LINES = 200
 BLOCK_CELLS = 100_000
 """Number of cells held in memory as text at one time."""
@@ -163,6 +161,7 @@ READ_BYTES = 1 << 20
 DAMAGED_ARCHIVE = (EOFError, zlib.error, lzma.LZMAError, zipfile.BadZipFile, NotImplementedError)
 """Exceptions that indicate a damaged archive; a zip file of an unknown version raises the last one."""
 
+SAVE_AS_CSV: Final = Message("save it as CSV in UTF-8")
 SPLIT: Final = Message("split it into files of fewer homes or days")
 
 Line = tuple[int, list[str]]
@@ -228,7 +227,10 @@ def reading(file: Path) -> Iterator[None]:
     except IsADirectoryError:
         problem = Message("is a folder")
         raise DataError(file=file, problem=problem, remedy=Message("name a file in it")) from None
-    except (*DAMAGED_ARCHIVE, OSError, UnicodeError) as failure:
+    except UnicodeError as failure:
+        problem = Message("cannot be read: it is not in UTF-8, UTF-16 or Windows-1252")
+        raise DataError(file=file, problem=problem, remedy=SAVE_AS_CSV) from failure
+    except (*DAMAGED_ARCHIVE, OSError) as failure:
         remedy = Message("check that it is a whole file that may be read")
         raise DataError(file=file, problem=_unreadable(failure), remedy=remedy) from failure
     except MemoryError:
@@ -239,9 +241,7 @@ def _unreadable(failure: Exception) -> Message:
     """Say why a file cannot be read. A library's own words are English, and tell a user nothing more."""
     if isinstance(failure, zipfile.BadZipFile):
         return Message("is a damaged ZIP archive")
-    if isinstance(failure, UnicodeError):
-        reason = Message("it has bytes that are no text")
-    elif isinstance(failure, OSError) and failure.errno:
+    if isinstance(failure, OSError) and failure.errno:
         reason = system_reason(failure)
     else:
         reason = raised_message(failure) or Message("it is damaged or cut off")
@@ -279,44 +279,27 @@ def _unpacked(content: IO[bytes], start: bytes) -> IO[bytes]:
 
 def open_text(file: Path, content: Opener, *, most_bytes: int | None = None) -> IO[str]:
     """Open content as text, after a first pass that checks encoding and length. May raise `DataError`."""
-    decoder = codecs.getincrementaldecoder("utf-8")()
-    is_utf8 = True
+    encoding = ""
     size = 0
     unbroken = 0
     most_bytes = most_bytes or MAX_BYTES
     with content() as stream:
-        start = data = stream.read(READ_BYTES)
-        wide = _utf16(start)
-        is_markup = start.replace(b"\0", b"").lstrip(b"\xef\xbb\xbf\xff\xfe \r\n\t")[:1] in (b"<", b"{")
+        data = read_characters(stream, READ_BYTES)
+        is_markup = data.replace(b"\0", b"").lstrip(b"\xef\xbb\xbf\xff\xfe \r\n\t")[:1] in (b"<", b"{")
         while data:
             size += len(data)
             unbroken = 0 if is_markup or b"\n" in data or b"\r" in data else unbroken + len(data)
             if size > most_bytes:
                 raise too_long(file, most_bytes)
-            if unbroken > MAX_LINE or (b"\0" in data and not wide):
-                problem = (
-                    Message("has a line without end")
-                    if unbroken > MAX_LINE
-                    else Message("is not text: it holds NUL bytes")
-                )
-                raise NoReadings(file=file, problem=problem, remedy=Message("save it as CSV in UTF-8"))
-            try:
-                decoder.decode(data if is_utf8 else b"")
-            except UnicodeDecodeError:
-                is_utf8 = False
-            data = stream.read(READ_BYTES)
-    return io.TextIOWrapper(content(), encoding=wide or ("utf-8-sig" if is_utf8 else "cp1252"), newline="")
-
-
-def _utf16(start: bytes) -> str | None:
-    """Detect UTF-16 by its byte order mark or its zero bytes; return the encoding's name, or None."""
-    if start.startswith((b"\xff\xfe", b"\xfe\xff")):
-        return "utf-16"
-    even, odd = start[0:2000:2], start[1:2000:2]
-    for name, zeros, letters in (("utf-16-le", odd, even), ("utf-16-be", even, odd)):
-        if 2 * zeros.count(0) > len(zeros) > 20 * letters.count(0):
-            return name
-    return None
+            if not encoding and not is_plain_ascii(data):  # the first umlaut may be far from the start
+                encoding = encoding_of(data)
+            if unbroken > MAX_LINE:
+                raise NoReadings(file=file, problem=Message("has a line without end"), remedy=SAVE_AS_CSV)
+            if b"\0" in data and not encoding.startswith("utf_16"):
+                problem = Message("is not text: it holds NUL bytes")
+                raise NoReadings(file=file, problem=problem, remedy=SAVE_AS_CSV)
+            data = read_characters(stream, READ_BYTES)
+    return io.TextIOWrapper(content(), encoding=encoding or UTF_8, newline="")
 
 
 def read_text(file: Path, *, most_bytes: int | None = None) -> str:
@@ -390,15 +373,17 @@ def clean(cell: str) -> str:
 
 
 def separator_of(head: Sequence[str]) -> str:
-    """Detect the separator: the one that gives at least half of the first lines a consistent width."""
-    lines = [line for line in head if line.strip()]
+    """Return the separator of a table, which its first line may state, from its first lines."""
+    lines = [line[:SAMPLE_WIDTH].rstrip("\r\n") for line in head if line.strip()][:SAMPLE_LINES]
     if lines and (said := re.match(rf"(?:sep=|100(?=.NEM1))([{SEPARATORS}])", lines[0])):
         return said[1]
-    lines = [re.sub(r'"[^"]*"', "", line) for line in lines]
-    counts = {sign: Counter(line.count(sign) for line in lines if sign in line) for sign in SEPARATORS}
-    for sign, widths in counts.items():
-        if sign == "|" and max(counts[","].values(), default=0) > widths.total():
-            continue  # within a cell, as in ENTSO-E's BZN|NL
-        if widths and 2 * sum(count for _, count in widths.most_common(3)) >= len(lines):
-            return sign
-    return ","
+    # CleverCSV would split at the commas of names and addresses, and it refuses NUL.
+    sample = re.sub(", |\0", "", "\n".join(lines))
+    signs = [sign for sign in SEPARATORS if sign in sample] or [","]
+    if len(signs) == 1:
+        return signs[0]
+    from clevercsv import Detector  # its import takes a third of a second
+
+    with _DETECTOR_LOCK:
+        dialect = Detector().detect(sample, delimiters=signs)
+    return dialect.delimiter if dialect and dialect.delimiter else signs[0]

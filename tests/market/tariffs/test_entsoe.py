@@ -46,7 +46,7 @@ def test_the_coupled_day_ahead_auction_is_taken_at_its_finest_resolution():
     [
         (document(flat(1))[:-9], "is not valid XML"),
         ("<html><body>Maintenance</body></html>", "is not a Publication_MarketDocument"),
-        ('<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>', "has a DOCTYPE"),
+        ('<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>', "declares a document type"),
         (acknowledgement("No matching data found"), "the answer 'No matching data found'"),
         (document(flat(1)).replace("A44", "A65"), "of type A44"),
         (document(flat(1)).replace("EUR", "PLN"), "has prices in PLN"),

@@ -89,7 +89,7 @@ MT940 = b":20:MARCH\r\n:25:32000/1234\r\n:28C:3/1\r\n:60F:C260317EUR0,00\r\n:62F
 BAD = {
     "is not valid XML": [b"", b":20:STARTUMS", GOOD[:-20]],
     "declares a document type": [b'<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>'],
-    "40 levels": [b"<a>" * 50],
+    "nests more than 50 elements": [b"<a>" * 60],
     "encoding that cannot be read": [GOOD.replace(b"UTF-8", b"none")],
     "neither a camt.053 nor": [b"<html/>"],
     r"is a bank statement \(MT940\)": [

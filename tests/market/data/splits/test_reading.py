@@ -100,7 +100,7 @@ def test_the_old_surplus_counts_only_before_factors_began(saved):
     found = read_split_file(saved(samples.report_csv(points)))
     assert found.points[1].shared().milli_wh.tolist() == expected[:96] + [0] * 54 + expected[150:]
     assert found.points[1].shared().quality.tolist() == [3] * 96 + [0] * 54 + [3] * 42
-    assert "in 54 measured quarter hours" in found.warnings[0]
+    assert "in 54 measured quarter hours" in str(found.warnings[0])
 
 
 def test_a_point_spans_the_time_in_which_it_has_values(tmp_path):
@@ -112,7 +112,8 @@ def test_a_point_spans_the_time_in_which_it_has_values(tmp_path):
     found = read_split_file(samples.write_workbook(tmp_path / "a.xlsx", points, created=created))
     assert [(each.name, each.slots) for each in found.points] == [("Mitglied 1", 56), ("Mitglied 3", 96)]
     assert found.points[0].start_s == points[0].starts[40].timestamp()
-    assert (found.warnings, found.created_s) == ((f"{points[1].id} has no values",), created.timestamp())
+    assert list(map(str, found.warnings)) == [f"{points[1].id} has no values"]
+    assert found.created_s == created.timestamp()
     template = created - timedelta(days=7_000)
     assert (
         read_split_file(samples.write_workbook(tmp_path / "b.xlsx", points, created=template)).created_s
@@ -133,7 +134,8 @@ def test_a_workbook_that_a_library_wrote_is_read_in_small_pieces_too(tmp_path, m
     found = read_split_file(tmp_path / "report.xlsx")
     assert_whole(found, points)
     assert found.points[0].name == "Huber & <Söhne>"
-    assert found.warnings == ("Energiedaten (2) does not count: stands beside the sheet with the readings",)
+    [warning] = found.warnings
+    assert str(warning) == "Energiedaten (2) does not count: stands beside the sheet with the readings"
 
 
 def test_a_report_with_energy_in_the_skipped_hour_is_in_winter_time_throughout(saved):
@@ -141,7 +143,7 @@ def test_a_report_with_energy_in_the_skipped_hour_is_in_winter_time_throughout(s
     found = read_split_file(saved(text))
     assert found.points[0].slots == 96
     assert found.points[0].shared().quality.all()
-    assert "read as UTC+1" in found.warnings[0]
+    assert "read as UTC+1" in str(found.warnings[0])
 
 
 @pytest.mark.parametrize(
@@ -223,7 +225,7 @@ RECORD, E66 = samples.consumption_record(community(JUNE)[0]), message([1, 2], 7)
         ([RECORD.replace("KWH", "KVARH")], "is in 'KVARH', not in KWH"),
         ([RECORD.replace("+02:00</DTF>", "</DTF>")], "column DTF: .* no time with an offset"),
         ([RECORD, RECORD.replace("RC100999", "RC100111")], "in several communities"),
-        ([RECORD[:-30]], "is broken XML"),
+        ([RECORD[:-30]], "is not valid XML"),
         (["<!DOCTYPE a [<!ENTITY b 'c'>]>" + E66.partition("?>")[2]], "declares a document type"),
         ([E66.replace(">2<", ">3<")], "has value 3 twice, or outside of its period"),
         ([E66.replace(">2.000", ">-2.000")], "value 2, '-2.000', is no energy"),

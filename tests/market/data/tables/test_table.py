@@ -61,3 +61,32 @@ def test_a_missing_file_and_a_folder_are_refused(tmp_path):
         rows(tmp_path / "none.csv")
     with pytest.raises(DataError, match="is a folder; name a file in it"):
         rows(tmp_path)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "cp1252"])
+@pytest.mark.parametrize("padding", range(4))
+def test_an_umlaut_near_the_end_of_a_long_file_is_read(tmp_path, monkeypatch, encoding, padding):
+    monkeypatch.setattr(table, "READ_BYTES", 100)
+    text = "id;name\n" + "1;Meier\n" * 998 + "2;" + "x" * (padding + 3) + "Müller\n"
+    file = tmp_path / "data.csv"
+    file.write_bytes(text.encode(encoding))
+    assert read_text(file) == text
+
+
+def test_a_long_file_that_changes_its_encoding_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(table, "READ_BYTES", 100)
+    file = tmp_path / "data.csv"
+    file.write_bytes(("1;Müller\n" * 100).encode() + "2;Müller\n".encode("cp1252"))
+    with pytest.raises(DataError, match="is not in UTF-8, UTF-16 or Windows-1252; save it as CSV in UTF-8"):
+        read_text(file)
+
+
+def test_commas_in_names_and_addresses_separate_no_cells(tmp_path):
+    file = write(tmp_path / "data.csv", ["name;street", *["Müller, Hans;Weg 1, Top 2"] * 9])
+    assert rows(file)[1] == ["Müller, Hans", "Weg 1, Top 2"]
+
+
+def test_the_separator_of_a_very_wide_table_is_found():
+    header = ";".join(f"home{number}" for number in range(20_000))
+    row = ";".join(f"{number % 13},{number % 100}" for number in range(20_000))
+    assert table.separator_of([header, *[row] * 199]) == ";"
