@@ -14,14 +14,13 @@ from market.billing.bank.journal import read_journal
 from market.billing.invoicing.numbering import last_number, require_whole
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.service.contents import all_faults, pdf_faults
-from market.tariffs.errors import with_values
 from market.town.folder import OFFICERS, Town
 from network.solo.folder import LedgerFolder
 from network.solo.moved import PUT_BACK, has_moved
 from network.solo.verify import verify_ledger
 from network.state.history import read_version
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, join_messages, message_of
+from wattloom.messages import Message, join_messages, message_of, with_values
 from wattloom.scratch import scratch_folder
 
 NAMED: Final = 20

@@ -5,8 +5,6 @@ TariffError  names the file, the line, the field and the remedy
     └── SourceUnavailable  a source of spot prices does not answer for now, and may have the prices
 """
 
-from collections.abc import Callable
-from copy import copy
 from datetime import date
 from typing import Self
 
@@ -33,13 +31,3 @@ class NoPrice(TariffError):
 
 class SourceUnavailable(NoPrice):
     """A source of spot prices is rate-limited, has a fault, or cannot be reached; it may have the prices."""
-
-
-def with_values(message: Message, change: Callable[[str], str]) -> Message:
-    """Return a copy of a message with each value changed, also in its parts; a finished text is one value."""
-    changed = copy(message)
-    if not (message.values or message.days or message.parts):
-        changed.sentence = change(message.sentence)
-    changed.values = {name: change(value) for name, value in message.values.items()}
-    changed.parts = {name: with_values(part, change) for name, part in message.parts.items()}
-    return changed

@@ -18,13 +18,13 @@ from market.data.tables.table import DataError, NoReadings, Opener, lines_of, re
 from market.local_time import Ints, local_time
 from market.tariffs.bidding_zones import bidding_zone_in
 from market.tariffs.entsoe import read_entsoe
-from market.tariffs.errors import NoPrice, SourceUnavailable, with_values
+from market.tariffs.errors import NoPrice, SourceUnavailable
 from market.tariffs.price_json import read_json
 from market.tariffs.price_server import PriceServers, ServerUnavailable, fill_in, takes_ranges
 from market.tariffs.price_table import read_table
 from market.tariffs.series import COUPLED, MAX_PRICES, PriceSeries, Wanted, put, second_price
 from market.tariffs.spot import QUARTER_S, Spot, block_means, quarters_of
-from wattloom.messages import Message, joined, message_of, prefixed
+from wattloom.messages import Message, joined, message_of, prefixed, with_values
 
 MAX_BYTES: Final = 32 * 1024 * 1024
 """Size limit of a file or response, also unpacked. A year of quarter hours is 1 MB as CSV, 5 MB as XML."""

@@ -7,11 +7,10 @@ from typing import Final
 
 from market.data.reader_process import read_apart
 from market.data.tables.table import DataError
-from market.tariffs.errors import with_values
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.folder import SETTINGS, Town
-from wattloom.messages import Message, message_of, prefixed
+from wattloom.messages import Message, message_of, prefixed, with_values
 
 READING_S: Final = 20
 """Wall-clock time limit for reading a tariff, s. Charges are compared in pairs, and 500 charges take about a

@@ -15,9 +15,8 @@ from typing import Final
 import msgspec
 
 from market.data.tables.table import shortened, with_short_values
-from market.tariffs.errors import with_values
 from market.town.readings.held import NOTE
-from wattloom.messages import Message, Text, message_of
+from wattloom.messages import Message, Text, message_of, with_values
 
 MAX_MESSAGES: Final = 20
 """Number of a note's messages that pages show; its text has all of them."""

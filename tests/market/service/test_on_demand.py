@@ -196,7 +196,7 @@ async def test_temporary_zeros_are_shown_and_hold_the_invoice_back_in_a_new_mark
     async with evening(town, today := date(2024, 4, 20)) as market:
         save_prices(town, market.records, PRICES | {"first": "2024-01-01"}, command_user())
         [warning] = send(market, "AT1", 0, 10, conditions=dict.fromkeys(range(96), 21))
-        assert "has provisional values of AT1 on 2024-01-02" in warning
+        assert "has provisional values of AT1 on 2024-01-02" in str(warning)
         assert send(market, "AT2", 0.25, 10) == []
         assert provisional_days(town, market.records, today) == [ProvisionalDays(home="ann", days=[JANUARY])]
         await answer_request(market)

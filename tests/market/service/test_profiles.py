@@ -72,4 +72,4 @@ def test_a_file_from_before_its_homes_take_part_says_so(tmp_path):
     town = make_town(tmp_path / "town", [replace(ANN, since=FIRST)])
     with closing(town.records()) as records:
         taken = take_file(town, records, write_readings(tmp_path / "day.csv", OPENS, meters=["AT1"]))
-    assert "none of its homes takes part" in taken.left_out[0]
+    assert "none of its homes takes part" in str(taken.left_out[0])

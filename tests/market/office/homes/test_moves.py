@@ -136,7 +136,7 @@ def test_a_home_that_is_added_late_gets_what_its_meter_counted_while_the_flat_wa
         Household(home=home, meter=meter, since=DAYS[1]) for home, meter in (("cleo", "AT1"), ("dan", "AT9"))
     ]
     clerk.town.add_homes(homes, now_s=start_s(TODAY))
-    assert import_inbox(clerk.town, clerk.records) == ["new.csv is taken again"]
+    assert list(map(str, import_inbox(clerk.town, clerk.records))) == ["new.csv is taken again"]
     assert (clerk.kept("cleo")[2], clerk.kept("dan")[2]) == (300, 900)
     assert file_notes(clerk.town, 9) == ([], 0)
 

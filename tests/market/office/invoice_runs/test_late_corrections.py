@@ -36,7 +36,7 @@ async def test_late_readings_are_invoiced_once_a_clerk_confirms(tmp_path, today)
     async with clerk_on(tmp_path, today) as clerk:
         before = clerk.latest("ann")
         imported = clerk.hand_in(FIRST, AT1=-1_000, AT2=1_000, AT3=-5_000)
-        assert "closed, of ann (2024-06-02), sun (2024-06-02); a clerk" in imported.warnings[-1]
+        assert "closed, of ann (2024-06-02), sun (2024-06-02); a clerk" in str(imported.warnings[-1])
         # Each day has cost Ann 28 cents after her rebate. She gets one day back, and 6 cents for feed-in.
         assert before.invoice.total_cents == 2 * 28
         assert await clerk.waiting() == {"ann": -34, "sun": -6}
@@ -94,7 +94,7 @@ async def test_late_readings_of_a_recent_day_that_the_tariff_has_billed_wait_too
         clerk.hand_in(day, AT4=1_000)
         with without_late_opening():
             assert await clerk.invoice() == {"cleo": 24}
-        assert "a clerk must confirm" in clerk.hand_in(day, AT4=11_000).warnings[-1]
+        assert "a clerk must confirm" in str(clerk.hand_in(day, AT4=11_000).warnings[-1])
         assert await clerk.invoice() == {}
         assert await clerk.waiting() == {"cleo": 240}
         clerk.decide()

@@ -209,7 +209,7 @@ def test_newer_values_replace_older_ones_but_provisional_ones_never_final_ones(t
     assert (len(taken.days), taken.warnings) == (1, [])
     for late in (imported(4, "L3", INSTALLED_S + 99), imported(5, "L1", INSTALLED_S)):
         assert late[0].days == set()
-        assert "they are newer, or final" in late[0].warnings[0]
+        assert "they are newer, or final" in str(late[0].warnings[0])
     [march] = qualities(town)
     assert (march.substituted, march.received_milli_wh, march.uneven_slots) == (5 * 92, substituted, 0)
 

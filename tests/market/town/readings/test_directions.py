@@ -68,5 +68,5 @@ def test_an_export_does_not_end_the_hold_of_an_import(market):
 
 def test_generation_that_may_be_behind_the_meter_erases_no_import(market):
     take(market, "import_kwh", 5)
-    assert "would erase the other" in take(market, "Generation kWh", 1).left_out[0]
+    assert "would erase the other" in str(take(market, "Generation kWh", 1).left_out[0])
     assert stored_wh(market) == (5_000, 0)

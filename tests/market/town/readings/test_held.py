@@ -241,7 +241,7 @@ async def test_held_readings_are_in_no_neighbours_bill_and_hold_only_their_own_i
         await morning_after(market, JULY_5)
         assert (await bill_of(market, "bob")).amount_nano == -10 * 6 * 10**7
         run = await write_run(office_of(market))
-        assert [(each.home, each.reasons) for each in run.held] == [("ann", [HELD_FOR_CLERK])]
+        assert [(each.home, each.reasons) for each in run.held] == [("ann", [str(HELD_FOR_CLERK)])]
         assert totals(market)["ann"] == 0
         assert run.notes == [], "nobody is asked to bring readings that have arrived"
 
@@ -271,7 +271,7 @@ async def test_an_estimate_that_an_earlier_release_has_billed_gives_way_to_the_r
             connection.execute(delete(seen_in_files).filter_by(subject="notes-checked"))
 
         await morning_after(market, june(36))
-        assert [each.reasons for each in (await write_run(office_of(market))).held] == [[HELD_FOR_CLERK]]
+        assert [each.reasons for each in (await write_run(office_of(market))).held] == [[str(HELD_FOR_CLERK)]]
         Clerk(town, records).accept()
         await write_run(office_of(market))
         assert totals(market)["ann"] == before
@@ -297,7 +297,7 @@ async def test_hourly_readings_are_billed_in_quarter_hours_once_a_clerk_accepts_
         write_registers(market.town.inbox / "grid.csv", FIRST, AT1=(12, 0), AT2=(0, 10))
         await morning_after(market, JULY_5)
         run = await write_run(office_of(market))
-        assert [each.reasons for each in run.held] == [[HELD_FOR_CLERK]] * 2
+        assert [each.reasons for each in run.held] == [[str(HELD_FOR_CLERK)]] * 2
 
         result = CliRunner().invoke(app, ["held-readings", str(market.town.path), "--accept", "--json"])
         assert [each["spread_kwh"] for each in json.loads(result.stdout)["unread"]] == [12, -10]

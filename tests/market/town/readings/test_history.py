@@ -82,10 +82,12 @@ async def test_homes_trade_on_their_first_day_and_only_that_day_is_billed(town, 
 @pytest.mark.parametrize("file_comes_first", [False, True])
 def test_readings_from_before_the_customer_lived_there_are_not_kept(town, records, file_comes_first):
     if file_comes_first:
-        assert "column resident_since" in import_days(town, records, range(7, 13)).left_out[0]
+        assert "column resident_since" in str(import_days(town, records, range(7, 13)).left_out[0])
     state_residence(town, records, "ann")
     if not file_comes_first:
-        assert "AT1, AT9 from before the customer" in import_days(town, records, range(7, 13)).warnings[-1]
+        assert "AT1, AT9 from before the customer" in str(
+            import_days(town, records, range(7, 13)).warnings[-1]
+        )
     assert min(records.unassigned_readings(0, FOR_EVER_S, ["AT1", "AT9"])) == start_s(MOVED_IN)
     days = counted_days(town.settings.calendar, records, records.households(), FIRST)
     net_wh = [{home: reading.net_wh for home, reading in day.items()} for day in days.values()]

@@ -46,7 +46,7 @@ def test_files_are_moved_with_what_is_wrong_and_one_bad_file_or_home_stops_no_ot
     broken.write_text(broken.read_text().replace("AT2,0.5", "AT2,many", 1))
     (inbox / "bad.csv").write_text("hello\n")
     (inbox / "coming.csv.part").write_text("slot_start")
-    notes = import_inbox(town, records)
+    notes = list(map(str, import_inbox(town, records)))
     assert sorted(notes) == ["bad.csv is refused", "half.csv is used in part"]
     assert [each.name for each in inbox.iterdir() if each.is_file()] == ["coming.csv.part"]
     note = (inbox / "done" / "half.csv.txt").read_text()
@@ -81,7 +81,7 @@ def test_what_a_home_says_itself_counts_for_it_alone_and_until_the_grid_operator
     own = inbox / "homes" / "ann" / "own.csv"
     own.parent.mkdir(parents=True)
     write_readings(own, kwh="0.1")
-    assert import_inbox(town, records) == ["own.csv is used in part"]
+    assert list(map(str, import_inbox(town, records))) == ["own.csv is used in part"]
     assert "ann has no meter AT2" in (inbox / "done" / "own.csv.txt").read_text()
     [(home, reading)] = readings_of(town, records, FIRST).known.items()
     assert home == "ann"
@@ -99,9 +99,9 @@ def test_no_name_of_a_file_stops_the_service(town, records, name):
     inbox = town.path / "readings"
     (inbox / os.fsdecode(name)).write_text("hello\n")
     write_readings(inbox / "good.csv")
-    [note] = import_inbox(town, records)
+    [note] = map(str, import_inbox(town, records))
     assert note.encode().endswith(b" is refused")
-    assert len(list((inbox / "refused").iterdir())) == 2
+    assert len(list((inbox / "refused").iterdir())) == 3, "the file, and its note as text and as data"
     assert (inbox / "done" / "good.csv").exists()
 
 
@@ -212,7 +212,7 @@ def test_days_far_ahead_are_left_out_unless_the_markets_own_clock_is_there(town,
     far = date(2099, 1, 1)
     for name in ("far.csv", "near.csv"):
         write_days(town.inbox / "homes" / "ann" / name, [far if name == "far.csv" else FIRST])
-    assert import_inbox(town, records) == ["far.csv is refused"]
+    assert list(map(str, import_inbox(town, records))) == ["far.csv is refused"]
     note = (town.inbox / "refused" / "far.csv.txt").read_text()
     assert "its days from 2099-01-01 on are left out, because they are in the future; check" in note
     assert stored_days(records) == [start_s(FIRST)]
@@ -225,7 +225,9 @@ def test_a_file_brings_its_newest_days_and_another_file_the_rest(town, records, 
     monkeypatch.setattr("market.town.readings.file_import.MAX_DAYS", 3, raising=False)
     days = [FIRST + timedelta(days=number) for number in range(5)]
     [sentence] = take_file(town, records, write_days(tmp_path / "all.csv", days)).left_out
-    assert f"its days before {days[2]} are left out, for a file may bring 3 days; if you need" in sentence
+    assert f"its days before {days[2]} are left out, for a file may bring 3 days; if you need" in str(
+        sentence
+    )
     assert stored_days(records) == list(map(start_s, days[2:]))
     assert take_file(town, records, write_days(tmp_path / "old.csv", days[:3])).left_out == []
     assert stored_days(records) == list(map(start_s, days))
@@ -241,7 +243,7 @@ def test_a_folder_that_cannot_be_read_keeps_no_other_file_waiting(town, records,
 
     monkeypatch.setattr(Path, "iterdir", iterdir)
     write_days(town.inbox / "good.csv", [FIRST])
-    assert import_inbox(town, records) == ["homes/bob cannot be read (Permission denied)"]
+    assert list(map(str, import_inbox(town, records))) == ["homes/bob cannot be read (Permission denied)"]
     assert stored_days(records) == [start_s(FIRST)]
 
 
@@ -252,7 +254,7 @@ def test_the_files_of_a_home_that_has_used_its_time_wait_and_the_grid_operators_
     days = [FIRST + timedelta(days=number) for number in range(4)]
     for name, day in zip(("a.csv", "b.csv", "homes/ann/c.csv", "homes/ann/d.csv"), days, strict=True):
         write_days(town.inbox / name, [day])
-    assert import_inbox(town, records)[-1] == "d.csv stays in the inbox (the files of ann took too long)"
+    assert str(import_inbox(town, records)[-1]) == "d.csv stays in the inbox (the files of ann took too long)"
     assert stored_days(records) == list(map(start_s, days[:3]))
     import_inbox(town, records)
     assert stored_days(records) == list(map(start_s, days))
@@ -266,7 +268,9 @@ def test_a_home_that_has_used_its_time_has_no_further_file_opened_for_its_date(t
     )
     for name in ("a.csv", "b.csv", "homes/ann/c.csv", "homes/ann/d.csv", "homes/ann/e.csv"):
         write_days(town.inbox / name, [FIRST])
-    assert import_inbox(town, records)[-1] == "2 files stay in the inbox (the files of ann took too long)"
+    assert (
+        str(import_inbox(town, records)[-1]) == "2 files stay in the inbox (the files of ann took too long)"
+    )
     assert opened == ["a.csv", "b.csv", "c.csv"]
 
 
@@ -276,26 +280,26 @@ def test_a_homes_link_is_not_kept_so_that_the_home_can_change_no_note(town, reco
     (own / "a.txt").symlink_to(target)
     write_readings(own / "good.part", meters=["AT1"])
     (own / "good.csv").symlink_to("good.part")
-    assert import_inbox(town, records) == ["a.txt is refused"]
+    assert list(map(str, import_inbox(town, records))) == ["a.txt is refused"]
     assert list(readings_of(town, records, FIRST).known) == ["ann"]
     assert not [each for each in town.inbox.glob("*/*") if each.is_symlink()]
     target.unlink()
     (own / "a").write_text("hello")
-    assert import_inbox(town, records) == ["a is refused"]
+    assert list(map(str, import_inbox(town, records))) == ["a is refused"]
     assert not target.exists()
 
 
 def test_a_kept_link_that_leads_nowhere_stops_no_morning(town, records, tmp_path):
     target = write_readings(tmp_path / "far.csv", meters=["AT1", "AT9"])
     (town.inbox / "far.csv").symlink_to(target)
-    assert import_inbox(town, records) == ["far.csv is used in part"]
+    assert list(map(str, import_inbox(town, records))) == ["far.csv is used in part"]
     target.unlink()
     records.change_household("bob", meter="AT9")
     (town.inbox / "refused" / "a").touch()
     for name in ("a.txt", "b.txt"):
         (town.inbox / "refused" / name).symlink_to(target)
     (town.inbox / "b").write_text("hello")
-    assert import_inbox(town, records) == ["b is refused"]
+    assert list(map(str, import_inbox(town, records))) == ["b is refused"]
     assert not target.exists()
 
 
@@ -329,7 +333,7 @@ def test_one_homes_many_notes_hide_none_of_the_grid_operators(town, records):
         (own / f"photo-{number}.jpg").write_text("hello")
         rows = (f"{FIRST}T{hour:02d}:00+01:00,AT1,1" for hour in (*range(9), *range(10, 24)))
         (own / f"gap-{number}.csv").write_text("\n".join(["slot_start,home_id,load_kwh", *rows]))
-    notes = import_inbox(town, records)
+    notes = list(map(str, import_inbox(town, records)))
     assert notes == ["correction.csv is refused", "partly.csv is used in part", "8 files of ann have notes"]
     shown, noted = file_notes(town, 4)
     assert noted == 10
@@ -342,7 +346,7 @@ def test_a_simulated_market_refuses_the_days_after_its_own_today(tmp_path):
     with closing(town.records()) as records:
         records.note(Event(start_s(days[1]), Duty.BILL, 0, 0), "done")
         taken = take_file(town, records, write_days(tmp_path / "ahead.csv", days))
-        assert f"its days from {days[2]} on are left out" in taken.left_out[0]
+        assert f"its days from {days[2]} on are left out" in str(taken.left_out[0])
         assert stored_days(records) == list(map(start_s, days[:2]))
         write_days(town.inbox / "after-a-stop.csv", days)
         import_inbox(town, records, start_s(days[3]))

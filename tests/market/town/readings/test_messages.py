@@ -56,7 +56,7 @@ def imported(market, *texts):
     town, records = market
     for text in texts:
         (town.inbox / "e66.xml.gz").write_bytes(gzip.compress(text.encode()))
-        assert import_inbox(town, records) in ([], ["e66.xml.gz has warnings"])
+        assert list(map(str, import_inbox(town, records))) in ([], ["e66.xml.gz has warnings"])
     reading = readings_of(town, records, FIRST).known.get("ann")
     return reading and list(zip(reading.net_wh[:3], reading.quality, strict=False))
 
@@ -248,7 +248,7 @@ def test_each_message_of_a_zip_file_keeps_its_own_time_against_a_cancellation(of
 def test_a_file_that_is_passed_over_says_so(market, official, status):
     for each, product in ((market, "8716867000030"), (official, SHARE)):
         newer, older = message(0.25, 5, product=product), message(0.5, 4, status, product=product)
-        notes = [" ".join(taken(each, text).warnings) for text in (newer, newer, older)]
+        notes = [" ".join(map(str, taken(each, text).warnings)) for text in (newer, newer, older)]
         assert ["such as of AT1, stay: they are newer" in note for note in notes] == [False, False, True]
 
 
@@ -272,7 +272,9 @@ ONE_WAY = {
 def test_one_direction_does_not_erase_the_other_that_a_table_has_brought(market, form):
     before, found = solar_day(market), taken(market, ONE_WAY[form])
     assert imported(market) == before
-    assert "has one direction of AT1, and would erase the other" in " ".join(found.left_out + found.warnings)
+    assert "has one direction of AT1, and would erase the other" in " ".join(
+        map(str, found.left_out + found.warnings)
+    )
 
 
 def test_a_direction_that_has_waited_counts_where_the_other_comes(market):

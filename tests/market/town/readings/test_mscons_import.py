@@ -32,7 +32,7 @@ def imported(town, *texts):
         (file := town.inbox / f"{number}.txt").write_text(text)
         os.utime(file, (number, number))
     with closing(town.records()) as records:
-        notes = import_inbox(town, records)
+        notes = list(map(str, import_inbox(town, records)))
         reading = readings_of(town, records, FIRST).known["ann"]
     return notes, [(reading.net_wh[at], reading.quality[at]) for at in (0, -1)]
 

@@ -59,7 +59,7 @@ def record(community, kwh, *, day=date(2025, 3, 3), made=10):
 
 def said(market, text):
     imported = hand_in(*market, "file.xml", text.encode())
-    return " ".join([*(f"refused: {each}" for each in imported.left_out), *imported.warnings])
+    return " ".join([*(f"refused: {each}" for each in imported.left_out), *map(str, imported.warnings)])
 
 
 def stored_kwh(records, row="shared_milli_wh"):
@@ -227,8 +227,8 @@ def test_a_workbook_in_which_no_member_matches_is_refused_and_leaves_nothing(mar
     for number, point in enumerate(points, 50):
         point.id = point_id(number)
     imported = hand_in(*market, "other.csv", samples.report_csv(points).encode())
-    assert imported.left_out[0].startswith("other.csv: no member has any of its metering points")
-    assert imported.refusal.remedies()[0].page == "office.importing.show"
+    assert str(imported.left_out[0]).startswith("other.csv: no member has any of its metering points")
+    assert imported.left_out[0].remedies()[0].page == "office.importing.show"
     assert (imported.is_taken, market[1].value_months()) == (False, [])
 
 

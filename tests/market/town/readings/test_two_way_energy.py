@@ -85,12 +85,12 @@ def test_an_import_states_the_netted_energy_without_a_warning(market, tmp_path, 
     (market[0].path / "tariff.yaml").write_text(tariff)
     imported = take_file(*market, write_registers(tmp_path / "a.csv", FIRST, AT1=(5, 1), AT2=(2, 3)))
     assert imported.netted_wh == netted_wh
-    assert not any("are netted" in warning for warning in imported.warnings)
+    assert not any("are netted" in str(warning) for warning in imported.warnings)
 
 
 def test_an_import_warns_if_it_nets_against_the_tariff(market, tmp_path):
     imported = take_file(*market, write_registers(tmp_path / "a.csv", FIRST, UNCLEAR, AT1=(5, 1)))
-    assert "AT1: use and generation are netted" in imported.warnings[-1]
+    assert "AT1: use and generation are netted" in str(imported.warnings[-1])
     assert noon_wh(market) == (4_000, 0)
 
 
@@ -117,5 +117,5 @@ def test_the_registers_may_come_in_separate_messages(market, tmp_path):
 def test_one_direction_does_not_erase_an_export_that_the_net_energy_hides(market, tmp_path):
     take_file(*market, write_registers(tmp_path / "a.csv", FIRST, AT1=(5, 1)))
     (tmp_path / "b.txt").write_text(single(item([0.25] * 96, USE, first=MIDNIGHT), name="AT1"))
-    assert "would erase the other" in take_file(*market, tmp_path / "b.txt").left_out[0]
+    assert "would erase the other" in str(take_file(*market, tmp_path / "b.txt").left_out[0])
     assert noon_wh(market) == (4_000, 1_000)
