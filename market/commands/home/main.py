@@ -13,6 +13,7 @@ import typer
 
 from identity import files
 from wattloom import logs
+from wattloom.form import WrongField
 from wattloom.processes import STOP_S, stopping_within
 from wattloom.systemd import Unit
 from wattloom.terminal import AsJson, Commands, fail, is_address, require_file, show_facts, tell, warn
@@ -391,8 +392,8 @@ def _with_page(settings: "HomeSettings", address: str) -> "HomeSettings":
         return settings
     try:
         return msgspec.structs.replace(settings, page=PageSettings(listen=address, names=settings.page.names))
-    except ValueError as error:
-        fail(f"--page: {str(error).removeprefix('listen: ')}")
+    except WrongField as wrong:
+        fail(f"--page: {wrong.what}")
 
 
 def _with_devices(

@@ -102,7 +102,7 @@ async def test_a_decision_applies_again_once_its_readings_are_back(machines, is_
     assert not resumed.lacks_decisions
     async with working(machines.new) as clerk:
         assert await clerk.invoice() == {}
-        assert await clerk.waiting() == {"ann": LOST_CHANGES}
+        assert await clerk.waiting() == {"ann": str(LOST_CHANGES)}
         with pytest.raises(BillingError, match="have changed"):
             clerk.decide(is_settled=True)
         clerk.hand_in(FIRST, AT1=12_000)

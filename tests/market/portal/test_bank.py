@@ -14,10 +14,14 @@ from functools import partial
 import pytest
 
 from market.billing.bank.account_terms import follow_setting
+from market.billing.bank.checks import FieldFault
 from market.billing.bank.collection import Collection, read_accounts, record_received
 from market.billing.bank.planning import read_invoices
+from market.billing.invoicing.months import on_days
 from market.office.bank.bank_files import as_bank
-from market.office.invoice_runs.report import RunReport, keep_run
+from market.office.invoice_runs.late_invoicing import NO_READINGS
+from market.office.invoice_runs.report import Held, RunReport, keep_run
+from market.office.invoice_runs.run import FROM_CUT_RUN
 from market.portal.notices.due import FINDERS
 from market.portal.notices.subscriptions import Topic
 from market.portal.people.accounts import Role
@@ -37,6 +41,10 @@ from tests.market.portal.bank_office import (
 )
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.service.town import FIRST
+from wattloom.messages import (
+    Message,
+    prefixed,
+)
 
 pytestmark = pytest.mark.long
 
@@ -184,10 +192,39 @@ def test_a_german_clerk_is_refused_in_german_and_what_she_typed_stays_text(offic
             {"other": "<b>x"},
             '&lt;b&gt;x&#39; hat keinen Kunden · <a href="/homes">',
         ),
-        ("accounts/ann", {"other": "bob"}, "Bestätigen Sie, dass es derselbe Kunde ist</p>"),
+        ("accounts/ann", {"other": "bob"}, "; bestätigen Sie, dass es derselbe Kunde ist</p>"),
         ("mail", {}, "es gibt keinen Mailserver"),
     ):
         page = staff.post(f"/office/{path}", data=form, headers={"Accept-Language": "de"})
         assert page.status_code == 422
         assert "<b>x" not in page.text
         assert words in page.text, re.findall('role="alert">(.*)', page.text)
+
+
+def test_a_stored_report_is_shown_in_german_and_an_earlier_releases_note_as_stored(office):
+    april = date(2024, 4, 1)
+    report = RunReport(today=FIRST, through=april, notes=["2024-03: a note of an earlier release"])
+    reasons = on_days([april, date(2024, 4, 2)], NO_READINGS)
+    report.held.append(Held(home="ann", month=april, reasons=list(map(report.keep, reasons))))
+    report.add_warning(prefixed("debits-1-2.xml", FROM_CUT_RUN))
+    report.add_warning(FieldFault("utility.creditor_id", Message("has the wrong form")).message)
+    keep_run(office.town, report)
+    staff = signed_in(office, Role.STAFF)
+    page = staff.get("/office/invoices", headers={"Accept-Language": "de"}).text
+    assert "01.04.2024 bis 02.04.2024: Es fehlen Messwerte. Importieren Sie sie." in page
+    assert (
+        "debits-1-2.xml: stammt aus einem unterbrochenen Lauf; reichen Sie die Datei nur einmal ein" in page
+    )
+    assert "Gläubiger-ID: hat die falsche Form" in page
+    assert "2024-03: a note of an earlier release" in page
+    [held] = staff.get("/office/invoices.json").json["last_run"]["held"]
+    assert held["reasons"] == ["2024-04-01 to 2024-04-02: readings are missing; import them"]
+
+
+def test_a_warning_that_a_clerk_may_override_names_its_option_only_in_the_terminal(office):
+    staff = signed_in(office, Role.STAFF)
+    page = staff.post("/office/bank/collect-again", data={"invoice": "1"}, headers={"Accept-Language": "de"})
+    assert "lesen Sie diesen Auszug ein; oder bestätigen Sie, dass das geklärt ist</p>" in page.text
+    assert "or confirm that this is cleared: --anyway" in " ".join(
+        run(office, "collect-again", 1).output.split()
+    )

@@ -137,3 +137,12 @@ def test_a_home_sees_a_visit_when_staff_fetch_its_documents_in_any_way(office, m
         with office.staff.get(f"/office/{path}") as answer:
             assert answer.status_code == 200
         assert ("ann", "customer") in {(each.home, each.part) for each in noted}, path
+
+
+def test_the_stored_reason_of_a_failed_mail_is_shown_in_german_and_stays_english_in_json(office):
+    office.inbox.answer = "451 4.3.0 Try again"
+    office.staff.post("/office/mail", data={"kind": "invoice", "number": "1"})
+    german = {"Accept-Language": "de"}
+    assert "der Mailserver antwortet" in office.staff.get("/office/mail", headers=german).text
+    unsent = office.staff.get("/office/mail.json", headers=german).json["unsent"]
+    assert any(each["reason"].startswith("the mail server answers 451") for each in unsent)

@@ -45,7 +45,7 @@ class Months:
         issued, books = read_issued(self.folder), Receivables(self.folder)
         ledger, problems = await ask_ledger(issued, books, self.hamlet.bank)
         export = make_export(first, issued, books, ledger)
-        return replace(export, problems=export.problems + problems)
+        return replace(export, problems=[*export.problems, *map(str, problems)])
 
 
 @pytest.fixture

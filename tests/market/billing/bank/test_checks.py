@@ -131,5 +131,5 @@ def test_an_address_is_structured_unless_it_has_several_lines_before_the_town(li
 def test_two_homes_share_a_reference_only_under_one_mandate():
     assert shared_mandates({"ann": ANN, "shed": replace(ANN, iban="at61 1904 3002 3457 3201")}) == {}
     twice = shared_mandates({"ann": ANN, "bob": replace(BOB, **mandate("2026-01-05", "m-ANN"))})
-    assert "of bob" in twice["ann"].what
-    assert "of ann" in twice["bob"].what
+    assert "of bob" in str(twice["ann"].what)
+    assert "of ann" in str(twice["bob"].what)

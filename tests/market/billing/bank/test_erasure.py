@@ -29,7 +29,7 @@ async def leaving(tmp_path, sample):
 
 def erase(office, **run):
     keep_run(office.town, RunReport(**{"today": JULY, "through": MARCH} | run))
-    [note] = erase_due(office.town, office.records, JULY)
+    [note] = map(str, erase_due(office.town, office.records, JULY))
     assert (office.records.household("sun") is None) == (note == "sun is erased")
     return note
 

@@ -5,6 +5,7 @@ import json
 import pytest
 import stdnum.iban
 
+from identity.errors import KeyFileError
 from market.billing.bank.payout_limit import PayoutLimit, read_register, store_bank_file
 from market.billing.bills.key import BillingError
 
@@ -53,7 +54,7 @@ def test_a_payout_counts_again_only_after_it_has_left_its_file(store):
 def test_a_payout_whose_file_was_never_written_counts_once(store, tmp_path):
     (tmp_path / "bank").rmdir()
     (tmp_path / "bank").touch()
-    with pytest.raises(OSError, match="bank"):
+    with pytest.raises(KeyFileError, match="bank"):
         store("payouts-1-1.xml", (1, ANN, "3.00"))
     assert len(read_register(tmp_path).unapproved) == 1
     (tmp_path / "bank").unlink()

@@ -18,6 +18,10 @@ from tests.market.billing.papers import pages_of
 NOON, EVENING = 11, 19
 
 
+def in_english(problems):
+    return {key: list(map(str, texts)) for key, texts in problems.items()}
+
+
 @pytest.fixture
 async def hamlet(tmp_path):
     it = Hamlet(tmp_path)
@@ -84,10 +88,10 @@ async def test_a_missing_day_is_named_and_holds_up_no_other_home(tmp_path):
     await hamlet.settle({4, 5}, [HOMES[0], HOMES[2]])
     made = await hamlet.month()
     assert [each.issued.home for each in made.new] == ["ann", "sun"]
-    assert made.wrong == {
+    assert in_english(made.wrong) == {
         "bob": ["2026-02-05 to 2026-02-06: the ledger has no bill; settle these readings first"]
     }
-    assert made.imbalances == {
+    assert in_english(made.imbalances) == {
         date(2026, 2, day): ["no bill of bob: bring the readings, and settle again"] for day in (5, 6)
     }
 
@@ -102,7 +106,7 @@ async def test_a_home_that_moves_out_pays_until_its_last_day(hamlet):
 async def test_a_statement_that_the_ledger_has_not_billed_makes_no_invoice(hamlet):
     hamlet.statements[7] = [replace(hamlet.statements[7][0], salt="ab" * 16), *hamlet.statements[7][1:]]
     made = await hamlet.month()
-    [sentence] = made.wrong["ann"]
+    [sentence] = map(str, made.wrong["ann"])
     assert sentence.startswith("2026-02-08: the ledger's bill is for other readings")
     assert list(made.imbalances) == [date(2026, 2, 8)]
 
@@ -111,7 +115,7 @@ async def test_another_tariff_than_the_ledgers_is_named_with_its_days(hamlet):
     charges = (replace(hamlet.tariff.charges[0], cents_per_kwh=Decimal(31)), *hamlet.tariff.charges[1:])
     made = await hamlet.month(tariff=replace(hamlet.tariff, charges=charges))
     assert (made.new, len(made.wrong["ann"])) == ([], DAYS)
-    assert "2026-02-01: the ledger has other prices than the tariff Smalltown" in made.wrong["ann"][0]
+    assert "2026-02-01: the ledger has other prices than the tariff Smalltown" in str(made.wrong["ann"][0])
 
 
 async def test_a_correction_gets_the_next_number_and_asks_for_the_difference(hamlet):

@@ -204,7 +204,7 @@ def test_a_first_invoice_includes_confirmed_readings():
 def test_a_month_that_no_run_invoices_can_only_be_settled():
     books = Books(is_invoiced=False)
     assert books.run(confirmed(WHOLE), is_routine=False) == []
-    assert books.reviewed.problem == NOT_INVOICED
+    assert books.reviewed.shown_problem == NOT_INVOICED
     assert not books.reviewed.can_be_confirmed
     assert books.reviewed.can_be_settled
 
@@ -248,7 +248,7 @@ def test_only_a_known_waiting_amount_can_be_decided():
 
 
 def test_another_problem_ends_the_permission_to_settle_an_unknown_amount():
-    never_invoiced = replace(WAITING, problem=NOT_INVOICED, is_never_invoiced=True)
+    never_invoiced = replace(WAITING, is_never_invoiced=True).with_problem(NOT_INVOICED)
     late = LateMonth(never_invoiced, {}, "no readings", is_routine=False)
     assert not review(late, None, lambda _: [], is_due=True).can_be_settled
 

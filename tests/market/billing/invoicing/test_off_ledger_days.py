@@ -89,7 +89,7 @@ async def test_a_shortened_month_is_paid_back_even_if_the_ledger_keeps_its_bills
     [first] = (await anns_month(hamlet)).new
     shorter = {"until": date(2026, 1, 31), "issued": [first.issued]}
     waiting = await anns_month(hamlet, due=hamlet.days, **shorter)
-    assert waiting.wrong["ann"] == [f"2026-02-01 to 2026-02-04: {MOVE_WAITS}"]
+    assert list(map(str, waiting.wrong["ann"])) == [f"2026-02-01 to 2026-02-04: {MOVE_WAITS}"]
     [correction] = (await anns_month(hamlet, **shorter)).new
     paid = correction.issued.payment
     assert (paid.due_cents, paid.ledger_nano) == (-first.issued.payment.due_cents, 0)

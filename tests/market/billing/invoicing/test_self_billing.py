@@ -77,7 +77,7 @@ async def test_an_invoiced_month_keeps_its_vat_status_unless_the_change_reaches_
 async def test_self_billing_without_vat_id_or_address_holds_back_that_home_alone(hamlet):
     made = await hamlet.month(customers=customers(replace(SUN, vat_id="", address=())))
     assert [each.issued.home for each in made.new] == ["ann", "bob"]
-    assert "needs its vat_id and its address; add that" in made.wrong["sun"][0]
+    assert "needs its vat_id and its address; add that" in str(made.wrong["sun"][0])
 
 
 @pytest.mark.parametrize("owes_vat", [True, False])
@@ -127,7 +127,7 @@ async def test_a_swiss_group_that_supplies_in_full_has_the_treatment_that_fits_i
         utility = replace(CUSTOMERS.utility, vat_treatments=(Choice(name=treatment),))
         return await hamlet.month(customers=replace(customers(CUSTOMERS.homes["sun"]), utility=utility))
 
-    assert "another rate than the tariff's" in (await month("ch-exempt", "8.1")).wrong["ann"][0]
+    assert "another rate than the tariff's" in str((await month("ch-exempt", "8.1")).wrong["ann"][0])
     exempt, taxed = [(await month(*e)).new[0].issued for e in (("ch-exempt", "0"), ("ch-vat-8.1", "8.1"))]
     assert exempt.invoice.vat_cents == 0
     assert "Not liable for VAT" in printed(exempt)

@@ -83,7 +83,7 @@ def test_a_missing_font_is_reported_with_its_remedy_and_no_box_is_printed(tmp_pa
     (tmp_path / "fonts").mkdir()
     (tmp_path / "fonts" / "NotoSansCJK-Regular.ttc").write_bytes(b"damaged")
     issued = named(tmp_path, "Li 王")
-    assert re.search("王.* ann .*apt install fonts-noto-core fonts-noto-cjk", missing_fonts([issued]))
+    assert re.search("王.* ann .*apt install fonts-noto-core fonts-noto-cjk", str(missing_fonts([issued])))
     assert "Li [U+738B]" in printed(issued)
 
 

@@ -202,7 +202,7 @@ def test_the_logo_is_printed_and_drawn_again_and_a_lost_one_stops_no_invoice(tmp
     assert CliRunner().invoke(bill, again).exit_code == 0
     assert (tmp_path / "again.pdf").read_bytes() == pdf
     (tmp_path / "logo.png").unlink()
-    assert "put the file beside customers.yaml" in logo_warnings(issued.utility, tmp_path)[0]
+    assert "put the file beside customers.yaml" in str(logo_warnings(issued.utility, tmp_path)[0])
     assert read_pdf(write_document(tmp_path / "other", issued).read_bytes()) == read_pdf(pdf)
 
 

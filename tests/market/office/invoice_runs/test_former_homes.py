@@ -62,9 +62,8 @@ async def test_money_that_no_invoice_evens_out_is_named_until_it_is_paid_in_or_b
         await desk.settle([bobs.number], "cash", book=True)
         has = "bob: has left, and its account has 0.40 that no invoice pays out"
         assert await named() == ([lacks, has], [])
-        assert (
-            "accounts need a clerk, see Invoices: ann, bob"
-            in (await preview_run(office_of(market))).duty_result().note
+        assert "accounts need a clerk, see Invoices: ann, bob" in str(
+            (await preview_run(office_of(market))).duty_result().note
         )
 
         for home in ("ann", "bob"):

@@ -432,6 +432,6 @@ def test_large_members_need_no_stated_connection_and_a_bill_that_the_ledger_refu
     )
     report = run(town)
     assert [each.home for each in report.held] == ["home0002"]
-    assert report.held[0].reasons == [NO_CREDIT]
+    assert report.held[0].reasons == [str(NO_CREDIT)]
     assert {each.home for each in report.invoices} == {"home0001", "home0004", "home0005"}
     assert [each.due_cents for each in report.invoices] == [each.asked_cents for each in report.invoices]

@@ -70,7 +70,7 @@ async def monthly_duty(market, day):
     """Write the invoices, and the journal's entry, as the service does."""
     event, result = await run_invoice_duty(market, day)
     market.records.note(event, result.status, result.note, result.kind)
-    return result.note, read_issued(market.town.path / "invoices")
+    return str(result.note), read_issued(market.town.path / "invoices")
 
 
 async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and_interrupted(tmp_path):
