@@ -25,7 +25,7 @@ from urllib.request import (
     Request,
 )
 
-from wattloom.messages import Message
+from wattloom.messages import Message, system_reason
 
 
 def longest_s(timeout_s: float) -> float:
@@ -103,12 +103,26 @@ def cause_of(error: Exception) -> Message:
     if isinstance(reason, socket.gaierror):
         return Message("its name is not found")
     if isinstance(reason, ssl.SSLCertVerificationError):
-        return Message("its certificate is not trusted: %(reason)s", reason=reason.verify_message)
+        return Message("its certificate is not trusted: %(reason)s", reason=distrust_of(reason))
     if getattr(reason, "errno", None) in (errno.ENETUNREACH, errno.EHOSTUNREACH):
         return Message("the network has no route to it")
-    return Message(
-        "the connection fails: %(reason)s", reason=getattr(reason, "strerror", None) or str(reason)
-    )
+    if isinstance(reason, ssl.SSLError):
+        return Message("no encrypted connection can be made")
+    if isinstance(reason, OSError):
+        return Message("the connection fails: %(reason)s", reason=system_reason(reason))
+    return Message("its answer cannot be read")
+
+
+def distrust_of(error: ssl.SSLCertVerificationError) -> Message:
+    """Say why a server's certificate is refused, by OpenSSL's code."""
+    match error.verify_code:
+        case 9 | 10:
+            return Message("it has expired, or is not valid yet")
+        case 62 | 64:
+            return Message("it is for another host name or address")
+        case 18 | 19 | 20 | 21:
+            return Message("it is self-signed, or its issuer is unknown")
+    return Message("OpenSSL's code %(code)s", code=error.verify_code)
 
 
 def direct_connection(url: str, tls: ssl.SSLContext | None, *, timeout_s: float) -> HTTPConnection:

@@ -40,7 +40,7 @@ from market.households.household import Household
 from market.households.kinds import CAR, KINDS, LOADS, without
 from market.units import WH_PER_KWH
 from wattloom.logs import log
-from wattloom.messages import Message, raised_message
+from wattloom.messages import Message, Text, message_of
 
 HOLD_S: Final = 180
 """Lifetime of a set point, and the longest gap that one reading fills, s. Tick at least twice as often."""
@@ -84,7 +84,7 @@ class Agent:
     model_fault : why the home's model is out of bounds; `household` then has nothing to steer
     devices : None for a home without a link to devices, which only shares
     plan : the last one
-    telemetry, read_error : the newest; None while devices do not answer, and then why they do not
+    telemetry : the newest; None while devices do not answer
     longest_mean_s : a mean over a longer time than this is not recorded, as it says nothing about its slots
     set_points : the last that devices were given; None while they are left in their normal mode
     signal : the last signal of the live balance that it has got
@@ -122,12 +122,11 @@ class Agent:
         self.busy = threading.Lock()
         self.plan = store.plans(household.home).get(household.home)
         self.telemetry: Telemetry | None = None
-        self.read_error: Message | None = None
         self.longest_mean_s = math.inf
         self.set_points: SetPoints | None = None
         self.signal: Signal | None = None
         self.weather: Weather | None = None
-        self.weather_fault = ""
+        self.weather_fault: Text = ""
         self._weather_memory = WeatherMemory()
         self._weather_s: int | None = None
         self.area_sun: AreaSun | None = None
@@ -145,7 +144,8 @@ class Agent:
         self._comfort = ComfortWatch()
         self._stay = ModeStay()
         self._heard_s: int | None = None
-        self._read_fault = self._steer_fault = ""
+        self._read_fault: Text = ""
+        self._steer_fault: Text = ""
 
     @property
     def household(self) -> Household:
@@ -167,7 +167,7 @@ class Agent:
         return None if self.plan is None else self.plan.course
 
     @property
-    def missing_readings(self) -> dict[str, str]:
+    def missing_readings(self) -> dict[str, Message]:
         """A sentence by each device that is not steered for lack of a reading."""
         if self.telemetry is None:
             return {}
@@ -184,7 +184,7 @@ class Agent:
             sentences += self._comfort.notes
         if self.runs:
             sentences += tuple(each.fault for each in self.runs)
-        return [AgentFault("devices", each) for each in sentences if each]
+        return [AgentFault.of("devices", each) for each in sentences if each]
 
     @property
     def report(self) -> BalanceReport | None:
@@ -212,13 +212,12 @@ class Agent:
             seen = self.telemetry = self.devices.read(at_s)
         except FAULTS as error:
             self.telemetry, self._read_fault = None, self._noted(error, self._read_fault)
-            self.read_error = raised_message(error)
             return
         calendar = self.ledger.calendar
         longest_s = max(seen.mean_s, self.hold_s)
         self._ask_weather(at_s)
         from_s = at_s - seen.mean_s if self._heard_s is None else max(self._heard_s, at_s - longest_s)
-        self._heard_s, self._read_fault, self.read_error = at_s, "", None
+        self._heard_s, self._read_fault = at_s, ""
         while from_s < at_s and seen.mean_s <= self.longest_mean_s:
             start_s = calendar.start_of(from_s)
             until_s = min(start_s + calendar.slot_s, at_s)
@@ -330,7 +329,7 @@ class Agent:
             try:
                 weather = devices.weather(at_s) or Weather()
             except DeviceError as error:
-                weather = Weather(fault=str(error))
+                weather = Weather(fault=message_of(error))
             self.weather = self._weather_memory.complete(weather, at_s)
             self.weather_fault = weather.fault
 
@@ -382,9 +381,9 @@ class Agent:
                 self.devices.release()
         self.set_points = None
 
-    def _noted(self, error: Exception, known: str) -> str:
+    def _noted(self, error: Exception, known: Text) -> Text:
         """Return a fault's message, and log it only if it is new."""
-        reason = str(error) if isinstance(error, DeviceError) else reason_for(error)
+        reason = message_of(error) if isinstance(error, DeviceError) else reason_for(error)
         if reason != known:
-            log.warning("devices stay in their normal mode", home=self.household.home, reason=reason)
+            log.warning("devices stay in their normal mode", home=self.household.home, reason=str(reason))
         return reason

@@ -12,6 +12,7 @@ from market.agents.agent import Agent
 from market.agents.ports import AlreadyOn, DeviceError, Starting
 from market.households.appliances import ApplianceRun, RunStage
 from wattloom.logs import log
+from wattloom.messages import Message, message_of
 
 
 def read_runs(agents: Sequence[Agent], at_s: int) -> list[Agent]:
@@ -46,7 +47,7 @@ def _start_runs(agent: Agent, at_s: int, next_s: int | None) -> None:
     has_started = False
     for run in sorted(agent.runs, key=lambda run: run.latest_start_s):
         if run.stage is RunStage.STARTING:
-            _report_unknown(agent, run, "the agent stopped while it sent the start")
+            _report_unknown(agent, run, Message("the agent stopped while it sent the start"))
         elif run.awaits_start(at_s):
             is_urgent = run.latest_start_s < (next_s or at_s + agent.hold_s)
             # After an outage, several planned starts are overdue. The next plan separates their heaters.
@@ -57,27 +58,25 @@ def _start_runs(agent: Agent, at_s: int, next_s: int | None) -> None:
                 _start(agent, devices, run, at_s)
                 has_started = True
             elif devices is not None:
-                change_run(agent, run, replace(run, problem=""))
+                change_run(agent, run, run.with_problem(""))
 
 
 def _checked_link(agent: Agent, run: ApplianceRun, at_s: int, *, is_due: bool) -> Starting | None:
     """Return the link if it can start a run now. Otherwise store the reason with the run."""
     devices: object = agent.devices
-    taken_over = replace(run, stage=RunStage.ALREADY_ON, start_s=at_s, problem="")
+    taken_over = replace(run.with_problem(""), stage=RunStage.ALREADY_ON, start_s=at_s)
     try:
         if not isinstance(devices, Starting):
-            raise DeviceError("the agent has no link to your devices")
+            raise DeviceError(Message("the agent has no link to your devices"))
         last_start_s = devices.check_start(run.appliance)
     except AlreadyOn as error:
         # The family may still turn off a switch that was on at the press. One that goes on later has started.
-        problem = f"{error}; turn it off"
-        was_on_at_press = run.start_s is None or run.problem == problem
-        change_run(
-            agent, run, replace(run, problem=problem) if was_on_at_press and not is_due else taken_over
-        )
+        problem = Message("%(reason)s; turn it off", reason=error)
+        was_on_at_press = run.start_s is None or run.problem == str(problem)
+        change_run(agent, run, run.with_problem(problem) if was_on_at_press and not is_due else taken_over)
         return None
     except DeviceError as error:  # nothing was sent, so the next tick may try again
-        change_run(agent, run, replace(run, problem=str(error)))
+        change_run(agent, run, run.with_problem(message_of(error)))
         return None
     if last_start_s is not None and last_start_s > run.pressed_s:
         change_run(agent, run, replace(taken_over, start_s=last_start_s))
@@ -86,18 +85,18 @@ def _checked_link(agent: Agent, run: ApplianceRun, at_s: int, *, is_due: bool) -
 
 
 def _start(agent: Agent, devices: Starting, run: ApplianceRun, at_s: int) -> None:
-    starting = replace(run, stage=RunStage.STARTING, start_s=at_s, problem="")
+    starting = replace(run.with_problem(""), stage=RunStage.STARTING, start_s=at_s)
     if not change_run(agent, run, starting):
         return
     try:
         devices.start(run.appliance)
     except DeviceError as error:
-        _report_unknown(agent, starting, str(error))
+        _report_unknown(agent, starting, message_of(error))
     else:
         change_run(agent, starting, replace(starting, stage=RunStage.STARTED))
         log.info("the %s is started", run.appliance.kind.label, home=agent.household.home)
 
 
-def _report_unknown(agent: Agent, run: ApplianceRun, cause: str) -> None:
-    log.warning("an appliance may not have started", home=agent.household.home, reason=cause)
-    change_run(agent, run, replace(run, stage=RunStage.UNKNOWN, problem=cause))
+def _report_unknown(agent: Agent, run: ApplianceRun, cause: Message) -> None:
+    log.warning("an appliance may not have started", home=agent.household.home, reason=str(cause))
+    change_run(agent, run, replace(run.with_problem(cause), stage=RunStage.UNKNOWN))

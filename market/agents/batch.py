@@ -36,7 +36,7 @@ from network.client import NotAnswered
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import Message
+from wattloom.messages import Message, message_of, prefixed
 from wattloom.processes import check_stop
 
 AHEAD_S: Final = DAY_S
@@ -95,9 +95,10 @@ async def read_exchange(agents: Sequence[Agent], start_s: int) -> tuple[Exchange
             return await _exchange(agents, start_s), []
     except (WattloomError, TimeoutError) as error:
         cause = str(error) or f"no answer within {LEDGER_WITHIN_S} seconds"
+        message = prefixed(WITHOUT_TRADES, error)
         is_away = isinstance(error, NotAnswered | TimeoutError)
     log.warning("homes plan without their firm trades", reason=cause)
-    fault = AgentFault("ledger", str(WITHOUT_TRADES) if is_away else f"{WITHOUT_TRADES}: {cause}")
+    fault = AgentFault.of("ledger", WITHOUT_TRADES if is_away else message)
     homes = [agent.household for agent in agents]
     return await planned_over(agents[0].ledger, homes, slots_ahead(agents, start_s)), [fault]
 
@@ -130,7 +131,7 @@ def save_failure(
 ) -> None:
     """Store empty plans that name an error which affects all homes."""
     log.warning("homes have no plan", reason=str(error))
-    empty = failed_plan(start_s, str(error))
+    empty = failed_plan(start_s, message_of(error))
     save_plans({agent: replace(empty, pledges=own) for agent, own in zip(agents, promises, strict=True)})
 
 

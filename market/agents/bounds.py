@@ -10,10 +10,12 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from market.agents.wording import figure
 from market.households.devices import MAX_WISH_WH
 from market.households.household import Household
 from market.households.kinds import KINDS
 from wattloom.form import WrongField
+from wattloom.messages import Message, Text, message_of
 
 BOUNDS: Final[dict[str, Mapping[str, tuple[float, float]]]] = {each.name: each.bounds for each in KINDS}
 """The minimum and maximum of each numeric setting, by device."""
@@ -35,7 +37,7 @@ def require_bounds(model: msgspec.Struct) -> None:
         _require(("heat_pump", "preferred_c"), pump.preferred_c, pump.low_c, pump.high_c)
 
 
-def steerable(home: Household) -> tuple[Household, str]:
+def steerable(home: Household) -> tuple[Household, Text]:
     """Return (home, ""), or if a setting is out of bounds, a copy without devices and the reason."""
     try:
         _require(("connection_kw",), home.connection_kw, *CONNECTION_KW)
@@ -43,7 +45,7 @@ def steerable(home: Household) -> tuple[Household, str]:
     except WrongField as wrong:
         connection_kw = _clipped(home.connection_kw, *CONNECTION_KW)
         plain = replace(home, **dict.fromkeys(BOUNDS), agent_orders=False, connection_kw=connection_kw)
-        return plain, str(wrong)
+        return plain, message_of(wrong)
     return home, ""
 
 
@@ -71,7 +73,15 @@ def decode_household(stored: bytes) -> Household:
 
 def _require(place: tuple[str, ...], value: float, least: float, most: float) -> None:
     if value is not UNSET and not least <= value <= most:  # type: ignore[comparison-overlap]
-        raise WrongField(place, f"is {value:g}; write a number from {least:g} to {most:g}")
+        raise WrongField(
+            place,
+            Message(
+                "is %(value)s; write a number from %(least)s to %(most)s",
+                value=figure(value, "g"),
+                least=figure(least, "g"),
+                most=figure(most, "g"),
+            ),
+        )
 
 
 def _clipped(value: float, least: float, most: float) -> float:

@@ -65,11 +65,13 @@ class PortalProblem(msgspec.Struct, frozen=True, kw_only=True):
     ------
     is_final : the code or the key is not admitted; no proxy's refusal is taken for that
     now_s : the portal's time, if the agent's clock is the reason
+    code : the key of `error` in `market.agents.portal_refusals`, by which the agent's page translates it
     """
 
     error: str
     is_final: bool = False
     now_s: int | None = None
+    code: str = ""
 
 
 class Nothing(msgspec.Struct, frozen=True):

@@ -10,6 +10,7 @@ import msgspec
 from market.households.appliances import Appliance
 from market.households.cooling import SWING_K
 from wattloom.errors import WattloomError
+from wattloom.messages import Text
 
 
 class DeviceError(WattloomError):
@@ -59,9 +60,9 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     indoor_c: float | None = None
     outdoor_c: float | None = None
     by_hand: tuple[str, ...] = ()
-    notes: tuple[str, ...] = ()
+    notes: tuple[Text, ...] = ()
     ages_s: dict[str, float] = {}
-    faults: dict[str, str] = {}
+    faults: dict[str, Text] = {}
     left_out: tuple[str, ...] = ()
     budgeted: tuple[str, ...] = ()
     short_of_writes: tuple[str, ...] = ()
@@ -151,7 +152,7 @@ class Weather(msgspec.Struct, frozen=True, kw_only=True):
     sun_w: tuple[tuple[int, float], ...] = ()
     outdoor_c: tuple[tuple[int, float], ...] = ()
     cloud_share: tuple[tuple[int, float], ...] = ()
-    fault: str = ""
+    fault: Text = ""
 
 
 @runtime_checkable

@@ -14,13 +14,30 @@ from market.households.devices import DeviceState
 from market.households.house import HouseFit
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from wattloom.messages import Message, Text
+
+FaultKind = Literal["devices", "ledger", "plan"]
 
 
-class AgentFault(msgspec.Struct, frozen=True):
-    """A fault that prevents an agent's best plan: the part that failed, and a message with the cause."""
+class AgentFault(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A fault that prevents an agent's best plan: the part that failed, and a sentence with the cause.
 
-    kind: Literal["devices", "ledger", "plan"]
+    `message` is the sentence with its values apart, for pages.
+    """
+
+    kind: FaultKind
     sentence: str
+    message: Message | None = None
+
+    @classmethod
+    def of(cls, kind: FaultKind, text: Text) -> "AgentFault":
+        """Return the fault that a message or a finished text describes."""
+        return cls(kind, str(text), text if isinstance(text, Message) else None)
+
+    @property
+    def text(self) -> Text:
+        """The sentence, in the form that a page can translate."""
+        return self.message or self.sentence
 
 
 class PlanBasis(msgspec.Struct, frozen=True, kw_only=True):

@@ -8,6 +8,7 @@ from typing import Final
 from chaincode.api.context import MarketClock
 from market.agents.pairing import MAX_SKEW_S
 from market.at_home.utility import clock_sentence
+from wattloom.messages import Text
 
 OLDEST_BLOCK_S: Final = 120
 """Maximum age of a running ledger's newest block, s; an idle ledger makes blocks too."""
@@ -102,7 +103,7 @@ class HomeClock:
         """Record another machine's time, to check our clock against it."""
         self._witnesses[name] = now_s - time.monotonic()
 
-    def problem(self) -> str:
+    def problem(self) -> Text:
         """Describe this machine's clock error; "" if another machine agrees with it, or none disagrees."""
         offsets_s = [time.time() - time.monotonic() - each for each in self._witnesses.values()]
         ahead_s = min(offsets_s, key=abs, default=min(time.time() - self.not_before_s, 0.0))

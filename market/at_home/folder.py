@@ -15,10 +15,12 @@ from market.agents.pairing import HomeEquipment, MarketFacts, MemberFacts
 from market.at_home.alone.tariff import OwnFacts
 from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
 from market.at_home.store import HomeStore
+from market.devices.advice import in_addon
 from market.households.consent import Consent, Purpose
 from market.households.household import Household
 from wattloom.file_locks import lock_file
 from wattloom.formats import FORMAT_FILE, FolderFormat
+from wattloom.messages import Message
 
 HOME_FOLDER: Final = FolderFormat("home")
 
@@ -75,8 +77,13 @@ class HomeFolder:
     def settings(self) -> HomeSettings:
         """Read the settings."""
         if not self.settings_file.exists():
-            remedy = f"run `wattloom home init {self.path}` again"
-            raise HomeError(f"{self.path}: is not paired yet, and has no tariff; {remedy}")
+            raise HomeError(
+                Message(
+                    "%(folder)s: is not paired yet, and has no tariff; run `wattloom home init "
+                    "%(folder)s` again",
+                    folder=self.path,
+                )
+            )
         return read_settings(self.settings_file)
 
     def put_settings(self, settings: HomeSettings) -> None:
@@ -91,8 +98,15 @@ class HomeFolder:
         try:
             return msgspec.json.decode(file.read_bytes(), type=MarketFacts)
         except (FileNotFoundError, msgspec.DecodeError) as error:
-            remedy = f"get a pairing code, and run `wattloom home init {self.path}` with it"
-            raise HomeError(f"{file}: is missing or damaged; {remedy}") from error
+            remedy = in_addon(
+                Message("get a pairing code, and pair again"),
+                otherwise=Message(
+                    "get a pairing code, and run `wattloom home init %(folder)s` with it", folder=self.path
+                ),
+            )
+            raise HomeError(
+                Message("%(file)s: is missing or damaged; %(advice)s", file=file, advice=remedy)
+            ) from error
 
     def put_facts(self, facts: MarketFacts) -> None:
         """Cache the facts of the market."""

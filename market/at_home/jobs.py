@@ -6,8 +6,12 @@ from typing import Final
 
 from market.at_home.clock import HomeClock
 from market.at_home.utility import NotAdmitted
+from market.devices.advice import in_addon
+from market.holds.errors import HoldError, NodeSilent
+from market.negotiation.errors import BackboneError, NegotiationError
 from market.transactive.terms import MASKED_ROUND_S
 from network.client import CommitUnknown, NotAnswered, NotSubmitted
+from network.client.release import find_too_old
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 from wattloom.messages import Message, message_of, raised_message
@@ -25,6 +29,17 @@ UNANSWERED: Final = (NotAnswered, NotSubmitted, CommitUnknown)
 NO_ANSWER: Final = Message(
     "the ledger does not take the agent's requests now; the agent keeps trying, and logs why"
 )
+
+PRIVATE_FAULTS: Final = {
+    NodeSilent: Message("a hold node does not answer, so private trades wait; the agent keeps trying"),
+    BackboneError: Message(
+        "the servers for private trades do not take the agent's messages; the agent keeps "
+        "trying, and logs why"
+    ),
+    HoldError: Message("a private trade's payment cannot go on now; the agent keeps trying, and logs why"),
+    NegotiationError: Message("a private trade cannot go on now; the agent keeps trying, and logs why"),
+}
+"""What the family reads instead of the words of other servers, by the first type that fits."""
 
 Job = Callable[[], Awaitable[None]]
 
@@ -63,6 +78,8 @@ class Jobs:
                 log.exception("a job of the agent has a flaw", job=name)
             elif is_new and isinstance(error, UNANSWERED):  # the page leaves out the library's words
                 log.info("a request to the ledger has failed", job=name, reason=str(error.__cause__ or error))
+            elif is_new and message in PRIVATE_FAULTS.values():
+                log.info("a step of private trades has failed", reason=str(error))
             self.faults[name] = message
             return False
         self.faults.pop(name, None)
@@ -78,7 +95,18 @@ def _message_of(job: str, error: Exception, *, is_foreseen: bool) -> Message:
         )
     if isinstance(error, UNANSWERED):
         return raised_message(error) or NO_ANSWER
-    return message_of(error)
+    for kind, sentence in PRIVATE_FAULTS.items():
+        if isinstance(error, kind):
+            return raised_message(error) or sentence
+    message = message_of(error)
+    if too_old := find_too_old([message], has_newer_rules=False):
+        update = Message(
+            "%(release)s is too old to read %(what)s; choose “Update” on the add-on's page",
+            release=too_old.parts["release"],
+            what=too_old.parts["what"],
+        )
+        return in_addon(update, otherwise=message)
+    return message
 
 
 async def until_first(*jobs: Awaitable[object]) -> None:

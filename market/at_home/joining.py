@@ -18,8 +18,10 @@ from market.at_home.link import MarketLink, utility_of
 from market.at_home.settings import HomeError, HomeSettings
 from market.at_home.store import FAST_CLOCK, HANDED_OVER, HAS_LEFT
 from market.at_home.utility import NotAdmitted
+from market.devices.advice import in_addon
 from market.households.readings import Source
 from network.client import NotAnswered
+from wattloom.messages import Message
 
 ASK_AGAIN_S: Final = 2.0
 
@@ -58,9 +60,18 @@ def pair(folder: HomeFolder, settings: HomeSettings, code: str) -> HomeSettings:
     with suppress(HomeError):
         before = folder.facts()
         if (before.chain_id, before.party_id) != (welcome.market.chain_id, welcome.market.party_id):
+            advice = in_addon(
+                Message("get a code of that home, or install the add-on anew"),
+                otherwise=Message("get a new code, and name a new folder"),
+            )
             raise NotAdmitted(
-                f"{folder.path}: holds the data of {before.party_id}, and the code is of "
-                f"{welcome.market.party_id}; get a new code, and name a new folder"
+                Message(
+                    "%(folder)s: holds the data of %(home)s, and the code is of %(other_home)s; %(advice)s",
+                    folder=folder.path,
+                    home=before.party_id,
+                    other_home=welcome.market.party_id,
+                    advice=advice,
+                )
             )
     folder.put_facts(welcome.market)
     store = folder.store(settings, welcome.market)
@@ -120,8 +131,10 @@ def leave(folder: HomeFolder) -> None:
     facts = folder.facts()
     if not PrivateTradeStore(folder.path / PRIVATE).is_settled():
         raise HomeError(
-            "private trades or offers are open, or money is in purses; let the agent run until they have "
-            "ended, and move the money to your account on its page"
+            Message(
+                "private trades or offers are open, or money is in purses; let the agent run until "
+                "they have ended, and move the money to your account on its page"
+            )
         )
     utility_of(folder, settings, facts.member.home).call(pairing.LEAVE, settings.model.portable(), Nothing)
     folder.store(settings, facts).put_note(HAS_LEFT, value=True)

@@ -91,7 +91,14 @@ class MarketLink:
             message = Message("the ledger at %(gateways)s cannot be reached", gateways=gateways)
             raise NotAnswered(message) from error
         if found.chain_id != self.facts.chain_id:
-            raise HomeError(f"{gateways}: is the ledger {found.chain_id!r}, not {self.facts.chain_id!r}")
+            raise HomeError(
+                Message(
+                    "%(gateways)s: is the ledger %(found)s, not %(expected)s",
+                    gateways=gateways,
+                    found=repr(found.chain_id),
+                    expected=repr(self.facts.chain_id),
+                )
+            )
         if found.market_clock != self.clock.fast:
             self.clock.fast = found.market_clock
             self.store.put_note(FAST_CLOCK, found.market_clock)
@@ -109,7 +116,12 @@ class MarketLink:
     async def _update_facts(self, facts: MarketFacts) -> None:
         before = self.facts
         if facts.party_id != before.party_id:  # or the portal could pass off a neighbour's bills
-            raise HomeError(f"the portal answers for another home than {before.party_id}; tell your utility")
+            raise HomeError(
+                Message(
+                    "the portal answers for another home than %(home)s; tell your utility",
+                    home=before.party_id,
+                )
+            )
         # both raise on bad facts, before anything is replaced
         tariff = facts.priced_tariff()
         _ = facts.calendar

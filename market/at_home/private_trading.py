@@ -75,7 +75,7 @@ class OwnTrading:
         self._offers: list[PublicOffer] | None = None
         self._exposures: dict[int, Exposure] = {}
         self._sharing: list[SharingBasis] = []
-        self._sharing_s = self._wound_up_s = 0
+        self._sharing_s = self._wound_up_s = self._open_from_s = 0
 
     async def close(self) -> None:
         """Close the trader, which disconnects from the backbone servers."""
@@ -96,6 +96,7 @@ class OwnTrading:
             amounts_nano=self._facts.amounts_nano,
             balance_nano=self._last_balance,
             has_meter=self._meter is not None,
+            open_from_s=self._open_from_s,
             may_trade=bool(self._facts.servers),
             may_change=True,
             portal_url=link.settings.portal.rstrip("/"),
@@ -248,17 +249,20 @@ class OwnTrading:
         return dict(item for basis in bases for item in method(basis, own).items())
 
     async def _read_sharing(self) -> list[SharingBasis]:
-        """Return the basis of the estimates for each day on which a trade may begin."""
+        """Return the basis of the estimates for each day on which a trade may begin, and note the first."""
         calendar, organisation = self._link.facts.calendar, self._link.facts.organisation
         now_s = self._link.clock.now_s()
-        periods = []
+        periods = {}
         for ahead in range(3):
             start_s = calendar.slots_of(calendar.day(now_s) + timedelta(days=ahead)).start
             asked = PeriodRef(organisation=organisation, slot_start_s=start_s)
             if (period := await self._find("metering:read_period", asked, Period)) is not None:
-                periods.append(period)
+                periods[start_s] = period
+        # A hold node confirms no sale on a day that the ledger lacks, such as a market's first day.
+        today = calendar.slots_of(calendar.day(now_s))
+        self._open_from_s = today.stop if today.start not in periods and today.stop in periods else 0
         earlier = await read_compared_sums(self._link.client, organisation, calendar, now_s)
-        return [SharingBasis.of(each, earlier, calendar) for each in periods]
+        return [SharingBasis.of(each, earlier, calendar) for each in periods.values()]
 
     async def _read_exposures(self) -> dict[int, Exposure]:
         link, market_id = self._link, self._facts.market_id

@@ -11,12 +11,13 @@ from typing import Final, Generic, Protocol, TypeVar
 import msgspec
 
 from market.agents.agent import HOLD_S, Agent
-from market.agents.batch import WITHOUT_TRADES, SignalOf, step
+from market.agents.batch import SignalOf, step
 from market.agents.control.override import Override
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.ledger import Ledger
 from market.agents.pairing import MarketFacts
 from market.agents.ports import DeviceError
+from market.agents.wording import as_english, distinct
 from market.at_home.alone.tariff import OwnFacts
 from market.at_home.clock import HomeClock
 from market.at_home.first_days import import_days
@@ -39,7 +40,7 @@ from market.units import NANO, WH_PER_KWH
 from wattloom.atomic_files import replacing
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import Message
+from wattloom.messages import Message, Text
 
 FIRST_LOOK_S: Final = 10
 """Longest wait before the first step for the portal to confirm the time, or for the first spot prices, s."""
@@ -116,7 +117,7 @@ class AgentProcess(ABC, Generic[SiteT]):
         self._agent.override = link.store.note(OVERRIDE, Override)
         self._jobs = Jobs(link.clock)
         self._signal_of: SignalOf | None = None
-        self._logged_faults: list[str] = []
+        self._logged_faults: list[Text] = []
         self._doing = ""
         self._page_url = ""
         self._woken = asyncio.Event()
@@ -234,7 +235,7 @@ class AgentProcess(ABC, Generic[SiteT]):
         doing = self._doing_now()
         for sentence in status.faults:
             if sentence not in self._logged_faults:
-                log.warning(sentence)
+                log.warning(str(sentence))
         if self._logged_faults and not status.faults:
             log.info("all is well again")
         if doing != self._doing and (self._dry_run or not self._doing):
@@ -256,9 +257,9 @@ class AgentProcess(ABC, Generic[SiteT]):
             written_s=int(time.time()),
             dry_run=self._dry_run,
             doing=doing,
-            telemetry=status.telemetry,
+            telemetry=as_english(status.telemetry),
             set_points=status.set_points,
-            faults=status.faults,
+            faults=[str(each) for each in status.faults],
             page_url=self._page_url,
             unchecked=status.unchecked if status.telemetry else (),
         )
@@ -282,12 +283,12 @@ class AgentProcess(ABC, Generic[SiteT]):
         # An unreachable ledger makes several jobs fail; report it once.
         duplicates = {"session", "ledger"} if "ledger" in own else set()
         messages = [message for job, message in own.items() if job == "ledger" or job not in duplicates]
-        sentences = [str(message) for message in messages if not (duplicates and message == NO_ANSWER)]
+        sentences: list[Text] = [message for message in messages if not (duplicates and message == NO_ANSWER)]
         # A wrong clock explains why the ledger and the portal refuse requests.
         if problem := self._link.clock.problem():
             sentences = [problem]
         if "step" not in own:
-            sentences += [each.sentence for each in self._agent.faults if each.kind not in duplicates]
+            sentences += [each.text for each in self._agent.faults if each.kind not in duplicates]
             sentences += devices.status.notes if devices else ()
         is_steering = "step" not in own and self._link.clock.still_s <= STALLED_S
         return AgentStatus(
@@ -295,7 +296,7 @@ class AgentProcess(ABC, Generic[SiteT]):
             set_points=devices.status.set_points if devices and is_steering else None,
             has_link=devices is not None,
             dry_run=self._dry_run,
-            faults=list(dict.fromkeys(sentences)),
+            faults=distinct(sentences),
             unchecked=devices.status.unchecked if devices else (),
             measured_w=devices.status.measured_w if devices else {},
             read_only=self._read_only(),
@@ -304,10 +305,6 @@ class AgentProcess(ABC, Generic[SiteT]):
             waiting_runs=[run for run in self._agent.runs if run.awaits_start(self._link.clock.now_s())],
             override=override if override and override.holds(self._link.clock.now_s()) else None,
         )
-
-    def _messages(self) -> list[Message]:
-        read_error = self._agent.read_error
-        return [*self._jobs.faults.copy().values(), WITHOUT_TRADES, *([read_error] if read_error else [])]
 
     def _read_only(self) -> tuple[str, ...]:
         traits = {} if self._devices is None else self._devices.traits
@@ -379,7 +376,6 @@ class AgentProcess(ABC, Generic[SiteT]):
             now_s=lambda: link.clock.now_s() or int(time.time()),
             tariff=lambda: link.tariff,
             status=self._status,
-            messages=self._messages,
             bills=list,
             set_wish=set_wish,
             set_override=set_override,

@@ -4,6 +4,7 @@ from typing import Final
 
 from market.households.household import HomeBattery
 from wattloom.form import WrongField
+from wattloom.messages import Message
 
 RESERVE: Final = "battery.reserve_percent"
 
@@ -25,5 +26,7 @@ def reserve_share(typed: str) -> float:
     except ValueError:
         percent = -1.0
     if not (percent == 0 or 1 <= percent <= MAX_PERCENT):  # 0.2 is most likely meant as 20 per cent
-        raise WrongField(RESERVE, f"write 0, or a percentage from 1 to {MAX_PERCENT}, such as 20")
+        raise WrongField(
+            RESERVE, Message("write 0, or a percentage from 1 to %(most)s, such as 20", most=MAX_PERCENT)
+        )
     return percent / 100

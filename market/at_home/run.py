@@ -176,7 +176,7 @@ class HomeProcess(AgentProcess[MarketLink]):
             standing=newest.standing.value if newest else "",
             standing_sentence=newest.standing.sentence if newest else "",
             balance=status.balance,
-            release=too_old or (f"{newer}; when you can, {UPGRADE}" if newer else ""),
+            release=str(too_old or (f"{newer}; when you can, {UPGRADE}" if newer else "")),
             is_too_old=too_old is not None,
         )
 
@@ -190,11 +190,8 @@ class HomeProcess(AgentProcess[MarketLink]):
             balance=self._balance.status(self._agent, self._link.clock.now_s()),
         )
 
-    def _messages(self) -> list[Message]:
-        return super()._messages() + self._link.checker.messages
-
     def _figures(self, now_s: int) -> Figures:
-        return replace(super()._figures(now_s), bill_faults=tuple(self._link.checker.report.faults))
+        return replace(super()._figures(now_s), bill_faults=tuple(map(str, self._link.checker.report.faults)))
 
     def _rebate_nano(self, now_s: int) -> int:
         month = self._link.facts.calendar.day(now_s).replace(day=1)

@@ -10,6 +10,7 @@ from msgspec import Meta
 from market.agents.pairing import HomeEquipment
 from market.at_home.alone.tariff import OwnTariff
 from market.at_home.page.settings import PageSettings
+from market.devices.advice import in_addon
 from market.devices.settings import EVCC, HOME_ASSISTANT, DevicesSettings, as_toml
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import Boldness, HomeBattery
@@ -17,6 +18,7 @@ from market.households.kinds import NAMES
 from market.tariffs.spot import is_loopback
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, WrongField, read_text
+from wattloom.messages import Message, Text
 from wattloom.terminal import is_address
 from wattloom.toml_form import parse_form
 
@@ -87,14 +89,27 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
     def __post_init__(self) -> None:
         if self.is_alone and self.tariff is None:
-            raise WrongField("portal", "is missing; name your utility's portal, or add the table [tariff]")
+            raise WrongField(
+                "portal", Message("is missing; name your utility's portal, or add the table [tariff]")
+            )
         if not self.is_alone and (problem := portal_problem(self.portal)):
             raise WrongField("portal", problem)
         for gateway in self.gateways:
             if not is_address(gateway):
-                raise WrongField("gateways", f"{gateway!r} is no host:port, such as node.example.org:7460")
+                raise WrongField(
+                    "gateways",
+                    Message(
+                        "%(gateway)s is no host:port, such as node.example.org:7460", gateway=repr(gateway)
+                    ),
+                )
         if self.heat_pump is not None and self.heat_pump.high_c <= self.heat_pump.low_c:
-            raise WrongField(("heat_pump", "high_c"), "must be above low_c")
+            raise WrongField(
+                ("heat_pump", "high_c"),
+                in_addon(
+                    Message("must be above the lowest room temperature"),
+                    otherwise=Message("must be above low_c"),
+                ),
+            )
         named = self.devices and self.devices.link == HOME_ASSISTANT and self.devices.home_assistant
         if (
             self.heat_pump
@@ -103,16 +118,34 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
             and named.heat_pump
             and not named.heat_pump.normal_cooling
         ):
-            remedy = "add normal_cooling to [devices.home_assistant.heat_pump]"
-            raise WrongField(("heat_pump", "cooling"), f"needs the thermostat's usual target; {remedy}")
+            raise WrongField(
+                ("heat_pump", "cooling"),
+                Message(
+                    "needs the thermostat's usual target; add normal_cooling to "
+                    "[devices.home_assistant.heat_pump]"
+                ),
+            )
         if self.devices is not None and 2 * self.tick_s > self.devices.timeout_s:
-            remedy = f"write {self.devices.timeout_s // 2} or less, or raise devices.timeout_s"
-            raise WrongField("tick_s", f"lets set points expire between two looks; {remedy}")
+            raise WrongField(
+                "tick_s",
+                Message(
+                    "lets set points expire between two looks; write %(seconds)s or less, or raise "
+                    "devices.timeout_s",
+                    seconds=self.devices.timeout_s // 2,
+                ),
+            )
         if self.devices is not None and self.devices.link == EVCC and self.battery is not None:
             if not self.battery.has_modes_only:
-                raise WrongField("battery", "evcc sets a battery's mode, but no power; add modes_only = true")
+                raise WrongField(
+                    "battery", Message("evcc sets a battery's mode, but no power; add modes_only = true")
+                )
             if self.tick_s > EVCC_TICK_S:
-                raise WrongField("tick_s", f"lets evcc drop the battery's mode; write {EVCC_TICK_S} or less")
+                raise WrongField(
+                    "tick_s",
+                    Message(
+                        "lets evcc drop the battery's mode; write %(seconds)s or less", seconds=EVCC_TICK_S
+                    ),
+                )
 
     @property
     def is_alone(self) -> bool:
@@ -127,7 +160,7 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
         )
 
 
-def portal_problem(url: str) -> str:
+def portal_problem(url: str) -> Text:
     """Describe what is wrong with a portal's URL; return "" if it is valid."""
     try:
         parts = urlsplit(url)
@@ -137,11 +170,11 @@ def portal_problem(url: str) -> str:
     except ValueError:
         is_plain = False
     if not is_plain or parts.scheme not in {"http", "https"} or parts.path.strip("/") or " " in url:
-        return (
+        return Message(
             "is not a portal's address; write it as the portal shows it, such as https://energy.example.org"
         )
     if parts.scheme == "http" and not is_loopback(url):
-        return "http:// would show your data to others on the way; write https://"
+        return Message("http:// would show your data to others on the way; write https://")
     return ""
 
 

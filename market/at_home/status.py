@@ -10,14 +10,17 @@ import msgspec
 from market.agents.month_peak import MonthPeak, month_peak
 from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
+from market.agents.wording import as_english
 from market.at_home.alone.saving import DAYS_NOTE, DaySaving
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.checks.results import CheckReport, load_report
 from market.at_home.folder import CODE_FILE, HomeFolder
 from market.at_home.store import HAS_LEFT
+from market.devices.advice import START_CHECK, in_addon
 from market.households.kinds import KINDS
 from market.local_time import local_time, time_zone
 from market.units import NANO, WH_PER_KWH
+from wattloom.messages import Message
 
 SILENT_S: Final = 300
 """An agent counts as hung if its last step is older than this, s."""
@@ -100,7 +103,7 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
         if not self.is_running:
             return [
                 "the agent does not run; start `wattloom home run`",
-                *(self.checks.faults if self.checks else ()),
+                *(map(str, self.checks.faults) if self.checks else ()),
             ]
         if self.last_step is None:
             return ["the agent is starting"]
@@ -135,7 +138,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
         savings=(store.note(DAYS_NOTE, list[DaySaving]) or [])[-7:] if settings.is_alone else [],
         holidays=own_tariff.holidays_from(today) if own_tariff else [],
         peak=month_peak(store.known, store, facts.calendar, facts.tariff, now_s),
-        checks=None if settings.is_alone else load_report(store, store.bills()),
+        checks=None if settings.is_alone else as_english(load_report(store, store.bills())),
     )
 
 
@@ -178,7 +181,8 @@ def in_words(status: HomeStatus, folder: HomeFolder | None = None) -> dict[str, 
 def check_advice(devices: Sequence[str]) -> str:
     """Return a message that asks the family to run the device check for these devices."""
     names = ", ".join(device.replace("_", " ") for device in devices)
-    return f"not passed yet ({names}); stop the agent, and run `wattloom home check`"
+    advice = in_addon(START_CHECK, otherwise=Message("stop the agent, and run `wattloom home check`"))
+    return f"not passed yet ({names}); {advice}"
 
 
 def cost_in_words(bill: DayCost, currency: str) -> str:

@@ -21,6 +21,7 @@ from market.local_time import SlotCalendar, time_zone
 from wattloom import DAY_S
 from wattloom.errors import MachineFault
 from wattloom.formats import SqliteFormat
+from wattloom.messages import Message
 
 T = TypeVar("T")
 
@@ -216,7 +217,10 @@ class HomeStore:
             with closing(sqlite3.connect(self._path, timeout=30)) as db, db:
                 yield db
         except sqlite3.Error as error:
-            raise StoreFault(f"{self._path}: cannot be used ({error}); is the disk full?") from error
+            code = getattr(error, "sqlite_errorname", type(error).__name__)
+            raise StoreFault(
+                Message("%(file)s: cannot be used (%(code)s); is the disk full?", file=self._path, code=code)
+            ) from error
 
 
 def _is_restored(path: Path) -> bool:

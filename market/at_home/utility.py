@@ -10,10 +10,14 @@ import msgspec
 
 from identity.credentials import SigningKey
 from market.agents import pairing
+from market.agents.portal_refusals import REFUSALS
 from market.at_home.settings import HomeError
+from market.devices.advice import in_addon
 from market.tariffs.spot import is_loopback
-from network.client.release import UPGRADE
+from network.client.release import UPGRADE_REMEDY
+from wattloom import DAY_S
 from wattloom.errors import WattloomError
+from wattloom.logs import log
 from wattloom.messages import Message
 from wattloom.timely import HttpClient, cause_of
 from wattloom.tls import client_context
@@ -48,14 +52,27 @@ class WrongClock(PortalRefuses):
         self.now_s = now_s
 
 
-def clock_sentence(ahead_s: float) -> str:
+def clock_sentence(ahead_s: float) -> Message:
     """Say by how much this machine's clock is wrong."""
-    units = (("days", 86_400), ("hours", 3_600), ("minutes", 60), ("seconds", 1))
-    unit, size_s = next(each for each in units if abs(ahead_s) >= 2 * each[1] or each[1] == 1)
-    side = "ahead of" if ahead_s > 0 else "behind"
-    return (
-        f"this computer's clock is {abs(ahead_s) / size_s:.0f} {unit} {side} the market's; "
-        "set it, such as with `timedatectl set-ntp true`"
+    error_s = abs(ahead_s)
+    if error_s >= 2 * DAY_S:
+        span = Message("%(count)s days", count=round(error_s / DAY_S))
+    elif error_s >= 2 * 3_600:
+        span = Message("%(count)s hours", count=round(error_s / 3_600))
+    elif error_s >= 2 * 60:
+        span = Message("%(count)s minutes", count=round(error_s / 60))
+    else:
+        span = Message("%(count)s seconds", count=round(error_s))
+    advice = in_addon(
+        Message("restart it while it has internet"),
+        otherwise=Message("set it, such as with `timedatectl set-ntp true`"),
+    )
+    if ahead_s > 0:
+        return Message(
+            "this computer's clock is %(span)s ahead of the market's; %(advice)s", span=span, advice=advice
+        )
+    return Message(
+        "this computer's clock is %(span)s behind the market's; %(advice)s", span=span, advice=advice
     )
 
 
@@ -69,7 +86,7 @@ class PortalClient:
         try:
             tls = client_context(ca) if url.startswith("https:") else None
         except OSError as error:
-            raise HomeError(f"{ca}: cannot be read as certificates in PEM ({error.strerror})") from error
+            raise HomeError(Message("%(file)s: cannot be read as certificates in PEM", file=ca)) from error
         self._http = HttpClient(tls, use_proxy=not is_loopback(url))
 
     def call(
@@ -100,23 +117,44 @@ class PortalClient:
                 return msgspec.json.decode(known_part(data, result_type).data, type=result_type)
             problem = msgspec.json.decode(data, type=pairing.PortalProblem)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            what = f"({error})" if isinstance(error, msgspec.ValidationError) else f"(HTTP status {status})"
-            sentence = f"{self.url} does not answer as a portal of this release does {what}"
-            if status >= HTTPStatus.INTERNAL_SERVER_ERROR:  # as from a proxy whose portal is stopped
-                raise self._away(Message("HTTP status %(status)s", status=status)) from None
-            if status == HTTPStatus.OK and isinstance(error, msgspec.ValidationError):
-                sentence += f"; if your utility has upgraded it, {UPGRADE}"
-            raise PortalAway(sentence) from None
+            raise self._unreadable(status, error) from None
         raise self._refusal(status, problem)
+
+    def _unreadable(self, status: int, error: Exception) -> PortalAway:
+        if status >= HTTPStatus.INTERNAL_SERVER_ERROR:  # as from a proxy whose portal is stopped
+            return self._away(Message("HTTP status %(status)s", status=status))
+        if status != HTTPStatus.OK or not isinstance(error, msgspec.ValidationError):
+            return PortalAway(
+                Message(
+                    "%(url)s does not answer as a portal of this release does (HTTP status %(status)s)",
+                    url=self.url,
+                    status=status,
+                )
+            )
+        log.info("the portal's answer cannot be read", reason=str(error))
+        advice = in_addon(
+            Message("choose “Update” on the add-on's page"), otherwise=Message(UPGRADE_REMEDY.sentence)
+        )
+        return PortalAway(
+            Message(
+                "%(url)s does not answer as a portal of this release does; if your utility has "
+                "upgraded it, %(advice)s",
+                url=self.url,
+                advice=advice,
+            )
+        )
 
     def _away(self, cause: Message) -> PortalAway:
         message = Message("the portal at %(url)s cannot be reached (%(cause)s)", url=self.url, cause=cause)
         return PortalAway(message)
 
     def _refusal(self, status: int, problem: pairing.PortalProblem) -> WattloomError:
-        sentence = "".join(filter(str.isprintable, problem.error[:500]))
+        # An earlier release sends no code, and a later one may send a new code.
+        sentence = REFUSALS.get(problem.code) or "".join(filter(str.isprintable, problem.error[:500]))
         if problem.now_s is not None:
             return WrongClock(problem.now_s)
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            return PortalAway(f"the portal at {self.url} has a fault: {sentence}")
+            return PortalAway(
+                Message("the portal at %(url)s has a fault: %(reason)s", url=self.url, reason=sentence)
+            )
         return NotAdmitted(sentence) if problem.is_final else PortalRefuses(sentence)

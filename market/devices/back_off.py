@@ -2,6 +2,8 @@
 
 from typing import Final
 
+from wattloom.messages import Text
+
 PAUSE_S: Final = 900
 """First pause in steering a device after its fault, s."""
 
@@ -28,9 +30,9 @@ class BackOff:
         self._forgets_s = forgets_s
         self._faults = 0
         self._until_s = 0
-        self._reason = ""
+        self._reason: Text = ""
 
-    def fail(self, at_s: int, reason: str) -> None:
+    def fail(self, at_s: int, reason: Text) -> None:
         """Begin a pause, unless one is running."""
         if not self.reason(at_s):
             self._faults = 1 if at_s > self._until_s + self._forgets_s else self._faults + 1
@@ -38,7 +40,7 @@ class BackOff:
             pause_s = min(self._first_s << doublings, self._longest_s) if doublings >= 0 else 0
             self._until_s, self._reason = at_s + pause_s, reason
 
-    def reason(self, at_s: int) -> str:
+    def reason(self, at_s: int) -> Text:
         """Return the error message that caused the current pause; empty if there is no pause."""
         if self._faults <= self._spared:
             return ""

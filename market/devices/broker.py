@@ -20,7 +20,7 @@ from market.devices.links import TIMEOUT_S, read_secret, tls_context
 from market.devices.settings import BrokerSettings
 from wattloom.logs import log
 from wattloom.messages import Message, Text
-from wattloom.timely import cause_of
+from wattloom.timely import cause_of, distrust_of
 
 KEEP_ALIVE_S: Final = 30
 MAX_PAYLOAD_BYTES: Final = 65_536
@@ -54,7 +54,7 @@ class Broker:
         self._own_level = quote(home or "", safe="")
         port = settings.port or (8883 if settings.security == "tls" else 1883)
         self._address = f"{settings.host}:{port}"
-        self.name = f"the MQTT broker at {self._address}"
+        self.name = Message("the MQTT broker at %(address)s", address=self._address)
         self.online_topic = f"{settings.prefix}/online" if home is None else self.topic(home, "online")
         self._listeners: dict[str, Listener] = {}
         self._is_shared = home is None
@@ -64,7 +64,9 @@ class Broker:
         self._subscribing = threading.Lock()  # the broker's answer may come before its request is noted
         self._requested: dict[int | None, str] = {}
         self._refused: set[str] = set()
-        self._problem: Text = "does not answer; check host, port and `security`"
+        self._problem: Text = Message(
+            "%(broker)s does not answer; check host, port and `security`", broker=self.name
+        )
         self._is_login_refused = False
         self._was_tried = threading.Event()
         # With the same ID, a reconnect ends the old session, whose will would later overwrite our "online".
@@ -72,7 +74,9 @@ class Broker:
         if settings.security == "tls":
             client.tls_set_context(tls_context(folder / settings.ca if settings.ca else None))
         if settings.user:
-            password = read_secret(folder / settings.password_file, f"the MQTT password of {settings.user}")
+            password = read_secret(
+                folder / settings.password_file, Message("the MQTT password of %(user)s", user=settings.user)
+            )
             client.username_pw_set(settings.user, password)
         client.on_connect = self._on_connect
         client.on_message = self._on_message
@@ -117,22 +121,27 @@ class Broker:
         if not self._was_tried.is_set() and not self._was_tried.wait(TIMEOUT_S):  # `wait` takes a lock
             self._was_tried.set()
         if self._problem:
-            problem = self._problem
-            raise DeviceError(problem if isinstance(problem, Message) else f"{self.name} {problem}")
+            raise DeviceError(self._problem)
 
     def check_subscription(self, home: str) -> None:
         """Raise `DeviceError` if the broker has refused the subscription to a home's telemetry."""
         if self._refused and (level := quote(home, safe="")) in self._refused:
             raise DeviceError(
-                f"{self.name} refuses the subscription to {self._subscription(level)}; "
-                "let `user` read that topic, and restart Wattloom"
+                Message(
+                    "%(broker)s refuses the subscription to %(topic)s; let `user` read that topic, and "
+                    "restart Wattloom",
+                    broker=self.name,
+                    topic=self._subscription(level),
+                )
             )
 
     def publish(self, topic: str, payload: bytes) -> None:
         """Publish a message at once or raise `DeviceError`. It is never queued: a late set point is wrong."""
         self.check()
         if self._client.publish(topic, payload).rc != MQTTErrorCode.MQTT_ERR_SUCCESS:
-            raise DeviceError(f"{self.name} has closed the connection; check that it runs")
+            raise DeviceError(
+                Message("%(broker)s has closed the connection; check that it runs", broker=self.name)
+            )
 
     def retain(self, topic: str, payload: bytes) -> None:
         """Publish a retained message, and publish it again after each reconnect."""
@@ -180,7 +189,12 @@ class Broker:
     ) -> None:
         self._is_login_refused = reason.is_failure
         if reason.is_failure:
-            self._problem = f"refuses the login ({reason}); check `user` and {self.settings.password_file}"
+            self._problem = Message(
+                "%(broker)s refuses the login (code %(code)s); check `user` and %(file)s",
+                broker=self.name,
+                code=reason.value,
+                file=self.settings.password_file,
+            )
         else:
             for level in list(self._listeners):
                 self._update_subscription(level)
@@ -203,7 +217,11 @@ class Broker:
         self._is_login_refused = False
         error = sys.exception()  # paho calls this while it handles the error, and does not pass it
         if isinstance(error, ssl.SSLCertVerificationError):
-            self._problem = f"has a certificate that is not trusted ({error.verify_message}); check `ca`"
+            self._problem = Message(
+                "%(broker)s has a certificate that is not trusted (%(reason)s); check `ca`",
+                broker=self.name,
+                reason=distrust_of(error),
+            )
         else:
             self._problem = Message(
                 "the MQTT broker at %(address)s cannot be reached (%(cause)s); "

@@ -23,6 +23,7 @@ from market.devices.links import BATTERY, CAR, HEAT_PUMP, READ_BACK_S, SET_POINT
 from market.devices.obedience import TAPERS_SHARE, allowed_w
 from market.devices.plausibility import NOISE_W, READINGS
 from market.households.kinds import KINDS
+from wattloom.messages import message_of
 
 CONSENT: Final = (
     "The check charges, holds and discharges the battery, pauses and slows the car, and changes the heating"
@@ -98,7 +99,9 @@ class DeviceCheck:
             check_devices(self._devices, now_s=self._now_s, tell=keep, stop=self._stop)
         except DeviceError as error:
             steps = [
-                CheckStep(device=each, action="release", verdict="skipped", reason="error", detail=str(error))
+                CheckStep(
+                    device=each, action="release", verdict="skipped", reason="error", detail=message_of(error)
+                )
                 for each in self._devices.devices()
             ]
             keep(CheckReport(steps=tuple(steps)))
@@ -142,7 +145,9 @@ class _CheckRun:
         try:
             self._before, _ = self._guard.try_out(device, None, self._now_s())
         except DeviceError as error:
-            yield CheckStep(device=device, action=first, verdict="failed", reason="error", detail=str(error))
+            yield CheckStep(
+                device=device, action=first, verdict="failed", reason="error", detail=message_of(error)
+            )
             return
         if device == HEAT_PUMP and self._before.is_cooling:
             first = "cool"
@@ -221,7 +226,7 @@ class _CheckRun:
                 now, asked = self._guard.try_out(device, value, self._now_s())
                 read_back = self._guard.read_back(device, is_release=value is None)
             except DeviceError as error:
-                return replace(step, reason="error", detail=str(error))
+                return replace(step, reason="error", detail=message_of(error))
             if device == HEAT_PUMP and now.is_cooling != self._in_normal_mode.is_cooling:
                 return replace(step, verdict="skipped", reason="stopped")
             if value is not None and not _is_enough(device, asked, value):

@@ -6,6 +6,7 @@ from typing import Final, Literal
 import msgspec
 
 from market.devices.links import HEAT_PUMP, DeviceTraits, device_label
+from wattloom.messages import Text
 
 CheckAction = Literal["charge", "hold", "discharge", "pause", "heat", "cool", "release"]
 
@@ -48,7 +49,7 @@ class CheckStep(msgspec.Struct, frozen=True, kw_only=True):
     measured_w: float | None = None
     meter_change_w: float | None = None
     after_s: int = 0
-    detail: str = ""
+    detail: Text = ""
 
     def __str__(self) -> str:
         figures = {
@@ -57,7 +58,7 @@ class CheckStep(msgspec.Struct, frozen=True, kw_only=True):
             "change at the meter": self.meter_change_w,
         }
         seen = [f"{name} {watts / 1_000:.1f} kW" for name, watts in figures.items() if watts is not None]
-        parts = (", ".join(seen), REASONS.get(self.reason), self.detail)
+        parts = (", ".join(seen), REASONS.get(self.reason), str(self.detail))
         return ": ".join([f"{self.action} {device_label(self.device)}", *filter(None, parts)])
 
 

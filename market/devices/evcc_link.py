@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from market.agents.ports import DeviceError, SetPoints, Telemetry
+from market.agents.wording import figure
 from market.devices.links import (
     BATTERY,
     TIMEOUT_S,
@@ -30,7 +31,7 @@ from market.devices.links import (
 )
 from market.devices.record import DeviceRecord
 from market.devices.settings import EvccSettings
-from wattloom.messages import Message
+from wattloom.messages import Message, Text
 from wattloom.timely import cause_of, direct_connection
 
 if TYPE_CHECKING:
@@ -53,7 +54,7 @@ power is never constant for this long.
 
 MAX_ANSWER_BYTES: Final = 8 << 20
 
-NO_CONTROL: Final = "evcc cannot control the battery; choose a template with battery control in evcc"
+NO_CONTROL: Final = Message("evcc cannot control the battery; choose a template with battery control in evcc")
 
 
 class EvccMeter(msgspec.Struct, frozen=True):
@@ -103,9 +104,16 @@ class Evcc:
         """Return evcc's state, its grid meter and its batteries."""
         state = self.bare_state()
         if isinstance(state.battery, list):
-            raise LinkDown(f"evcc at {self._url} reports its battery in an older form; update evcc")
+            raise LinkDown(
+                Message("evcc at %(url)s reports its battery in an older form; update evcc", url=self._url)
+            )
         if state.grid is None:
-            raise LinkDown(f"evcc at {self._url} reports no grid power; give it a grid meter, or see its log")
+            raise LinkDown(
+                Message(
+                    "evcc at %(url)s reports no grid power; give it a grid meter, or see its log",
+                    url=self._url,
+                )
+            )
         return state, state.grid, state.battery or EvccBattery()
 
     def bare_state(self) -> EvccState:
@@ -125,7 +133,13 @@ class Evcc:
                 with connection.getresponse() as answer:
                     if answer.status == HTTPStatus.OK:
                         return msgspec.json.decode(answer.read(MAX_ANSWER_BYTES), type=kind)
-                    problem = f"answers {path} with HTTP status {answer.status}; check the URL, and its log"
+                    problem = Message(
+                        "evcc at %(url)s answers %(path)s with HTTP status %(status)s; "
+                        "check the URL, and its log",
+                        url=self._url,
+                        path=path,
+                        status=answer.status,
+                    )
         except OSError as error:
             message = Message(
                 "evcc at %(url)s cannot be reached (%(cause)s); check the URL, and that it runs",
@@ -134,8 +148,13 @@ class Evcc:
             )
             raise LinkDown(message) from None
         except (HTTPException, msgspec.MsgspecError, UnicodeError):
-            problem = f"does not answer {path} as evcc 0.313 does; check the URL, and evcc's version"
-        raise LinkDown(f"evcc at {self._url} {problem}")
+            problem = Message(
+                "evcc at %(url)s does not answer %(path)s as evcc 0.313 does; check the URL, and "
+                "evcc's version",
+                url=self._url,
+                path=path,
+            )
+        raise LinkDown(problem)
 
 
 class EvccDevices:
@@ -193,12 +212,15 @@ class EvccDevices:
             self._note_own_modes()
         elif self._mode != "unknown" and at_s >= self._until_s:
             self.release()
-        faults, notes, stored_wh = {}, [], None
+        faults: dict[str, Text] = {}
+        notes, stored_wh = [], None
         if (battery := self._household().battery) is not None:
             if batteries.devices and all(each.soc is not None for each in batteries.devices):
                 stored_wh = 10 * batteries.soc * battery.capacity_kwh
             else:
-                notes.append("evcc reports no state of charge, so the battery is not steered; see its log")
+                notes.append(
+                    Message("evcc reports no state of charge, so the battery is not steered; see its log")
+                )
             is_lost = self._mode != "unknown" and not self._send(state)
             if is_lost or (batteries.devices and not batteries.is_controllable):
                 faults[BATTERY] = NO_CONTROL
@@ -269,5 +291,8 @@ class EvccDevices:
             self._grid = at_s, power_w
         elif at_s - self._grid[0] > FROZEN_S * self._pace:
             raise DeviceError(
-                f"evcc's grid power stays at {power_w:,.0f} W; check its grid meter and its log"
+                Message(
+                    "evcc's grid power stays at %(watts)s W; check its grid meter and its log",
+                    watts=figure(power_w, ",.0f"),
+                )
             )

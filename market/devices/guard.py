@@ -13,6 +13,8 @@ import msgspec
 from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Starting, Telemetry, Weather
+from market.agents.wording import distinct
+from market.devices.advice import in_addon
 from market.devices.back_off import PAUSE_S, BackOff
 from market.devices.budgets import Budgets
 from market.devices.compressor import Compressor
@@ -36,6 +38,7 @@ from market.devices.other_batteries import OtherBatteries
 from market.devices.plausibility import Plausibility, too_old
 from market.devices.record import DeviceRecord
 from wattloom.logs import log
+from wattloom.messages import Message, Text, join_messages, message_of
 
 if TYPE_CHECKING:
     from market.households.appliances import Appliance
@@ -69,7 +72,7 @@ class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     set_points: SetPoints | None = None
-    notes: tuple[str, ...] = ()
+    notes: tuple[Text, ...] = ()
     dry_run: bool = False
     measured_w: dict[str, float] = {}
     unchecked: tuple[str, ...] = ()
@@ -85,7 +88,7 @@ class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
                     if device in self.measured_w
                     else ""
                 )
-                parts.append(describe_set_point(device, power_w) + does)
+                parts.append(f"{describe_set_point(device, power_w)}{does}")
         if points.heat_pump_c is not None:
             parts.append(f"{'cool' if self.is_cooling else 'heat'} to {points.heat_pump_c:.1f} °C")
         done = ", ".join(parts) or "leave the devices in their normal mode"
@@ -142,7 +145,7 @@ class Guard:
         self._left_alone_until_s: dict[str, int] = {}
         self._pauses: dict[str, BackOff] = {}  # only for devices that have had a fault
         self._link_pause = BackOff(60, PAUSE_S, spared=2, forgets_s=3_600)
-        self._fault = ""
+        self._fault: Text = ""
         self._at_s = 0
         self._car_seen_s: int | None = None
         self._lock = threading.RLock()
@@ -164,7 +167,12 @@ class Guard:
         before, self._now = self._now, None
         before_s, self._at_s = self._at_s, at_s
         if at_s < before_s - CLOCKS_MAY_DIFFER_S * self.pace:
-            raise DeviceError(f"the clock went back by {(before_s - at_s) // 60} minutes; check the time")
+            raise DeviceError(
+                Message(
+                    "the clock went back by %(minutes)s minutes; check the time",
+                    minutes=(before_s - at_s) // 60,
+                )
+            )
         battery_set_w = None if self._dry_run or self._in_force is None else self._in_force.battery_w
         due_s = self._release_due_s if self._in_force is None else self._in_force.until_s
         if due_s is not None and due_s <= at_s:
@@ -188,7 +196,7 @@ class Guard:
         self._now = self._annotated(now)
         is_news = len(self._now.notes) > len(before.notes if before else ())
         if is_news and not self._is_checking:  # a check reports by itself
-            log.warning("; ".join(self._now.notes), home=self.household.home)
+            log.warning(str(join_messages(self._now.notes)), home=self.household.home)
         if before is None:
             self._fault = ""
         return self._now
@@ -249,7 +257,9 @@ class Guard:
         """Give the device check sole control through `try_out`; `apply` and `release` do nothing then."""
         with self._lock:
             if self._dry_run or self._is_checking or self._is_closed:
-                raise DeviceError("no check can start in a dry run, during another, or after the stop")
+                raise DeviceError(
+                    Message("no check can start in a dry run, during another, or after the stop")
+                )
             self._is_checking, self._link_pause = True, BackOff(60, PAUSE_S, spared=2, forgets_s=3_600)
             self._pauses = {}
         try:
@@ -264,7 +274,7 @@ class Guard:
         """Steer one device (or none) for the check; return the reading and the set point in force."""
         with self._lock:
             if not self._is_checking:
-                raise DeviceError("the agent has stopped")
+                raise DeviceError(Message("the agent has stopped"))
             now = self.read(max(at_s, self._at_s))
             if device is None:
                 self._fail_safe(self._put_in_force, None)
@@ -321,7 +331,7 @@ class Guard:
         if (battery := self.household.battery) is not None and battery.has_modes_only:
             self.traits[BATTERY] = replace(self.traits[BATTERY], has_power=False, can_discharge=False)
 
-    def _faults_in(self, now: Telemetry) -> dict[str, str]:
+    def _faults_in(self, now: Telemetry) -> dict[str, Text]:
         faults = self._obedience.judge(now, self.household, self.traits)
         if old := too_old(now):
             return {device: old for device in self.devices() if self.traits[device].is_steered}
@@ -406,7 +416,7 @@ class Guard:
             except DeviceFaults as error:
                 self._leave_out(error.reasons)
 
-    def _release(self) -> Mapping[str, str]:
+    def _release(self) -> Mapping[str, Text]:
         """Release all devices, and return an error message for each device that refuses."""
         self._budgets.spend(self._at_s, self._in_force, None, self.traits, stores=False)
         self._in_force, self._release_due_s = None, 0
@@ -421,7 +431,7 @@ class Guard:
         self._release_due_s = None
         return {}
 
-    def _leave_out(self, faults: Mapping[str, str]) -> None:
+    def _leave_out(self, faults: Mapping[str, Text]) -> None:
         """Begin a pause for each of these devices, and release those that are steered."""
         for device, reason in faults.items():
             self._pauses.setdefault(device, BackOff()).fail(self._at_s, reason)
@@ -430,7 +440,7 @@ class Guard:
             if others != self._in_force:
                 self._put_in_force(_unless_empty(others))
 
-    def _pause_reason(self, device: str, at_s: int) -> str:
+    def _pause_reason(self, device: str, at_s: int) -> Text:
         return self._pauses[device].reason(at_s) if device in self._pauses else ""
 
     def _is_left_out(self, device: str) -> bool:
@@ -490,9 +500,11 @@ class Guard:
         link: object = self.link
         with self._lock:
             if self._dry_run or self._is_checking or self._is_closed:
-                raise DeviceError("nothing is started in a dry run, during a check, or after the stop")
+                raise DeviceError(
+                    Message("nothing is started in a dry run, during a check, or after the stop")
+                )
             if not isinstance(link, Starting):
-                raise DeviceError("the link to your devices cannot start appliances")
+                raise DeviceError(Message("the link to your devices cannot start appliances"))
             try:
                 yield link
             except DeviceError:
@@ -506,7 +518,9 @@ class Guard:
             try:
                 return work(*arguments)
             except Exception as error:
-                self._fault = str(error) if isinstance(error, DeviceError) else describe_unexpected(error)
+                self._fault = (
+                    message_of(error) if isinstance(error, DeviceError) else describe_unexpected(error)
+                )
                 if self._in_force is not None:
                     self._link_pause.fail(self._at_s, self._fault)
                     with suppress(Exception):  # the first fault is the one to report
@@ -517,40 +531,52 @@ class Guard:
             finally:
                 self._report()
 
-    def _notes(self, now: Telemetry, left_out: tuple[str, ...]) -> tuple[str, ...]:
-        notes: list[str] = []
+    def _notes(self, now: Telemetry, left_out: tuple[str, ...]) -> tuple[Text, ...]:
+        notes: list[Text] = []
         if now.by_hand or self._left_alone_until_s:
             notes += [
-                f"{device_label(device)} was changed by hand, and is left alone"
+                Message("%(device)s was changed by hand, and is left alone", device=device_label(device))
                 for device in SET_POINT_OF
                 if self._is_left_alone(device, now) and device not in now.in_other_mode
             ]
         for device in left_out:
             if self._awaits_check(device):
                 label = device_label(self._checked_as(device))
-                notes.append(f"{label} is not steered until it has passed `wattloom home check`")
+                check = in_addon(
+                    Message("the check under “Set-up”"), otherwise=Message("`wattloom home check`")
+                )
+                notes.append(
+                    Message(
+                        "%(device)s is not steered until it has passed %(check)s", device=label, check=check
+                    )
+                )
         notes += self._pause_notes()
         notes += self._others.notes(now.at_s)
         if (battery := self.household.battery) is not None:
             notes += self._unseen.notes(battery, self.traits[BATTERY].reading_s)
         return (*notes, *now.notes)
 
-    def _pause_notes(self) -> list[str]:
+    def _pause_notes(self) -> list[Text]:
         reason = self._link_pause.reason(self._at_s)
         notes = [reason] if reason else []
         if self._pauses:
             for device in SET_POINT_OF:
                 reason = self._pause_reason(device, self._at_s)
                 if reason:
-                    notes.append(f"{reason} ({device_label(device)} is left out for now)")
+                    notes.append(
+                        Message(
+                            "%(reason)s (%(device)s is left out for now)",
+                            reason=reason,
+                            device=device_label(device),
+                        )
+                    )
         return notes
 
     def _report(self) -> None:
         notes = self._now.notes if self._now else ()
         pause_notes = self._pause_notes()
         if self._fault or notes or pause_notes:
-            sentences = filter(None, (self._fault, *notes, *pause_notes))
-            notes = tuple(dict.fromkeys(sentences))
+            notes = tuple(distinct((self._fault, *notes, *pause_notes)))
         self.status = GuardStatus(
             set_points=_unless_empty(self._in_force),
             notes=notes,
@@ -571,10 +597,18 @@ def _unless_empty(points: SetPoints | None) -> SetPoints | None:
     return None if points is None or _set_point_values(points) == _NORMAL_MODE else points
 
 
-def describe_unexpected(error: Exception) -> str:
+def describe_unexpected(error: Exception) -> Message:
     """Describe an unexpected error by its type and line only: its text may quote a password."""
     trace = error.__traceback__
     while trace is not None and trace.tb_next is not None:
         trace = trace.tb_next
-    place = f" in {trace.tb_frame.f_globals.get('__name__')}, line {trace.tb_lineno}" if trace else ""
-    return f"the link to the devices failed with {type(error).__name__}{place}; report this to its authors"
+    kind = type(error).__name__
+    if trace is None:
+        return Message("the link to the devices failed with %(kind)s; report this to its authors", kind=kind)
+    return Message(
+        "the link to the devices failed with %(kind)s in %(module)s, line %(line)s; report "
+        "this to its authors",
+        kind=kind,
+        module=trace.tb_frame.f_globals.get("__name__"),
+        line=trace.tb_lineno,
+    )

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, Telemetry
 from market.devices.record import DeviceRecord, StoredLevel
+from wattloom.messages import Message
 
 if TYPE_CHECKING:
     from market.households.household import HomeBattery
@@ -70,10 +71,10 @@ class UnseenDischarge:
             elif set_point_w is None and seconds <= gap_s:
                 self._frozen_wh += rest_wh
 
-    def notes(self, battery: HomeBattery, reading_s: float) -> list[str]:
+    def notes(self, battery: HomeBattery, reading_s: float) -> list[Message]:
         """Return a sentence for the family if the level should have changed by now."""
         late_wh = 1_000 * (LATE_SHARE * battery.capacity_kwh + battery.power_kw * reading_s / 3_600)
-        sentence = "the battery's level does not fall although it was discharged; check its sensor"
+        sentence = Message("the battery's level does not fall although it was discharged; check its sensor")
         return [sentence] if self._measured_wh > late_wh else []
 
     def store(self) -> None:

@@ -10,8 +10,11 @@ from typing import Annotated, Final, Literal
 from msgspec import Meta, Struct
 
 from market.agents.ports import DeviceError
+from market.agents.wording import device_label as device_label
+from market.agents.wording import distinct, figure
 from market.households import kinds
 from wattloom.form import FieldError, read_text
+from wattloom.messages import Message, Text, join_messages, message_of
 from wattloom.tls import client_context
 
 BATTERY: Final[str] = kinds.BATTERY.name
@@ -55,8 +58,8 @@ class LinkDown(DeviceError):
 class DeviceFaults(DeviceError):
     """Some devices could not be steered, while the others were; `reasons` has a message for each."""
 
-    def __init__(self, reasons: Mapping[str, str]) -> None:
-        super().__init__("; ".join(dict.fromkeys(reasons.values())))
+    def __init__(self, reasons: Mapping[str, Text]) -> None:
+        super().__init__(join_messages(distinct(reasons.values())))
         self.reasons = dict(reasons)
 
 
@@ -93,32 +96,31 @@ class DeviceTraits(Struct, frozen=True, kw_only=True):
     digest: str = ""
 
 
-def faults_of(devices: Iterable[str], act: Callable[[str], object]) -> dict[str, str]:
+def faults_of(devices: Iterable[str], act: Callable[[str], object]) -> dict[str, Text]:
     """Call `act` for each device, and return the error messages by device; `LinkDown` aborts at once."""
-    faults = {}
+    faults: dict[str, Text] = {}
     for device in devices:
         try:
             act(device)
         except LinkDown:
             raise
         except DeviceError as error:
-            faults[device] = str(error)
+            faults[device] = message_of(error)
     return faults
 
 
-def device_label(device: str) -> str:
-    """Return a device's name for use in a message, such as "the heat pump"."""
-    return f"the {device.replace('_', ' ')}"
-
-
-def read_secret(file: Path, what: str) -> str:
+def read_secret(file: Path, what: Text) -> str:
     """Return a token or password from its file; no error quotes it."""
     try:
         secret = read_text(file, max_bytes=10_000).strip()
     except FieldError as error:
-        raise DeviceError(f"{file} {error.what}; it must hold {what}") from None
+        raise DeviceError(
+            Message(
+                "%(file)s %(problem)s; it must hold %(secret)s", file=file, problem=error.what, secret=what
+            )
+        ) from None
     if not secret or not secret.isprintable():
-        raise DeviceError(f"{file} must hold {what}, alone on one line")
+        raise DeviceError(Message("%(file)s must hold %(secret)s, alone on one line", file=file, secret=what))
     return secret
 
 
@@ -128,19 +130,31 @@ def tls_context(ca: Path | None) -> ssl.SSLContext:
         return client_context(ca)
     except OSError as error:
         raise DeviceError(
-            f"{ca} cannot be read as a PEM certificate; correct `ca` in the settings"
+            Message("%(file)s cannot be read as a PEM certificate; correct `ca` in the settings", file=ca)
         ) from error
 
 
-def check_clock(other_s: float, other: str) -> None:
+def check_clock(other_s: float, other: Text) -> None:
     """Raise `DeviceError` if another machine's clock is far from ours.
 
     With a wrong clock, the agent would use the prices of the wrong slot.
     """
     ahead_s = time.time() - other_s
-    if abs(ahead_s) > CLOCKS_MAY_DIFFER_S:
-        side = "ahead of" if ahead_s > 0 else "behind"
+    if ahead_s > CLOCKS_MAY_DIFFER_S:
         raise DeviceError(
-            f"this computer's clock is {abs(ahead_s) / 60:,.0f} minutes {side} that of {other};"
-            " switch on time synchronisation (NTP) on both"
+            Message(
+                "this computer's clock is %(minutes)s minutes ahead of that of %(other)s; switch on "
+                "time synchronisation (NTP) on both",
+                minutes=figure(abs(ahead_s) / 60, ",.0f"),
+                other=other,
+            )
+        )
+    if ahead_s < -CLOCKS_MAY_DIFFER_S:
+        raise DeviceError(
+            Message(
+                "this computer's clock is %(minutes)s minutes behind that of %(other)s; switch on "
+                "time synchronisation (NTP) on both",
+                minutes=figure(abs(ahead_s) / 60, ",.0f"),
+                other=other,
+            )
         )

@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from market.agents.ports import DeviceError, SetPoints, Telemetry, Weather
+from market.agents.wording import figure
 from market.devices.broker import MAX_PAYLOAD_BYTES, Broker
 from market.devices.links import (
     BATTERY,
@@ -27,6 +28,7 @@ from market.devices.plausibility import NOISE_W
 from market.households.appliances import OVER_MQTT, Appliance
 from market.households.household import Household
 from market.households.kinds import KINDS, DeviceName
+from wattloom.messages import Message, Text, message_of
 
 FRESH_S: Final = 120
 """Maximum age of a published value, s. An older one counts as missing."""
@@ -48,6 +50,8 @@ READ_BACK: Final = {
     COOLING: ("cooling_set_c", 0.6),
 }
 """For each device: the field in which it reports its set point, and the tolerance for rounding."""
+
+NO_JSON: Final = Message("it is malformed; publish a JSON object, or on a field's own topic a JSON value")
 
 _READINGS: Final = (
     "grid_w",
@@ -102,7 +106,7 @@ class MqttDevices:
         self._set_topic = broker.topic(home, "set")
         self._lock = threading.Lock()
         self._values: dict[str, _Received] = {}
-        self._mistakes: dict[str, tuple[float, str]] = {}
+        self._mistakes: dict[str, tuple[float, Message]] = {}
         self._sent: dict[str, float | None] = {}
         self._is_cooling = False
         self._differs_since: dict[str, float] = {}
@@ -146,17 +150,28 @@ class MqttDevices:
             elif name in _STATES:
                 stale.append(name)
         if self._broker.is_limited(self._home):
-            mistakes.append(f"too many messages come on {self._topic}, so most are not read; publish fewer")
+            mistakes.append(
+                Message(
+                    "too many messages come on %(topic)s, so most are not read; publish fewer",
+                    topic=self._topic,
+                )
+            )
         if values.get("grid_w") is None:
-            since = f"in {FRESH_S} s" if "grid_w" in self._values else "yet"
-            silence = f"no grid_w has come on {self._topic} {since}; publish it at least once a minute"
-            raise DeviceError(mistakes[0] if mistakes else silence)
+            raise DeviceError(mistakes[0] if mistakes else self._silence())
         by_hand = values.get("by_hand", ())
         self._is_cooling = bool(values.get("is_cooling"))
         if "is_cooling" in stale:  # a target for the wrong mode would make it run all the time
             states.pop("indoor_c", None)
         if stale:
-            mistakes += [f"no {name} has come on {self._topic} in {FRESH_S} s" for name in stale]
+            mistakes += [
+                Message(
+                    "no %(field)s has come on %(topic)s in %(seconds)s s",
+                    field=name,
+                    topic=self._topic,
+                    seconds=FRESH_S,
+                )
+                for name in stale
+            ]
         unavailable = [name for name in ("sun_w", "battery_w", "stored_wh") if name in stale]
         if "sun_w" in stale and _may_be_night(received["sun_w"].value, states):
             unavailable.remove("sun_w")
@@ -199,7 +214,7 @@ class MqttDevices:
     def check_start(self, appliance: Appliance) -> None:
         """Raise `DeviceError` unless the appliance is set up for MQTT, and the broker is connected."""
         if appliance.started_by != OVER_MQTT:
-            raise DeviceError("it is not set up for MQTT; save its settings again")
+            raise DeviceError(Message("it is not set up for MQTT; save its settings again"))
         self._broker.check()
 
     def start(self, appliance: Appliance) -> None:
@@ -215,6 +230,17 @@ class MqttDevices:
         """Stop listening; the connection belongs to the caller."""
         self._broker.listen(self._home, None)
 
+    def _silence(self) -> Message:
+        if "grid_w" in self._values:
+            return Message(
+                "no grid_w has come on %(topic)s in %(seconds)s s; publish it at least once a minute",
+                topic=self._topic,
+                seconds=FRESH_S,
+            )
+        return Message(
+            "no grid_w has come on %(topic)s yet; publish it at least once a minute", topic=self._topic
+        )
+
     def _in_mode(self, device: str) -> str:
         return COOLING if device == HEAT_PUMP and self._is_cooling else device
 
@@ -223,9 +249,9 @@ class MqttDevices:
         _, rounding = READ_BACK[device]
         return sent is shown if sent is None or shown is None else bool(abs(sent - shown) <= rounding)
 
-    def _read_back_faults(self, values: dict[str, Any], by_hand: tuple[str, ...]) -> dict[str, str]:
+    def _read_back_faults(self, values: dict[str, Any], by_hand: tuple[str, ...]) -> dict[str, Text]:
         """Return an error for each device that has reported a wrong set point for over `READ_BACK_S`."""
-        faults = {}
+        faults: dict[str, Text] = {}
         for device, (field, _) in READ_BACK.items():
             sent = self._sent.get(device)
             shown = values.get(field, None if device == COOLING else sent)  # cooling must be read back
@@ -237,11 +263,15 @@ class MqttDevices:
             elif time.monotonic() - self._differs_since.setdefault(device, time.monotonic()) > READ_BACK_S:
                 self._differs_since.pop(device)
                 expected, reported = (
-                    "normal mode" if each is None else f"{each:g}" for each in (sent, shown)
+                    Message("normal mode") if each is None else figure(each, "g") for each in (sent, shown)
                 )
-                faults[kind] = (
-                    f"{device_label(device)} was set to {expected}, and {field} reports {reported};"
-                    " check its bridge"
+                faults[kind] = Message(
+                    "%(device)s was set to %(expected)s, and %(field)s reports %(reported)s; "
+                    "check its bridge",
+                    device=device_label(device),
+                    expected=expected,
+                    field=field,
+                    reported=reported,
                 )
         return faults
 
@@ -250,13 +280,18 @@ class MqttDevices:
         name = below.removeprefix("telemetry").removeprefix("/")
         if was_retained and name != "sun_forecast":  # nobody knows how old it is
             return
-        values, mistake = {}, ""
+        values: dict[str, Any] = {}
+        mistake: Message | None = None
         try:
             values = _values(name, payload)
             if "at_s" in values:
-                check_clock(values["at_s"], "the devices")
+                check_clock(values["at_s"], Message("the devices"))
         except (DeviceError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
-            values, mistake = {}, f"a message on {self._topic} was refused: {error}"
+            values = {}
+            reason = message_of(error) if isinstance(error, DeviceError) else NO_JSON
+            mistake = Message(
+                "a message on %(topic)s was refused: %(reason)s", topic=self._topic, reason=reason
+            )
         now_s = time.monotonic()
         late_s = max(0.0, time.time() - values["at_s"]) if "at_s" in values else 0.0
         sent_s = now_s - late_s
@@ -274,7 +309,7 @@ class MqttDevices:
 def _values(name: str, payload: bytes) -> dict[str, Any]:
     """Parse a telemetry payload: a JSON object, or the value of the single field `name` if given."""
     if len(payload) > MAX_PAYLOAD_BYTES:
-        raise DeviceError(f"it has more than {MAX_PAYLOAD_BYTES} bytes")
+        raise DeviceError(Message("it has more than %(count)s bytes", count=MAX_PAYLOAD_BYTES))
     if not name:
         # One pass is several times as fast as the loop below, which converts texts and explains mistakes.
         with suppress(msgspec.ValidationError):
@@ -286,14 +321,28 @@ def _values(name: str, payload: bytes) -> dict[str, Any]:
     values = {}
     for field, value in given.items():
         if field not in FIELDS:
-            alike = get_close_matches(field[:40], FIELDS, n=1)
-            guess = f" (did you mean {alike[0]}? Power is in W, energy in Wh)" if alike else ""
-            raise DeviceError(f"the field {field[:40]!r} is unknown{guess}")
+            raise DeviceError(_unknown_field(field[:40]))
         try:
             values[field] = msgspec.convert(value, FIELDS[field], strict=False)
-        except msgspec.ValidationError as error:
-            raise DeviceError(f"{field}: {str(error)[:100]}") from None
+        except msgspec.ValidationError:
+            raise DeviceError(
+                Message(
+                    "%(field)s cannot be %(value)s",
+                    field=field,
+                    value=msgspec.json.encode(value).decode()[:100],
+                )
+            ) from None
     return values
+
+
+def _unknown_field(field: str) -> Message:
+    if alike := get_close_matches(field, FIELDS, n=1):
+        return Message(
+            "the field %(field)s is unknown (did you mean %(alike)s? Power is in W, energy in Wh)",
+            field=repr(field),
+            alike=alike[0],
+        )
+    return Message("the field %(field)s is unknown", field=repr(field))
 
 
 def _may_be_night(last_sun_w: float | None, states: dict[str, Any]) -> bool:

@@ -6,8 +6,11 @@ import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
+from market.agents.wording import figure
+from market.devices.advice import run_check
 from market.devices.links import BATTERY, CAR, SET_POINT_OF, DeviceTraits, device_label
 from market.devices.plausibility import NOISE_W, Doubts
+from wattloom.messages import Message, Text
 
 if TYPE_CHECKING:
     from market.agents.ports import SetPoints, Telemetry
@@ -48,19 +51,24 @@ def allowed_w(
     return low_w, high_w
 
 
-def describe_power(device: str, power_w: float) -> str:
+def describe_power(device: str, power_w: float) -> Message:
     """Say what a measured power means, such as "discharges with 5.0 kW"."""
     if abs(power_w) < 50:
-        return "stands still" if device == BATTERY else "draws nothing"
-    return f"{'charges' if power_w > 0 else 'discharges'} with {abs(power_w) / 1_000:.1f} kW"
+        return Message("stands still") if device == BATTERY else Message("draws nothing")
+    power_kw = figure(abs(power_w) / 1_000, ".1f")
+    if power_w > 0:
+        return Message("charges with %(power_kw)s kW", power_kw=power_kw)
+    return Message("discharges with %(power_kw)s kW", power_kw=power_kw)
 
 
-def describe_set_point(device: str, set_point_w: float) -> str:
+def describe_set_point(device: str, set_point_w: float) -> Message:
     """Say what a set point asks for, such as "pause the car"."""
     if not set_point_w:
-        return f"{'hold' if device == BATTERY else 'pause'} {device_label(device)}"
-    verb = "charge" if set_point_w > 0 else "discharge"
-    return f"{verb} {device_label(device)} with {abs(set_point_w) / 1_000:.1f} kW"
+        return Message("hold the battery") if device == BATTERY else Message("pause the car")
+    label, power_kw = device_label(device), figure(abs(set_point_w) / 1_000, ".1f")
+    if set_point_w > 0:
+        return Message("charge %(device)s with %(power_kw)s kW", device=label, power_kw=power_kw)
+    return Message("discharge %(device)s with %(power_kw)s kW", device=label, power_kw=power_kw)
 
 
 class Obedience:
@@ -93,7 +101,7 @@ class Obedience:
 
     def judge(
         self, now: Telemetry, household: Household, traits: Mapping[str, DeviceTraits]
-    ) -> dict[str, str]:
+    ) -> dict[str, Text]:
         """Return an error message for each device that has missed its set points for too long."""
         faults = self._judge_idle_car(now, traits[CAR])
         self.differing = {}
@@ -134,13 +142,15 @@ class Obedience:
                 break
         return values[::-1]
 
-    def _judge_idle_car(self, now: Telemetry, traits: DeviceTraits) -> dict[str, str]:
+    def _judge_idle_car(self, now: Telemetry, traits: DeviceTraits) -> dict[str, Text]:
         if self._idle is None or (now.car_is_plugged_in and (now.car_w or 0.0) < NOISE_W):
             return {}
         (since_s, set_point_w), self._idle = self._idle, None
         is_prompt = now.at_s - since_s <= self._pace * (traits.delay_s + traits.reading_s + LASTS_S)
         if is_prompt and now.car_is_plugged_in:
-            return {CAR: _sentence(CAR, set_point_w, "draws nothing, although it charges in normal mode")}
+            return {
+                CAR: _sentence(CAR, set_point_w, Message("draws nothing, although it charges in normal mode"))
+            }
         return {}
 
 
@@ -159,9 +169,16 @@ def _is_outside(
     return True
 
 
-def _sentence(device: str, set_point_w: float, does: str, *, is_against: bool = False) -> str:
-    remedy = "check the signs of its power and its set point, and" if is_against else "check"
-    return (
-        f"{device_label(device)} does not follow: told to {describe_set_point(device, set_point_w)},"
-        f" it {does}; {remedy} that nothing else steers it, then run `wattloom home check`"
+def _sentence(device: str, set_point_w: float, does: Message, *, is_against: bool = False) -> Message:
+    if is_against:
+        advice = Message("check the signs of its power and its set point, and that nothing else steers it")
+    else:
+        advice = Message("check that nothing else steers it")
+    return Message(
+        "%(device)s does not follow: told to %(command)s, it %(does)s; %(advice)s, then %(check)s",
+        device=device_label(device),
+        command=describe_set_point(device, set_point_w),
+        does=does,
+        advice=advice,
+        check=run_check(),
     )

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from market.agents.ports import SetPoints, Telemetry
 from market.devices.plausibility import NOISE_W, SKEW_S, Doubts
 from market.households.kinds import loads_w
+from wattloom.messages import Message
 
 IDLE_W: Final = 50.0
 """Other batteries count as idle below this power, W."""
@@ -21,9 +22,10 @@ NAMED_PAUSE_S: Final = 900
 UNNAMED_PAUSE_S: Final = 3 * 3_600
 """The same after a battery without a sensor has shown itself, s. Each try lets energy cross for minutes."""
 
-UNNAMED: Final = (
-    "the battery took more power than meter and sun gave, so it is not charged from the grid for now;"
-    " if you have another battery, name its power sensor, and otherwise check the sensors' signs"
+UNNAMED: Final = Message(
+    "the battery took more power than meter and sun gave, so it is not charged from the "
+    "grid for now; if you have another battery, name its power sensor, and otherwise "
+    "check the sensors' signs"
 )
 
 
@@ -46,7 +48,7 @@ class OtherBatteries:
         if self._lasts("unnamed", is_unexplained, now.at_s, SKEW_S):
             self._unnamed_s = now.at_s
 
-    def notes(self, at_s: int) -> tuple[str, ...]:
+    def notes(self, at_s: int) -> tuple[Message, ...]:
         """Return a sentence for the family while a battery without a sensor is suspected."""
         return (UNNAMED,) if 0 <= at_s - self._unnamed_s < UNNAMED_PAUSE_S else ()
 

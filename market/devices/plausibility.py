@@ -6,7 +6,10 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from market.agents.ports import DeviceError, Telemetry
+from market.agents.wording import figure
+from market.devices.advice import in_addon
 from market.households.kinds import BATTERY, KINDS, LOADS
+from wattloom.messages import Message, Text
 
 if TYPE_CHECKING:
     from market.households.household import Household
@@ -34,7 +37,7 @@ READINGS: Final = 3
 OLD_S: Final = 600
 """Nothing is steered by a meter reading that is older than this, in real seconds."""
 
-_Range = tuple[str, str, float, float, str]
+_Range = tuple[Message, str, float, float, str]
 """A reading's label, its field in `Telemetry`, its lowest and highest value, and its unit."""
 
 _device_powers_w: Final = attrgetter(*(each.power_field for each in KINDS))
@@ -88,16 +91,26 @@ class Plausibility:
         largest_w = max(map(abs, powers_w))
         if self._lasts("unit", 0 < largest_w < LOOKS_LIKE_KW, now.at_s, 5 * SKEW_S):
             raise DeviceError(
-                f"no power reading has been above {LOOKS_LIKE_KW:g} W for a long time"
-                f" (grid: {now.grid_w:g} W); they look like kW given as W, so correct their unit"
+                Message(
+                    "no power reading has been above %(least)s W for a long time (grid: %(grid)s W); "
+                    "they look like kW given as W, so correct their unit",
+                    least=figure(LOOKS_LIKE_KW, "g"),
+                    grid=figure(now.grid_w, "g"),
+                )
             )
         used_w = now.grid_w + now.sun_w - sum(powers_w[2:])
         is_negative = used_w < -NOISE_W - 0.1 * largest_w
         if self._lasts("balance", is_negative and _is_complete(now, household), now.at_s, SKEW_S):
             raise DeviceError(
-                f"the readings do not add up: with grid {now.grid_w:,.0f} W, sun {now.sun_w:,.0f} W and"
-                f" battery {now.battery_w or 0:,.0f} W the home would use {used_w:,.0f} W; check the sign and"
-                " unit of grid and battery power, and that all solar power and batteries are counted"
+                Message(
+                    "the readings do not add up: with grid %(grid)s W, sun %(sun)s W and battery "
+                    "%(battery)s W the home would use %(used)s W; check the sign and unit of grid and "
+                    "battery power, and that all solar power and batteries are counted",
+                    grid=figure(now.grid_w, ",.0f"),
+                    sun=figure(now.sun_w, ",.0f"),
+                    battery=figure(now.battery_w or 0, ",.0f"),
+                    used=figure(used_w, ",.0f"),
+                )
             )
 
     def _check_level(self, now: Telemetry, household: Household) -> None:
@@ -112,26 +125,38 @@ class Plausibility:
         has_jumped = abs(now.stored_wh - then_wh) > reach_wh
         if not self._lasts("level", has_jumped, now.at_s, JUMP_BELIEVED_AFTER_S) and has_jumped:
             raise DeviceError(
-                f"the battery's level jumped from {then_wh:,.0f} Wh to {now.stored_wh:,.0f} Wh within"
-                f" {now.at_s - then_s} s; check its sensor"
+                Message(
+                    "the battery's level jumped from %(before)s Wh to %(after)s Wh within %(seconds)s s; "
+                    "check its sensor",
+                    before=figure(then_wh, ",.0f"),
+                    after=figure(now.stored_wh, ",.0f"),
+                    seconds=now.at_s - then_s,
+                )
             )
         moved_wh = (now.battery_w or 0.0) * min((now.at_s - then_s) / self._pace, SKEW_S) / 3_600
         self._unseen_wh = self._unseen_wh + moved_wh if now.stored_wh == then_wh else 0.0
         self._level = now.at_s, now.stored_wh
         if abs(self._unseen_wh) > STUCK_SHARE * 1_000 * battery.capacity_kwh:
             raise DeviceError(
-                f"the battery's level stays at {now.stored_wh:,.0f} Wh although energy flows;"
-                " check its sensor"
+                Message(
+                    "the battery's level stays at %(level)s Wh although energy flows; check its sensor",
+                    level=figure(now.stored_wh, ",.0f"),
+                )
             )
 
 
-def too_old(now: Telemetry) -> str:
+def too_old(now: Telemetry) -> Text:
     """Return an error message if the meter's reading is too old for steering; otherwise return ""."""
     age_s = now.ages_s.get("grid_w", 0.0)
     if now.grid_w == 0:  # a battery may keep it there, and some sensors report changes only
         age_s = min(age_s, now.ages_s.get("battery_w", age_s))
-    old = f"the grid power has not been reported for over {OLD_S // 60} minutes"
-    return f"{old}; check the meter, or choose a sensor that reports each minute" if age_s > OLD_S else ""
+    if age_s > OLD_S:
+        return Message(
+            "the grid power has not been reported for over %(minutes)s minutes; check the meter, "
+            "or choose a sensor that reports each minute",
+            minutes=OLD_S // 60,
+        )
+    return ""
 
 
 def _is_complete(now: Telemetry, household: Household) -> bool:
@@ -145,14 +170,14 @@ def _ranges(household: Household) -> tuple[_Range, ...]:
     battery_w = 1_500 * battery.power_kw + NOISE_W if battery else most_w
     stored_wh = 1_100 * battery.capacity_kwh if battery else MAX_STORED_WH
     return (
-        ("grid power", "grid_w", -most_w, most_w, "W"),
-        ("solar power", "sun_w", -NOISE_W, most_w, "W"),
+        (Message("grid power"), "grid_w", -most_w, most_w, "W"),
+        (Message("solar power"), "sun_w", -NOISE_W, most_w, "W"),
         (BATTERY.power_label, "battery_w", -battery_w, battery_w, "W"),
-        ("the other batteries' power", "other_batteries_w", -most_w, most_w, "W"),
-        ("the battery's level", "stored_wh", 0.0, stored_wh, "Wh"),
+        (Message("the other batteries' power"), "other_batteries_w", -most_w, most_w, "W"),
+        (Message("the battery's level"), "stored_wh", 0.0, stored_wh, "Wh"),
         *((kind.power_label, kind.power_field, -NOISE_W, most_w, "W") for kind in LOADS),
-        ("the indoor temperature", "indoor_c", 1.0, 45.0, "°C"),
-        ("the outdoor temperature", "outdoor_c", -60.0, 60.0, "°C"),
+        (Message("the indoor temperature"), "indoor_c", 1.0, 45.0, "°C"),
+        (Message("the outdoor temperature"), "outdoor_c", -60.0, 60.0, "°C"),
     )
 
 
@@ -161,8 +186,24 @@ def _check_ranges(now: Telemetry, ranges: tuple[_Range, ...]) -> None:
         value = getattr(now, field)
         if value is not None and not low <= value <= high:
             is_thousandfold = unit != "°C" and abs(value) > 20 * high and low <= value / 1_000 <= high
-            remedy = f"it looks like {unit} given as k{unit}, so correct its unit" if is_thousandfold else ""
             raise DeviceError(
-                f"{what} reads {value:,.0f} {unit}, outside of {low:,.0f} to {high:,.0f} {unit};"
-                f" {remedy or 'check the unit and sign of its sensor, and the sizes in the settings'}"
+                Message(
+                    "%(reading)s reads %(value)s %(unit)s, outside of %(low)s to %(high)s %(unit)s; "
+                    "%(advice)s",
+                    reading=what,
+                    value=figure(value, ",.0f"),
+                    low=figure(low, ",.0f"),
+                    high=figure(high, ",.0f"),
+                    unit=unit,
+                    advice=_range_advice(unit, is_thousandfold=is_thousandfold),
+                )
             )
+
+
+def _range_advice(unit: str, *, is_thousandfold: bool) -> Message:
+    if is_thousandfold:
+        return Message("it looks like %(unit)s given as k%(unit)s, so correct its unit", unit=unit)
+    return in_addon(
+        Message("check the unit and sign of its sensor, and the sizes under “Pick devices anew”"),
+        otherwise=Message("check the unit and sign of its sensor, and the sizes in the settings"),
+    )

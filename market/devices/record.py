@@ -10,6 +10,7 @@ from market.agents.ports import DeviceError
 from market.devices.budget import WriteBudget
 from market.devices.links import DeviceTraits
 from wattloom.errors import WattloomError
+from wattloom.messages import Message
 
 RECORD_FILE: Final = "devices.json"
 
@@ -98,7 +99,9 @@ class DeviceRecord:
         try:
             files.replace(self._file, msgspec.json.encode(self._known), mode=files.PRIVATE)
         except (OSError, WattloomError):
-            raise DeviceError(f"{self._file} cannot be written; check its disk") from None
+            raise DeviceError(
+                Message("%(file)s cannot be written; check its disk", file=self._file)
+            ) from None
 
 
 def _set_up(traits: DeviceTraits) -> str:

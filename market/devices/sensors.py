@@ -61,7 +61,7 @@ def show_sensors(broker: Broker, home: str, figures: Figures, status: GuardStatu
         **msgspec.structs.asdict(figures),
         **{field: getattr(points, field) for field in SET_POINT_OF.values()},
         "status": str(status)[:STATE_LETTERS],
-        "problem": "; ".join([*status.notes, *figures.bill_faults])[:STATE_LETTERS] or "none",
+        "problem": "; ".join([*map(str, status.notes), *figures.bill_faults])[:STATE_LETTERS] or "none",
     }
     del state["bill_faults"]
     with suppress(DeviceError):

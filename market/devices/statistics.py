@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.links import TIMEOUT_S
+from wattloom.messages import Message
 
 HOUR_S: Final = 3_600
 DIGITS: Final = 9
@@ -97,7 +98,12 @@ def _store(ask: Callable[..., Any], metadata: dict[str, Any], values: dict[int, 
     until = time.monotonic() + 6 * TIMEOUT_S
     while news and _rows(ask, statistic_id, first_s, "hour") != wanted:  # the import only enters a queue
         if time.monotonic() > until:
-            raise DeviceError(f"Home Assistant has not stored {statistic_id}; see its recorder's log")
+            raise DeviceError(
+                Message(
+                    "Home Assistant has not stored %(statistic)s; see its recorder's log",
+                    statistic=statistic_id,
+                )
+            )
         time.sleep(0.1)
     return {hour for hour, value in values.items() if hour not in stored or stored[hour][0] != value}
 

@@ -9,11 +9,12 @@ from typing import Annotated, Final
 
 import msgspec
 import numpy as np
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
 
 from market.homes.checks import FloatArray
 from wattloom import DAY_S
+from wattloom.messages import Message, Text
 
 MINUTES: Final = 10, 600
 ENERGY_KWH: Final = 0.1, 10
@@ -36,9 +37,13 @@ class ApplianceKind(StrEnum):
     DISHWASHER = "dishwasher"
 
     @property
-    def label(self) -> str:
-        """Its name in an English message."""
-        return self.replace("_", " ")
+    def label(self) -> Message:
+        """Its name in a message."""
+        return {
+            ApplianceKind.WASHING_MACHINE: Message("washing machine"),
+            ApplianceKind.DRYER: Message("dryer"),
+            ApplianceKind.DISHWASHER: Message("dishwasher"),
+        }[self]
 
 
 class Appliance(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -95,6 +100,7 @@ class ApplianceRun(msgspec.Struct, frozen=True, kw_only=True):
     appliance : its settings at the time of the press
     start_s : the planned, suggested or actual start; None until the agent has planned it
     problem : why it cannot be started, or why its start may have failed
+    message : `problem` with its values apart, for pages
     expected_nano_per_wh : the prices that the family saw, with VAT, for each slot from that of the press on.
         A suggested start follows them. Empty if the agent starts the appliance, because it then plans again
         in each slot
@@ -107,6 +113,16 @@ class ApplianceRun(msgspec.Struct, frozen=True, kw_only=True):
     stage: RunStage = RunStage.WAITING
     problem: str = ""
     expected_nano_per_wh: tuple[int, ...] = ()
+    message: Message | UnsetType = UNSET
+
+    @property
+    def reason(self) -> Text:
+        """The problem, in the form that a page can translate."""
+        return self.problem if self.message is UNSET else self.message
+
+    def with_problem(self, problem: Text) -> "ApplianceRun":
+        """Return the run with another problem, or with none."""
+        return replace(self, problem=str(problem), message=problem if isinstance(problem, Message) else UNSET)
 
     @property
     def latest_start_s(self) -> int:
@@ -140,27 +156,37 @@ class ApplianceRun(msgspec.Struct, frozen=True, kw_only=True):
         """Return the run as it counts in a restored backup: a start that was waiting may have been sent."""
         if not self.awaits_start(self.pressed_s):
             return self
-        cause = "the agent was restored from a backup"
-        return replace(self, stage=RunStage.UNKNOWN, start_s=self.expected_start_s, problem=cause)
+        run = self.with_problem(Message("the agent was restored from a backup"))
+        return replace(run, stage=RunStage.UNKNOWN, start_s=self.expected_start_s)
 
     def is_running(self, at_s: int) -> bool:
         """Tell whether the agent has started it, or is doing so, and the programme has not ended."""
         return self.stage in (RunStage.STARTING, RunStage.STARTED) and at_s < self.end_s
 
     @property
-    def fault(self) -> str:
+    def fault(self) -> Text:
         """A sentence if the run needs the family's attention; otherwise empty."""
         name = self.appliance.kind.label
-        cause = f" ({self.problem})" if self.problem else ""
+        cause = Message(" (%(reason)s)", reason=self.reason) if self.problem else ""
         if self.stage is RunStage.UNKNOWN:
-            return (
-                f"It is unknown whether the {name} has started{cause}. The start is not repeated; check it."
+            return Message(
+                "It is unknown whether the %(name)s has started%(cause)s. The start is not repeated; "
+                "check it.",
+                name=name,
+                cause=cause,
             )
         if self.stage is RunStage.ALREADY_ON:
-            return f"The {name} was not started, because it was started or switched on already; check it."
+            return Message(
+                "The %(name)s was not started, because it was started or switched on already; check it.",
+                name=name,
+            )
         if self.stage is RunStage.MISSED:
-            return f"The {name} was not started in time{cause}; start it yourself."
-        return f"The {name} cannot be started yet{cause}." if self.problem else ""
+            return Message(
+                "The %(name)s was not started in time%(cause)s; start it yourself.", name=name, cause=cause
+            )
+        if self.problem:
+            return Message("The %(name)s cannot be started yet%(cause)s.", name=name, cause=cause)
+        return ""
 
     def load_kwh(self, starts: range) -> FloatArray:
         """Return the energy that it is expected to draw in each slot, (T,)."""

@@ -12,6 +12,8 @@ from typing import Any, Final, Literal, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from wattloom.messages import Message
+
 DeviceName = Literal["battery", "car", "heat_pump"]
 
 EquippedT = TypeVar("EquippedT", bound=Struct)
@@ -24,7 +26,8 @@ class DeviceKind:
     Attributes
     ----------
     name : its field in a household and in `home.toml`, and its name in plans, telemetry and links
-    label, power_label : its name, and that of its power, in an English message
+    label : its name in English
+    power_label : the name of its power in a message
     verb : what it does while it draws power, in the names of actions that Home Assistant gets
     power_field : the field of `Telemetry` with its power; for a load, also that of the Today page's records
     needed_field : the field of `Telemetry` without which the agent does not plan for it
@@ -42,11 +45,11 @@ class DeviceKind:
 
     name: DeviceName
     label: str
-    power_label: str
+    power_label: Message
     verb: str = "charge"
     power_field: str
     needed_field: str
-    needed_readings: Mapping[str, str]
+    needed_readings: Mapping[str, Message]
     presence_field: str | None = None
     set_point_field: str
     set_point_unit: Literal["W", "°C"] = "W"
@@ -80,10 +83,10 @@ class DeviceKind:
 BATTERY: Final = DeviceKind(
     name="battery",
     label="battery",
-    power_label="battery power",
+    power_label=Message("battery power"),
     power_field="battery_w",
     needed_field="stored_wh",
-    needed_readings={"stored_wh": "its level", "battery_w": "its power"},
+    needed_readings={"stored_wh": Message("its level"), "battery_w": Message("its power")},
     set_point_field="battery_w",
     plan_field="stored_wh",
     is_load=False,
@@ -98,10 +101,13 @@ BATTERY: Final = DeviceKind(
 CAR: Final = DeviceKind(
     name="car",
     label="car",
-    power_label="charging power",
+    power_label=Message("charging power"),
     power_field="car_w",
     needed_field="car_w",
-    needed_readings={"car_w": "its charging power", "car_is_plugged_in": "whether it is plugged in"},
+    needed_readings={
+        "car_w": Message("its charging power"),
+        "car_is_plugged_in": Message("whether it is plugged in"),
+    },
     presence_field="car_is_plugged_in",
     set_point_field="car_w",
     plan_field="car_wh",
@@ -112,11 +118,11 @@ CAR: Final = DeviceKind(
 HEAT_PUMP: Final = DeviceKind(
     name="heat_pump",
     label="heat pump",
-    power_label="the heat pump's power",
+    power_label=Message("the heat pump's power"),
     verb="heat",
     power_field="heat_pump_w",
     needed_field="indoor_c",
-    needed_readings={"indoor_c": "the room temperature"},
+    needed_readings={"indoor_c": Message("the room temperature")},
     set_point_field="heat_pump_c",
     set_point_unit="°C",
     plan_field="indoor_c",

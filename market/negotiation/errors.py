@@ -28,11 +28,13 @@ CallRefusal, which a server sends with `code` and a gRPC status
 +-- rates.TooOften           the address calls too often
 """
 
+from pathlib import Path
 from typing import ClassVar
 
 from grpc import StatusCode
 
 from wattloom.errors import WattloomError
+from wattloom.messages import Message
 from wattloom.rpc.calls import CallRefusal
 
 
@@ -70,6 +72,11 @@ class RegistrationRefused(NegotiationError):
 
 class Unreadable(NegotiationError):
     """A message was altered, is not for this key, or holds no signed message."""
+
+
+def damaged(file: Path) -> Unreadable:
+    """Return the error for a stored file that cannot be decoded."""
+    return Unreadable(Message("%(file)s: is damaged; restore it from a backup", file=file))
 
 
 class MessageRefused(NegotiationError):

@@ -12,6 +12,7 @@ from market.agents.control.targets import SlotTargets
 from market.agents.ports import Telemetry
 from market.households.cooling import SWING_K
 from market.households.devices import HeatPump
+from wattloom.messages import Message
 
 STEP_K: Final = 0.5
 """The step by which a correction grows or shrinks."""
@@ -130,7 +131,7 @@ class ComfortWatch:
 
     def forget(self) -> None:
         """Drop the corrections and the note."""
-        self.notes: tuple[str, ...] = ()
+        self.notes: tuple[Message, ...] = ()
         self._cold = _Edge(1)
         self._warm = _Edge(-1)
         self._steered_s: int | None = None
@@ -225,9 +226,15 @@ def _breaks_grid_limit(pump: HeatPump, targets: SlotTargets, seen: Telemetry) ->
     return seen.grid_w - (seen.heat_pump_w or 0.0) + 1_000 * pump.power_kw > targets.bounds.upper_w
 
 
-def _note(*, is_cooling: bool) -> str:
-    state, work = ("warmer", "cooling") if is_cooling else ("colder", "heating")
-    return (
-        f"the rooms are {state} than the comfort band, so the agent has stopped saving on {work};"
-        " check the windows, the heat pump, and whether its thermostat measures the rooms correctly"
+def _note(*, is_cooling: bool) -> Message:
+    if is_cooling:
+        return Message(
+            "the rooms are warmer than the comfort band, so the agent has stopped saving on "
+            "cooling; check the windows, the heat pump, and whether its thermostat measures the "
+            "rooms correctly"
+        )
+    return Message(
+        "the rooms are colder than the comfort band, so the agent has stopped saving on "
+        "heating; check the windows, the heat pump, and whether its thermostat measures the "
+        "rooms correctly"
     )

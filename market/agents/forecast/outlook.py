@@ -38,6 +38,7 @@ from market.households.house import sunshine_of
 from market.households.household import Household
 from market.households.kinds import KINDS, LOADS, without
 from market.units import WH_PER_KWH
+from wattloom.messages import message_of
 from wattloom.processes import check_stop
 
 TOGETHER: Final = 256
@@ -285,7 +286,7 @@ def _sun(
             agent.weather, sun_kwh, profile.of([learned.row]).clear(starts)[0], starts, seen_s=seen_s
         )
     except DeviceError as error:
-        agent.weather_fault = str(error)
+        agent.weather_fault = message_of(error)
         return sun_kwh
     return np.minimum(forecast_kwh, np.maximum(sun_kwh, agent.household.connection_kw * starts.step / 3600))
 

@@ -25,6 +25,7 @@ from market.households.kinds import CAR, ENERGY_ROWS, STATE_ROWS
 from market.local_time import Ints
 from market.units import WH_PER_KWH
 from wattloom.logs import log
+from wattloom.messages import Message, Text
 
 MAX_PLAN_AGE_S: Final = 3_600
 """A plan steers for this long if no new one comes, but at least until the end of its second slot."""
@@ -102,12 +103,18 @@ def interim_targets(task: PlanTask, last_plans: Sequence[Plan | None]) -> list[S
     return [by_row.get(row) for row in range(len(last_plans))]
 
 
-def no_plan(cause: str) -> AgentFault:
+NO_PLAN: Final = Message("No plan was found, so devices stay in their normal mode.")
+
+
+def no_plan(cause: Text) -> AgentFault:
     """Return the fault of a home for which no plan was found."""
-    return AgentFault("plan", f"No plan was found, so devices stay in their normal mode: {cause}")
+    message = Message("No plan was found, so devices stay in their normal mode: %(cause)s", cause=cause)
+    if not isinstance(cause, Message):  # a solver's own words help only staff, who read the sentence
+        return AgentFault("plan", str(message), NO_PLAN)
+    return AgentFault.of("plan", message)
 
 
-def failed_plan(start_s: int, cause: str) -> Plan:
+def failed_plan(start_s: int, cause: Text) -> Plan:
     """Return an empty plan that leaves a home's devices in their normal mode, and says why."""
     return Plan(from_s=start_s, net_wh=[], stored_wh=[], faults=[no_plan(cause)])
 

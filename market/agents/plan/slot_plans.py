@@ -26,6 +26,7 @@ from market.homes.isolation import each_apart
 from market.households.aliases import with_name
 from market.units import WH_PER_KWH
 from wattloom.logs import log
+from wattloom.messages import Text
 from wattloom.processes import check_stop
 
 PLAIN_TOGETHER: Final = 2_048
@@ -108,10 +109,10 @@ def prepare_jobs(slot: PlanningInputs, *, are_shown: bool = True) -> list[PlanJo
         _add_appliances(some, ahead)
         return [PlanJob(some, task_of(some, ahead, are_shown=are_shown))]
 
-    def failed(row: int, cause: str) -> PlanJob:
+    def failed(row: int, cause: Text) -> PlanJob:
         agent = slot.agents[row]
         if agent.plan is None or no_plan(cause) not in agent.plan.faults:
-            log.warning("a home has no plan", home=agent.household.home, reason=cause)
+            log.warning("a home has no plan", home=agent.household.home, reason=str(cause))
         return PlanJob(slot.of([row]), [failed_plan(slot.starts.start, cause)])
 
     if len(slot.agents) == 1 and slot.agents[0].model_fault:
@@ -126,7 +127,7 @@ def complete_plans(slot: PlanningInputs, plans: Sequence[Plan]) -> dict[Agent, P
     completed = {}
     for agent, plan, promises in zip(slot.agents, plans, slot.promises, strict=True):
         name = agent.household.home
-        failures = [AgentFault(fault.kind, with_name(fault.sentence, name)) for fault in plan.faults]
+        failures = [replace(fault, sentence=with_name(fault.sentence, name)) for fault in plan.faults]
         order_wh = plan.order_wh
         if plan.net_wh and agent.plan is not None and agent.plan.from_s == plan.from_s:
             order_wh = agent.plan.order_wh or order_wh  # other terms would make a second order

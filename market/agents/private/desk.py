@@ -34,7 +34,7 @@ from market.negotiation.errors import (
     OutOfTurn,
     TermsRefused,
     TooManyNegotiations,
-    Unreadable,
+    damaged,
 )
 from market.negotiation.negotiation import Negotiation
 from market.negotiation.sealing import NegotiationKey
@@ -434,7 +434,7 @@ class PrivateTradeStore:
         except FileNotFoundError:
             return None
         except MalformedRecord as error:
-            raise Unreadable(f"{self.path / name}: is damaged ({error}); restore it from a backup") from error
+            raise damaged(self.path / name) from error
 
     def _set(self, name: str, value: Record | Sequence[Record] | bool | None) -> None:
         with self.locked():

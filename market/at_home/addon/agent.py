@@ -1,22 +1,19 @@
 """Run the agent in a thread of the add-on, whose pages outlive it; a process would double the memory."""
 
 import asyncio
-import dataclasses
 import threading
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 
-from msgspec.structs import replace
-
-from market.at_home.addon.remedies import with_buttons
 from market.at_home.folder import HomeFolder
 from market.at_home.page.server import Page
-from market.at_home.page.status import AgentStatus, PageBackend
+from market.at_home.page.status import PageBackend
 from market.at_home.run import run_until
 from market.at_home.utility import NotAdmitted
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message, Text, message_of
 
 
 class AgentThread:
@@ -31,7 +28,7 @@ class AgentThread:
 
     def __init__(self, folder: HomeFolder) -> None:
         self.source: PageBackend | None = None
-        self.problem = ""
+        self.problem: Text = ""
         self.is_refused = False
         self._folder = folder
         self._stopped = Future[None]()
@@ -54,10 +51,12 @@ class AgentThread:
         try:
             asyncio.run(self._until_stopped())
         except (WattloomError, OSError) as error:
-            self.problem, self.is_refused = str(error), isinstance(error, NotAdmitted)
-            log.error(self.problem)
+            self.problem, self.is_refused = message_of(error), isinstance(error, NotAdmitted)
+            log.error(str(error))
         except Exception as error:  # the pages must go on, and say so
-            self.problem = f"{type(error).__name__}: {error}"
+            self.problem = Message(
+                "the agent has a flaw (%(kind)s); the add-on's log has the details", kind=type(error).__name__
+            )
             log.exception("the agent has a flaw")
 
     async def _until_stopped(self) -> None:
@@ -67,11 +66,7 @@ class AgentThread:
 
     @contextmanager
     def _shown(self, source: PageBackend) -> Iterator[Page]:
-        def status() -> AgentStatus:
-            found = source.status()
-            return replace(found, faults=list(dict.fromkeys(map(with_buttons, found.faults))))
-
-        self.source = dataclasses.replace(source, status=status)
+        self.source = source
         try:
             yield Page("Wattloom in the sidebar of Home Assistant", None)
         finally:

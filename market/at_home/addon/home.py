@@ -25,6 +25,7 @@ from market.devices.home_assistant.release import release_package
 from market.devices.settings import HOME_ASSISTANT, DevicesSettings, HomeAssistantSettings
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message, Text, message_of
 
 TOKEN_FILE: Final = "keys/home-assistant.token"  # noqa: S105 - a file's name
 
@@ -60,7 +61,8 @@ class AddonHome:
         self.url: Final = url
         files.replace(folder.path / TOKEN_FILE, token.encode(), mode=files.PRIVATE)  # new at each start
         self.draft: HomeSettings | None = None
-        self.key_to_confirm = self.problem = ""
+        self.key_to_confirm = ""
+        self.problem: Text = ""
         self.is_alone = self._is_admitted = False
         if folder.settings_file.exists():
             self._read_standing()
@@ -89,7 +91,7 @@ class AddonHome:
     def require_draft(self) -> HomeSettings:
         """Return the settings of the set-up under way."""
         if self.draft is None:
-            raise WattloomError("the set-up has ended after an hour; begin it again")
+            raise WattloomError(Message("the set-up has ended after an hour; begin it again"))
         return self.draft
 
     def is_administrator(self, user_id: str) -> bool:
@@ -251,7 +253,7 @@ class AddonHome:
             settings = self.folder.settings()
             store = self.folder.store(settings, self.folder.facts_for(settings))
         except HomeError as error:  # the family has no shell, so the pages must start and say it
-            self.problem = str(error)
+            self.problem = message_of(error)
         else:
             self.is_alone = settings.is_alone
             self._is_admitted = self.is_alone or not store.note(HAS_LEFT, bool)

@@ -9,16 +9,14 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-import structlog
-
 from market.at_home.addon.home import AddonHome
-from market.at_home.addon.remedies import with_buttons
 from market.at_home.addon.sensors import AddonSensors
 from market.at_home.folder import HomeFolder
 from market.at_home.page.server import serving
 from market.at_home.page.set_up.app import create_addon_page
 from market.at_home.page.settings import PageSettings, is_address
 from market.at_home.settings import HomeError
+from market.devices.advice import advise_buttons
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.settings import url_mistake
 from wattloom.errors import WattloomError
@@ -37,12 +35,6 @@ def supervisor_address(url: str, given: str) -> str:
     if not is_address(address):
         raise HomeError("--supervisor: is no IP address; write one, or leave the option out")
     return address
-
-
-def _name_buttons_in_log() -> None:
-    """Pass each log line through `with_buttons`, because families read the add-on's Log tab."""
-    processors = structlog.get_config()["processors"]
-    structlog.configure(processors=[*processors, lambda _logger, _method, line: with_buttons(str(line))])
 
 
 def _publish(home: AddonHome, publish: Callable[[HomeAssistant], None]) -> None:
@@ -66,7 +58,7 @@ def run_addon(
         page = PageSettings(listen=listen)
     except ValueError:
         raise HomeError("--page: is no IP address with a port; write it as 0.0.0.0:8099") from None
-    _name_buttons_in_log()
+    advise_buttons()
     stop = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: stop.set())

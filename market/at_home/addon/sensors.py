@@ -3,19 +3,24 @@
 import math
 import time
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from babel.dates import format_date
+
 from market.agents.control.override import Button
 from market.agents.plan.reasons import Action
-from market.at_home.addon.remedies import with_buttons
+from market.agents.wording import as_english
 from market.at_home.page.figures import AgentDay, agent_day
 from market.at_home.page.status import PageBackend
 from market.at_home.status import SILENT_S
 from market.devices.home_assistant.api import HomeAssistant
 from market.households.kinds import KIND_OF
+from market.portal.language import PORTAL
 from market.translation import LOCALES, later, translate
 from market.units import NANO, WH_PER_KWH
+from wattloom.messages import Message, Text, joined, message_of
 
 STATE, PROBLEM = "sensor.wattloom_state", "binary_sensor.wattloom_problem"
 PLAN, SAVING = "sensor.wattloom_plan", "sensor.wattloom_saving"
@@ -40,13 +45,13 @@ class AddonSensors:
         self._sent: Entities = {}
         self._faulty_since_s: float | None = None
         self._notified: bool | None = None  # None: an earlier run may have left a notification
-        self._notified_of_bills = ""
+        self._notified_of_bills: Text = ""
 
-    def publish(self, api: HomeAssistant, source: PageBackend | None, problem: str = "") -> None:
+    def publish(self, api: HomeAssistant, source: PageBackend | None, problem: Text = "") -> None:
         """Publish the state of a running agent, or else why none runs. May raise `WattloomError`."""
         home = None if source is None else source.store.household(source.home)
         figures = None if source is None or home is None else agent_day(source, home)
-        reason = with_buttons(problem) if figures is None else _why_not_steering(figures)
+        reason = problem if figures is None else _why_not_steering(figures)
         entities = _entities(figures, "" if source is None else source.currency, reason)
         if self._sent and api.find(STATE) is None:  # a restart of Home Assistant also drops the notification
             self._sent = {}
@@ -63,9 +68,9 @@ class AddonSensors:
     def publish_stop(self, api: HomeAssistant) -> None:
         """Publish that the add-on ends, and notify the family now, because it cannot do so later."""
         self._faulty_since_s, self._notified = -math.inf, False
-        self.publish(api, None, "the add-on is stopped; start it on its page to let it steer again")
+        self.publish(api, None, Message("the add-on is stopped; start it on its page to let it steer again"))
 
-    def _notify(self, api: HomeAssistant, reason: str) -> None:
+    def _notify(self, api: HomeAssistant, reason: Text) -> None:
         if not reason:
             self._faulty_since_s = None
             if self._notified is not False:
@@ -78,7 +83,7 @@ class AddonSensors:
             _create_notification(api, NOTIFICATION, TITLE, reason)
             self._notified = True
 
-    def _notify_of_bills(self, api: HomeAssistant, faults: str) -> None:
+    def _notify_of_bills(self, api: HomeAssistant, faults: Text) -> None:
         if faults == self._notified_of_bills:
             return
         if faults:
@@ -88,33 +93,46 @@ class AddonSensors:
         self._notified_of_bills = faults
 
 
-def _create_notification(api: HomeAssistant, name: str, title: str, reason: str) -> None:
-    if (language := api.language()) in LOCALES:
-        title = translate(Path(__file__).parent, language, title)
+def _create_notification(api: HomeAssistant, name: str, title: str, reason: Text) -> None:
+    language = api.language()
+    if language not in LOCALES:
+        language = "en"
+    title = translate(Path(__file__).parent, language, title)
     # Home Assistant shows a message as Markdown, and a reason may quote a device's own text.
-    message = "\n".join(f"    {line}" for line in reason.splitlines())
+    message = "\n".join(f"    {line}" for line in _in_language(language, message_of(reason)).splitlines())
     api.call("persistent_notification.create", {"notification_id": name, "title": title, "message": message})
 
 
-def _bill_faults(figures: AgentDay | None) -> str:
+def _in_language(language: str, message: Message) -> str:
+    """Translate a message outside of a request, into the language of Home Assistant."""
+    say_day = partial(format_date, locale=LOCALES[language])
+    text = message.fill(
+        translate(PORTAL, language, message.sentence), say_day, partial(_in_language, language)
+    )
+    return f"{text}; {translate(PORTAL, language, message.remedy.sentence)}" if message.remedy else text
+
+
+def _bill_faults(figures: AgentDay | None) -> Text:
     checks = None if figures is None else figures.agent.checks
-    return "" if checks is None else "\n".join(checks.faults)
+    return "" if checks is None else joined(checks.faults, "\n")
 
 
-def _why_not_steering(figures: AgentDay) -> str:
+def _why_not_steering(figures: AgentDay) -> Text:
     """Return the agent's faults while they keep it from steering a device or starting an appliance."""
     status, seen = figures.agent, figures.agent.telemetry
     if not (status.has_link and figures.why.has_devices and figures.has_consent):
-        return "\n".join(status.appliance_faults)
+        return joined(status.appliance_faults, "\n")
     if seen is None or figures.at_s - seen.at_s > SILENT_S:
-        return "\n".join(status.faults) or "the agent has no new reading of your devices"
-    return "\n".join(status.faults if status.unsteered else status.appliance_faults)
+        return joined(status.faults, "\n") or Message("the agent has no new reading of your devices")
+    return joined(status.faults if status.unsteered else status.appliance_faults, "\n")
 
 
-def _entities(figures: AgentDay | None, currency: str, reason: str) -> Entities:
+def _entities(figures: AgentDay | None, currency: str, reason: Text) -> Entities:
     state = "stopped" if figures is None else _state(figures, reason)
-    faults = figures.agent.faults if figures else []
-    reason = "\n".join(filter(None, (reason, _bill_faults(figures))))  # steering goes on, so not in `state`
+    faults = as_english(figures.agent.faults) if figures else []
+    reason = str(
+        joined(filter(None, (reason, _bill_faults(figures))), "\n")
+    )  # steering goes on, so not in `state`
     entities: Entities = {
         STATE: (state, {"friendly_name": "Wattloom state", "faults": faults}),
         PROBLEM: (
@@ -129,7 +147,7 @@ def _entities(figures: AgentDay | None, currency: str, reason: str) -> Entities:
     return entities
 
 
-def _state(figures: AgentDay, reason: str) -> str:
+def _state(figures: AgentDay, reason: Text) -> str:
     status = figures.agent
     if reason:
         return "fault"

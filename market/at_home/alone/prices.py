@@ -21,6 +21,7 @@ from market.tariffs.spot import block_means, by_clock
 from market.tariffs.stored_prices import LOOK_BACK_DAYS
 from market.tariffs.tariff import Tariff
 from wattloom.form import WrongField
+from wattloom.messages import Message, message_of
 
 NOTE: Final = "spot_prices"
 
@@ -43,12 +44,14 @@ class _Kept(msgspec.Struct, kw_only=True):
     series : the source, time zone and currency of the prices; if these change, the stored prices are dropped
     asked_s : the time of the last request, by this machine's clock
     problem : why that request failed; empty if it succeeded
+    message : `problem` with its values apart, for the page
     """
 
     series: tuple[str, str, str]
     nano_per_wh: dict[date, list[int]] = {}
     asked_s: float = 0.0
     problem: str = ""
+    message: Message | None = None
 
 
 class HomePrices:
@@ -74,7 +77,7 @@ class HomePrices:
     def of_day(self, day: date, /) -> Ints:
         """Return the exchange's prices of a day; raise `NoPrice` if they have not arrived."""
         if (prices := self._kept.nano_per_wh.get(day)) is None:
-            raise NoPrice(f"the spot prices of {day} have not arrived")
+            raise NoPrice(Message("the spot prices of %(day)s have not arrived", day=day))
         return block_means(np.array(prices, dtype=np.int64), self._quarters)
 
     def expected(self, day: date, /) -> Ints | None:
@@ -107,8 +110,14 @@ class HomePrices:
         if abs(self._real_s() - self._kept.asked_s) >= (RETRY_S if self._kept.problem else PAUSE_S):
             self._ask(day)
         if self._kept.problem and (day == today or _has_passed(auction, today, OVERDUE_HOUR)):
-            assumed = "one price all day" if self.expected(day) is None else "the last known prices"
-            raise NoPrice(f"{self._kept.problem}. Until they arrive, plans assume {assumed}")
+            problem = self._kept.message or self._kept.problem
+            if self.expected(day) is None:
+                raise NoPrice(
+                    Message("%(problem)s. Until they arrive, plans assume one price all day", problem=problem)
+                )
+            raise NoPrice(
+                Message("%(problem)s. Until they arrive, plans assume the last known prices", problem=problem)
+            )
         return day in self._kept.nano_per_wh
 
     def _ask(self, day: date) -> None:
@@ -118,11 +127,11 @@ class HomePrices:
         try:
             prices = self._source.of_day(day).tolist()
         except NoPrice as error:
-            kept.problem = str(error)
+            kept.problem, kept.message = str(error), message_of(error)
         else:
             oldest = day - timedelta(days=LOOK_BACK_DAYS + 1)
             recent = {each: row for each, row in kept.nano_per_wh.items() if each >= oldest}
-            kept.nano_per_wh, kept.problem = recent | {day: prices}, ""
+            kept.nano_per_wh, kept.problem, kept.message = recent | {day: prices}, "", None
         self._store.put_note(NOTE, kept)
 
 
@@ -130,7 +139,7 @@ def keep_token(folder: Path, token: str) -> None:
     """Store the price source's token in a home's folder; raise `WrongField` if its format is invalid."""
     if not re.fullmatch(r"[A-Za-z0-9._~-]{1,500}", token):
         raise WrongField(
-            "token", "is missing or has other characters than a token; copy it from your account"
+            "token", Message("is missing or has other characters than a token; copy it from your account")
         )
     files.replace(folder / TOKEN_FILE, token.encode(), mode=files.PRIVATE)
 

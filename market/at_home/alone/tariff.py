@@ -13,6 +13,8 @@ from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict
 
 from market.agents.pairing import MemberFacts
+from market.agents.wording import figure
+from market.devices.advice import in_addon
 from market.local_time import SlotCalendar
 from market.tariffs.bidding_zones import NAMES
 from market.tariffs.charges import HIGHEST_CENTS, Charge, ChargePart, EnergyFrom, Peak, Rate
@@ -21,6 +23,7 @@ from market.tariffs.tariff import Tariff
 from market.tariffs.times import TimeWindow
 from wattloom.form import WrongField
 from wattloom.form_fields import fill_record
+from wattloom.messages import Message, Text, join_messages, message_of
 
 HOME: Final = "home"
 """The name of a home without a market, where no utility assigns a name."""
@@ -97,7 +100,13 @@ class PricePeriod(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
 
     def __post_init__(self) -> None:
         if self.window == TimeWindow():
-            raise WrongField("hours", "is missing; write such as 22:00-06:00, or add valid_from")
+            raise WrongField(
+                "hours",
+                in_addon(
+                    Message("lack their hours or a first day"),
+                    otherwise=Message("is missing; write such as 22:00-06:00, or add valid_from"),
+                ),
+            )
 
     @property
     def window(self) -> TimeWindow:
@@ -166,17 +175,30 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             _require_cents("feed_in_cents_per_kwh", self.feed_in_cents_per_kwh, "feed_in_periods", periods)
         for name in ("export_limit_kw", "peak_least_kw"):
             if (getattr(self, name) or 0) > self.connection_kw:
-                remedy = f"write {self.connection_kw:g} or less, in kW"
-                raise WrongField(name, f"is more than the grid connection carries; {remedy}")
+                raise WrongField(
+                    name,
+                    Message(
+                        "is more than the grid connection carries; write %(most)s or less, in kW",
+                        most=figure(self.connection_kw, "g"),
+                    ),
+                )
         if self.peak_least_kw and self.peak_per_kw_month is UNSET:
-            raise WrongField("peak_per_kw_month", "is missing; add it, or leave out peak_least_kw")
+            raise WrongField(
+                "peak_per_kw_month",
+                in_addon(
+                    Message("is missing; add it, or leave out the lowest power that is billed"),
+                    otherwise=Message("is missing; add it, or leave out peak_least_kw"),
+                ),
+            )
         if self.spot_source:
             self._require_spot_fields()
         elif self.feed_in_follows_spot or self.hourly:
             field = "feed_in_follows_spot" if self.feed_in_follows_spot else "hourly"
-            raise WrongField(field, "needs spot prices; add spot_source")
+            raise WrongField(field, Message("needs spot prices; add spot_source"))
         elif self.cents_per_kwh <= 0:
-            raise WrongField("cents_per_kwh", "must be above 0; write what a kWh from the grid costs you")
+            raise WrongField(
+                "cents_per_kwh", Message("must be above 0; write what a kWh from the grid costs you")
+            )
         try:
             self.as_tariff()
         except WrongField as wrong:
@@ -252,17 +274,32 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     def _require_spot_fields(self) -> None:
         if self.spot_vat_percent is UNSET or 0 < self.spot_vat_percent < 1:
-            raise WrongField("spot_vat_percent", "is needed in per cent; write such as 19, or 0 for none")
+            raise WrongField(
+                "spot_vat_percent", Message("is needed in per cent; write such as 19, or 0 for none")
+            )
         if (zones := SOURCES.get(self.spot_source)) is None:
             if not {"/", "."} & set(self.spot_source):
-                remedy = f"write one of {', '.join(SOURCES)}, a URL, or a path such as ./prices"
-                raise WrongField("spot_source", f"is unknown; {remedy}")
+                raise WrongField(
+                    "spot_source",
+                    Message(
+                        "is unknown; write one of %(sources)s, a URL, or a path such as ./prices",
+                        sources=", ".join(SOURCES),
+                    ),
+                )
         elif self.bidding_zone not in zones:
             raise WrongField(
-                "bidding_zone", f"for {self.spot_source}, write one of {', '.join(sorted(zones))}"
+                "bidding_zone",
+                Message(
+                    "for %(source)s, write one of %(zones)s",
+                    source=self.spot_source,
+                    zones=", ".join(sorted(zones)),
+                ),
             )
         elif self.currency != "EUR":
-            raise WrongField("currency", f"{self.spot_source} quotes euros; write EUR, and all prices in it")
+            raise WrongField(
+                "currency",
+                Message("%(source)s quotes euros; write EUR, and all prices in it", source=self.spot_source),
+            )
 
 
 class OwnFacts:
@@ -318,12 +355,17 @@ def _public_holidays(code: str) -> Container[date]:
     try:
         regions = holidays.country_holidays(country).subdivisions
     except (NotImplementedError, TypeError):
-        raise WrongField("holidays", f"is {code!r}; write a country or region such as AT or DE-BY") from None
+        raise WrongField(
+            "holidays",
+            Message("is %(value)s; write a country or region such as AT or DE-BY", value=repr(code)),
+        ) from None
     if region and region not in regions:
         known = ", ".join(
             [country, *(f"{country}-{each}" for each in regions if each.isupper() or each.isdigit())]
         )
-        raise WrongField("holidays", f"is {code!r}; write one of {known}")
+        raise WrongField(
+            "holidays", Message("is %(value)s; write one of %(known)s", value=repr(code), known=known)
+        )
     return holidays.country_holidays(country, subdiv=region or None)
 
 
@@ -335,7 +377,8 @@ def _require_day(holiday: str) -> None:
             date.fromisoformat(leap_year + holiday)
     except ValueError:
         raise WrongField(
-            "extra_holidays", f"{holiday} is no day; write the month first, as in 08-15"
+            "extra_holidays",
+            Message("%(value)s is no day; write the month first, as in 08-15", value=holiday),
         ) from None
 
 
@@ -345,13 +388,26 @@ def _require_cents(field: str, usual_cents: float, list_field: str, periods: Seq
     for place, cents in [((field,), usual_cents), *in_periods.items()]:
         if 0 < cents < 1:
             raise WrongField(
-                place, f"is {cents:g}, less than one cent; for {cents:g} a kWh, write {100 * cents:g}"
+                place,
+                Message(
+                    "is %(value)s, less than one cent; for %(value)s a kWh, write %(cents)s",
+                    value=figure(cents, "g"),
+                    cents=figure(100 * cents, "g"),
+                ),
             )
 
 
 def _in_own_fields(wrong: WrongField) -> WrongField:
     """Convert an error in the generated `Tariff`, so that it names the field in the family's settings."""
     if field := {"charges": "periods", "feed_in": "feed_in_periods"}.get(str(wrong.place[0])):
-        overlap = wrong.what.partition(";")[0].replace(f" from {_VALID_FROM}", "")
-        return WrongField(field, f"{overlap}; change their hours or days, or give the older a valid_until")
+        overlap: Text = Message("two prices for one time")
+        said = message_of(wrong.what)
+        said = said.parts.get("problem", said)  # an overlap of charges has further advice around it
+        if time := said.parts.get("time"):
+            overlap = Message("two prices for one time, such as %(time)s", time=time)
+        advice = in_addon(
+            Message("change their hours or days, or give the older a last day"),
+            otherwise=Message("change their hours or days, or give the older a valid_until"),
+        )
+        return WrongField(field, join_messages([overlap, advice]))
     return WrongField("spot_source", wrong.what) if wrong.place[0] == "prices" else wrong

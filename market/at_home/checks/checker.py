@@ -31,7 +31,7 @@ from network.proofs import Lineage, StateProof
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import Message
+from wattloom.messages import Message, message_of
 
 ASK_AGAIN_S: Final = 3_600
 """Interval at which the portal is asked again for bills that are not checked, in seconds of market time."""
@@ -83,7 +83,6 @@ class BillChecker:
         self._new_days: set[date] = set()
         self._ask_again_s = self._all_days_s = self._open_days_s = 0
         self.report = CheckReport()
-        self.messages: list[Message] = []
         self.trust(link.facts.genesis_hash)
 
     def trust(self, genesis_hash: str) -> None:
@@ -171,12 +170,16 @@ class BillChecker:
             try:  # a restored ledger may have lost a change of validators that the agent knows
                 proof = await client.prove_state(keys, None)
             except ProofRefused as error:
-                raise OtherLedger("the gateway's proofs are not valid; tell your utility") from error
+                raise OtherLedger(Message("the gateway's proofs are not valid; tell your utility")) from error
         proven_hash = proof.lineage.genesis_hash.hex()
         if proven_hash != self.report.genesis_hash:
             raise OtherLedger(
-                f"the portal names the genesis hash {self.report.genesis_hash}, but the gateway's ledger has "
-                f"{proven_hash}, so your bills may not be those of the ledger; tell your utility"
+                Message(
+                    "the portal names the genesis hash %(named)s, but the gateway's ledger has "
+                    "%(proven)s, so your bills may not be those of the ledger; tell your utility",
+                    named=self.report.genesis_hash,
+                    proven=proven_hash,
+                )
             )
         self._remember(proof.lineage)
         return proof
@@ -191,17 +194,24 @@ class BillChecker:
             await link.ask_portal()
             second, still_other = await self._differences(first)
             found = {day: each for day, each in second.items() if each[0] == first[day][0]}
-            other_ledger = still_other if still_other == other_ledger else ""
+            other_ledger = still_other if still_other == other_ledger else None
         shown = {bill.day: bill for bill in link.bills}
         currency = link.facts.tariff.currency
         by_gateway = {
             day: verdict_on(day, shown.get(day), total_nano, proof, currency=currency, home=link.folder.path)
             for day, (total_nano, proof) in found.items()
         }
-        self._save(replace(self._results, by_gateway=by_gateway, other_ledger=other_ledger))
+        self._save(
+            replace(
+                self._results,
+                by_gateway=by_gateway,
+                other_ledger=str(other_ledger or ""),
+                other_ledger_message=other_ledger,
+            )
+        )
         self._refresh()
 
-    async def _differences(self, days: Iterable[date]) -> tuple[Differences, str]:
+    async def _differences(self, days: Iterable[date]) -> tuple[Differences, Message | None]:
         """Return the days that differ, or else the fault that the gateway has another ledger."""
         link = self._link
         shown = {bill.day: bill for bill in link.bills}
@@ -213,8 +223,8 @@ class BillChecker:
             found = await prove_differences(self.prove, link.facts, asked, shown, self._results, now_s=now_s)
         except OtherLedger as error:
             # After a move to a network, the portal may not know the new hash yet.
-            return {}, str(error) if link.facts.genesis_hash else ""
-        return found, ""
+            return {}, message_of(error) if link.facts.genesis_hash else None
+        return found, None
 
     def _recent_days(self) -> set[date]:
         """Return the days whose bills the portal must send, with a margin at the end of its window."""
@@ -252,5 +262,5 @@ class BillChecker:
         right = [bill for bill in bills if report.days[bill.day] is not Outcome.WRONG]
         # A replay's meter counts a simulated home, and not the devices that this agent reads.
         found = {} if link.facts.is_replayed else disagreements(self._store, right, link.facts)
-        self.messages = [sensor_fault(found, link.facts.member.meter)] if found else []
-        self.report = replace(report, faults=[*report.faults, *map(str, self.messages)], disputed=list(found))
+        disputes = [sensor_fault(found, link.facts.member.meter)] if found else []
+        self.report = replace(report, faults=[*report.faults, *disputes], disputed=list(found))

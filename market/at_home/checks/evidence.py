@@ -1,6 +1,7 @@
 """The folder in which an agent keeps the evidence of wrong bills. Only the family deletes it."""
 
 from datetime import date
+from functools import reduce
 from pathlib import Path
 from typing import Final
 
@@ -9,8 +10,10 @@ import msgspec
 from identity import files
 from identity.errors import KeyFileError
 from market.agents.pairing import SettledDay
+from market.agents.wording import both
 from market.at_home.checks.results import digest_of
 from wattloom.logs import log
+from wattloom.messages import Message, Text
 
 EVIDENCE: Final = "evidence"
 
@@ -18,7 +21,7 @@ MAX_BYTES: Final = 20 << 20
 """Size from which the folder takes no more, so that a portal cannot fill a memory card."""
 
 
-def save_evidence(home: Path, day: date, shown: SettledDay | None, proof: bytes, *, source: str) -> str:
+def save_evidence(home: Path, day: date, shown: SettledDay | None, proof: bytes, *, source: str) -> Message:
     """Save a proof beside the bill that the portal has sent, and return what the family should do.
 
     `source` names who has given the proof. The first proof against a bill is never replaced.
@@ -34,7 +37,11 @@ def save_evidence(home: Path, day: date, shown: SettledDay | None, proof: bytes,
     except (OSError, KeyFileError) as error:  # a full disk must not hide the fault
         log.warning("the evidence of a wrong bill cannot be saved", reason=str(error))
     if not file.exists():
-        return f"tell your utility. The evidence could not be saved, because {folder} takes no more"
+        return Message(
+            "tell your utility. The evidence could not be saved, because %(folder)s takes no more",
+            folder=folder,
+        )
     # `wattloom bill check` reads only the portal's proof, so a gateway's must not hide it.
-    proofs = " and ".join(sorted((each.name for each in folder.glob(f"{stem}-*-proof.json")), reverse=True))
-    return f"tell your utility. The evidence is in {folder}: {proofs}"
+    names: list[Text] = [*sorted((each.name for each in folder.glob(f"{stem}-*-proof.json")), reverse=True)]
+    proofs = reduce(both, names)
+    return Message("tell your utility. The evidence is in %(folder)s: %(files)s", folder=folder, files=proofs)

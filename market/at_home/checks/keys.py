@@ -14,6 +14,7 @@ from market.at_home.checks.ledger_bills import Prove
 from market.transactive.session_keys import RosterRefused
 from market.transactive.waiting import read_circle
 from network.client import AsyncClient, Refused
+from wattloom.messages import Message
 
 TRANSACTIVE: Final = "transactive"
 
@@ -41,9 +42,11 @@ async def prove_keys(
                     await _prove_masking(prove, session_id, view)
                 return
         except (OtherLedger, MalformedRecord) as error:
-            raise RosterRefused(f"the proof of the keys is not valid: {error}") from error
+            raise RosterRefused(
+                Message("the proof of the keys is not valid: %(reason)s", reason=error)
+            ) from error
         await asyncio.sleep(PAUSE_S)
-    raise RosterRefused("the gateway gives no proof of the keys")
+    raise RosterRefused(Message("the gateway gives no proof of the keys"))
 
 
 async def _prove_circle(client: AsyncClient, prove: Prove, session_id: str, view: MaskedView) -> None:
@@ -54,7 +57,7 @@ async def _prove_circle(client: AsyncClient, prove: Prove, session_id: str, view
     key = keys.circle(session_id, seat.circle)
     circle = decode((await _values(prove, key))[key], Circle)
     if circle.public_keys != view.masking.public_keys or view.session.coordinator in circle.public_keys:
-        raise RosterRefused("the gateway shows other keys than the ledger has")
+        raise RosterRefused(Message("the gateway shows other keys than the ledger has"))
 
 
 async def _prove_masking(prove: Prove, session_id: str, view: MaskedView) -> None:
@@ -63,7 +66,7 @@ async def _prove_masking(prove: Prove, session_id: str, view: MaskedView) -> Non
     if decode(values[progress], Progress).phase is Phase.JOINING:  # so the list of keys is not final
         raise _NotYet
     if (decode(values[session], Session), decode(values[masking], Masking)) != (view.session, view.masking):
-        raise RosterRefused("the gateway shows other keys or participants than the ledger has")
+        raise RosterRefused(Message("the gateway shows other keys or participants than the ledger has"))
 
 
 async def _values(prove: Prove, *wanted: str) -> dict[str, bytes]:

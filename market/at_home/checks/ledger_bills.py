@@ -15,11 +15,13 @@ from chaincode.metering.archive import KEPT_S
 from chaincode.metering.firm_trades import days_of, in_days
 from chaincode.metering.records import HomeBill, Traded
 from market.agents.pairing import MarketFacts, SettledDay
+from market.agents.wording import figure
 from market.at_home.checks.evidence import save_evidence
 from market.at_home.checks.results import Outcome, Results, Verdict, both_amounts, digest_of
 from market.billing.bills.proof import METERING
 from market.units import NANO
 from network.proofs import StateProof
+from wattloom.messages import Message
 
 Prove = Callable[[list[tuple[str, str]]], Awaitable[StateProof]]
 """Returns those of some keys that exist, verified against the trusted genesis hash."""
@@ -76,15 +78,24 @@ def verdict_on(
     """Save the evidence of a difference in the folder `home`, and return the verdict."""
     if total_nano is None:  # no proof shows that a key is absent
         return Verdict(digest=digest_of(shown), outcome=Outcome.NOT_CHECKED)
+    advice = save_evidence(home, day, shown, encode(proof), source="gateway")
     if shown is None:
-        problem = (
-            f"is missing: the portal shows none, and the ledger bills {total_nano / NANO:.2f} {currency}"
+        fault = Message(
+            "the bill for %(day)s is missing: the portal shows none, and the ledger bills "
+            "%(billed)s %(currency)s before VAT; %(advice)s",
+            day=day,
+            billed=figure(total_nano / NANO, ".2f"),
+            currency=currency,
+            advice=advice,
         )
     else:
-        problem = f"is wrong: {both_amounts(sum(shown.total_nano), total_nano, currency)}"
-    advice = save_evidence(home, day, shown, encode(proof), source="gateway")
-    fault = f"the bill for {day} {problem} before VAT; {advice}"
-    return Verdict(digest=digest_of(shown), outcome=Outcome.WRONG, fault=fault)
+        fault = Message(
+            "the bill for %(day)s is wrong: %(amounts)s before VAT; %(advice)s",
+            day=day,
+            amounts=both_amounts(sum(shown.total_nano), total_nano, currency),
+            advice=advice,
+        )
+    return Verdict(digest=digest_of(shown), outcome=Outcome.WRONG, fault=str(fault), message=fault)
 
 
 def _is_covered(bill: HomeBill, checked: Verdict) -> bool:

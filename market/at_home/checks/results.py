@@ -9,9 +9,11 @@ from typing import Final
 import msgspec
 
 from market.agents.pairing import SettledDay
+from market.agents.wording import figure
 from market.at_home.store import HomeStore
 from market.local_time import name_days
 from market.units import NANO
+from wattloom.messages import Message, Text
 
 TRUSTED, RESULTS, SEEN, LINEAGE = "trusted_genesis", "bill_checks", "seen_genesis", "lineage"
 """Keys of notes: `Trusted`, `Results`, the `Trusted` that the family has confirmed, and the validators."""
@@ -40,7 +42,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    fault : what is wrong, for the family
+    fault, message : what is wrong, for the family: in English, and with its values apart for the page
     version, amount_nano : of the ledger's bill in the proof, if the bill is checked
     """
 
@@ -49,6 +51,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     fault: str = ""
     version: int = 0
     amount_nano: int = 0
+    message: Message | None = None
 
 
 class Results(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,7 +62,7 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     by_proof : the verdicts by the portal's proofs
     by_gateway : the days for which a gateway proves another bill or one that the portal has left out, or
         lacks a checked one
-    other_ledger : a fault if the gateway's proofs do not follow from the portal's genesis hash
+    other_ledger, other_ledger_message : a fault if the gateway's proofs are not of the portal's genesis hash
     withheld_since_s : for each day without a bill, when the portal first said that it is being corrected
     withdrawn : recent days whose bills the utility has withdrawn, and not replaced
     """
@@ -70,6 +73,7 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     withheld_since_s: dict[date, int] = {}
     has_had_proofs: bool = False
     withdrawn: list[date] = []
+    other_ledger_message: Message | None = None
 
     def verdict_of(self, day: date, bill: SettledDay | None) -> Verdict:
         """Return the verdict on a day's bill, or on its absence."""
@@ -98,7 +102,7 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True):
     new_since: date | None = None
     days: dict[date, Outcome] = {}
     have_proofs_stopped: bool = False
-    faults: list[str] = []
+    faults: list[Text] = []
     withdrawn: list[date] = []
     disputed: list[date] = []
 
@@ -144,7 +148,8 @@ def load_report(store: HomeStore, bills: Sequence[SettledDay]) -> CheckReport:
     shown = {bill.day: bill for bill in bills}
     days = sorted({*shown, *results.by_gateway, *results.withheld_since_s})
     verdicts = {day: results.verdict_of(day, shown.get(day)) for day in days}
-    faults = [results.other_ledger, *(verdict.fault for verdict in verdicts.values())]
+    faults = [results.other_ledger_message or results.other_ledger]
+    faults += [verdict.message or verdict.fault for verdict in verdicts.values()]
     lacks_proof = bool(bills) and verdicts[bills[-1].day].outcome is Outcome.NOT_CHECKED
     lacks_proof = lacks_proof and bills[-1].day not in results.by_gateway
     return CheckReport(
@@ -157,10 +162,15 @@ def load_report(store: HomeStore, bills: Sequence[SettledDay]) -> CheckReport:
     )
 
 
-def both_amounts(shown_nano: int, billed_nano: int, currency: str) -> str:
+def both_amounts(shown_nano: int, billed_nano: int, currency: str) -> Message:
     """Say what the portal shows and what the ledger bills, with as many decimals as tell them apart."""
     decimals = (
         2 if f"{shown_nano / NANO:.2f}" != f"{billed_nano / NANO:.2f}" or shown_nano == billed_nano else 9
     )
-    shown, billed = (f"{nano / NANO:.{decimals}f} {currency}" for nano in (shown_nano, billed_nano))
-    return f"the portal shows {shown}, and the ledger bills {billed}"
+    shown, billed = (figure(nano / NANO, f".{decimals}f") for nano in (shown_nano, billed_nano))
+    return Message(
+        "the portal shows %(shown)s %(currency)s, and the ledger bills %(billed)s %(currency)s",
+        shown=shown,
+        billed=billed,
+        currency=currency,
+    )

@@ -6,11 +6,11 @@ from datetime import date
 from typing import Final, NamedTuple
 
 from market.agents.pairing import MarketFacts, SettledDay
+from market.agents.wording import figure
 from market.at_home.store import HANDED_OVER, HomeStore
 from market.households.readings import Reading, Source
-from market.local_time import name_days
 from market.units import WH_PER_KWH
-from wattloom.messages import Message
+from wattloom.messages import Message, joined
 
 COMPARED_DAYS: Final = 7
 """Number of recent bills that are compared, so that the fault ends a week after its cause."""
@@ -38,7 +38,7 @@ class Energy(NamedTuple):
 
     def in_words(self) -> Message:
         """Return both energies as a part of a sentence."""
-        drawn, fed_in = (f"{wh / WH_PER_KWH:.1f}" for wh in self)
+        drawn, fed_in = (figure(wh / WH_PER_KWH, ".1f") for wh in self)
         return Message("%(drawn)s kWh drawn and %(fed_in)s kWh fed in", drawn=drawn, fed_in=fed_in)
 
 
@@ -80,7 +80,7 @@ def sensor_fault(found: Disagreements, meter: str) -> Message:
     """Return the one fault for all days on which the sensor contradicts the bill."""
     *earlier, day = found
     billed, measured = found[day]
-    also = Message("They also differ on %(days)s. ", days=", ".join(name_days(earlier))) if earlier else ""
+    also = Message("They also differ on %(days)s. ", days=joined(earlier)) if earlier else ""
     return Message(
         "your meter and your own sensor disagree: in the hours of %(day)s that the sensor has seen, you are "
         "billed for %(billed)s, but it has measured %(measured)s. %(also)sIf the sensor covers the whole "

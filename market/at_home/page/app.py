@@ -11,6 +11,7 @@ from flask.typing import ResponseReturnValue
 from jinja2 import ChoiceLoader, PackageLoader
 from werkzeug.exceptions import HTTPException
 
+from market.agents.wording import as_english
 from market.at_home.page import access, buttons, wording
 from market.at_home.page.figures import AgentDay, agent_day, own_vat_rates
 from market.at_home.page.prices import expected_prices
@@ -35,7 +36,6 @@ from market.portal.trading.desk_figures import SITE, DeskFigures, desk_figures, 
 from market.portal.trading.replies import Waiting, waiting_replies
 from network.client import ClientError
 from wattloom.errors import WattloomError
-from wattloom.messages import Message
 
 LONGEST_FORM: Final = 4 * 1024
 
@@ -57,9 +57,7 @@ def unguarded_page(source: PageBackend) -> Flask:
     app.config.update(MAX_CONTENT_LENGTH=LONGEST_FORM)
     app.jinja_loader = ChoiceLoader([PackageLoader("market.at_home.page"), PackageLoader("market.portal")])
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
-    app.jinja_env.globals.update(
-        at_home=True, waiting=_waiting, fault_message=_fault_message, **wording.WORDS
-    )
+    app.jinja_env.globals.update(at_home=True, waiting=_waiting, **wording.WORDS)
     app.extensions[EXTENSION] = source
     speak(app)
     app.extensions[LACKS_SHARING] = _lacks_sharing
@@ -83,11 +81,6 @@ def _lacks_sharing(_day: date | None) -> bool:
     start_s = source.calendar.start_of(int(source.now_s()))
     estimate = source.sharing(range(start_s, start_s + 1)).get(start_s)
     return estimate is not None and estimate.kind == "peer-to-peer"
-
-
-def _fault_message(sentence: str) -> Message | None:
-    """Return the message behind a fault; None for one that a device's link has only in English."""
-    return next((each for each in _source().messages() if str(each) == sentence), None)
 
 
 def _waiting() -> list[Waiting]:
@@ -132,7 +125,7 @@ def today() -> PageResponse[AgentDay]:
     source = _source()
     household = _household()
     figures = with_period(agent_day(source, household), household, source.store, source.calendar)
-    return show("at_home.html", figures)
+    return show("at_home.html", as_english(figures) if request.path.endswith(".json") else figures)
 
 
 @bp.post("/today/car")

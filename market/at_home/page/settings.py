@@ -6,6 +6,9 @@ from typing import Final
 
 import msgspec
 
+from wattloom.form import WrongField
+from wattloom.messages import Message
+
 HOST_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?", re.IGNORECASE | re.ASCII)
 PORT: Final = re.compile(r"[0-9]{1,5}")
 LAST_PORT: Final = 65_535
@@ -26,16 +29,20 @@ class PageSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     def __post_init__(self) -> None:
         port = self.listen.rpartition(":")[2]
         if not (is_address(self.host) and PORT.fullmatch(port) and int(port) <= LAST_PORT):
-            raise ValueError(
-                f"listen: {self.listen!r} is not an IP address with a port; write 127.0.0.1:8380 for this "
-                "computer alone, or 0.0.0.0:8380 for the home network"
+            problem = Message(
+                "%(address)s is not an IP address with a port; write 127.0.0.1:8380 for this computer alone, "
+                "or 0.0.0.0:8380 for the home network",
+                address=repr(self.listen),
             )
+            raise WrongField("listen", problem)
         for name in self.names:
             if not HOST_NAME.fullmatch(name):
-                raise ValueError(
-                    f"names: {name!r} is not a host name; write it without http:// and port, "
-                    "such as wattloom.home.arpa"
+                problem = Message(
+                    "%(name)s is not a host name; write it without http:// and port, "
+                    "such as wattloom.home.arpa",
+                    name=repr(name),
                 )
+                raise WrongField("names", problem)
 
     @property
     def host(self) -> str:

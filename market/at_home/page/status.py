@@ -22,7 +22,7 @@ from market.local_time import SlotCalendar
 from market.portal.trading.desk_figures import DeskSite
 from market.tariffs.tariff import Tariff
 from market.transactive.participant import Standing
-from wattloom.messages import Message
+from wattloom.messages import Text
 
 
 class SessionDay(msgspec.Struct, frozen=True, kw_only=True):
@@ -58,7 +58,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     set_points: SetPoints | None = None
     has_link: bool = True
     dry_run: bool = False
-    faults: list[str] = []
+    faults: list[Text] = []
     sessions: list[SessionDay] = []
     balance: BalanceStatus = BalanceStatus.OFF
     unchecked: tuple[str, ...] = ()
@@ -67,7 +67,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     read_only: tuple[str, ...] = ()
     unsteered: tuple[str, ...] = ()
     override: Override | None = None
-    appliance_faults: list[str] = []
+    appliance_faults: list[Text] = []
     waiting_runs: list[ApplianceRun] = []
     checks: CheckReport | None = None
 
@@ -98,7 +98,6 @@ class PageBackend:
     link : the name of the link to the devices; empty without one
     set_appliances : keeps the family's appliances
     wake : has the agent take its next step at once
-    messages : the messages behind `AgentStatus.faults`, as far as these can be translated
     confirm_genesis : records that the family has seen this new genesis hash
     """
 
@@ -126,7 +125,6 @@ class PageBackend:
     link: str = ""
     set_appliances: Callable[[tuple[Appliance, ...]], None] = lambda _appliances: None
     wake: Callable[[], object] = lambda: None
-    messages: Callable[[], Sequence[Message]] = tuple
     confirm_genesis: Callable[[str], None] = lambda _genesis_hash: None
     sharing: Callable[[range], Mapping[int, SharingEstimate]] = lambda _starts: {}
 

@@ -21,10 +21,11 @@ import msgspec
 import websocket
 
 from market.agents.ports import DeviceError
+from market.devices.advice import or_pick_anew
 from market.devices.links import TIMEOUT_S, LinkDown, check_clock, read_secret, tls_context
-from market.devices.settings import url_mistake
-from wattloom.messages import Message
-from wattloom.timely import answer_in_time, cause_of, direct_connection
+from market.devices.settings import SUPERVISOR_PATH, url_mistake
+from wattloom.messages import Message, Text
+from wattloom.timely import answer_in_time, cause_of, direct_connection, distrust_of
 
 T = TypeVar("T")
 
@@ -33,7 +34,12 @@ MAX_ANSWER_BYTES: Final = 32 << 20
 REFUSED_TOKEN_RESTS_S: Final = 900
 """Pause before a refused token is tried again: Home Assistant bans an address after many failed logins."""
 
-_TOKEN: Final = "a long-lived access token of Home Assistant (Profile, Security)"  # noqa: S105 - its name
+_TOKEN: Final = Message("a long-lived access token of Home Assistant (Profile, Security)")
+
+STARTING: Final = Message("Home Assistant is starting or stopping; wait a few minutes")
+"""Behind the Supervisor, which answers 502 and closes a WebSocket while Home Assistant does not answer it."""
+
+_GATEWAY_FAULTS: Final = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 
 
 class EntityState(msgspec.Struct, frozen=True):
@@ -77,13 +83,21 @@ class _Config(msgspec.Struct):
     language: str = "en"
 
 
+def _with_entity(request: str, data: dict[str, Any] | None) -> Text:
+    if data and "entity_id" in data:
+        return Message("%(request)s for %(entity)s", request=request, entity=data["entity_id"])
+    return request
+
+
 class HomeAssistant:
     """A client of one Home Assistant. It rereads the token file after a refusal, so needs no restart."""
 
     def __init__(self, url: str, token_file: Path, ca: Path | None = None) -> None:
         if mistake := url_mistake(url):
-            raise DeviceError(f"the URL of Home Assistant {mistake}")
+            raise DeviceError(Message("the URL of Home Assistant %(mistake)s", mistake=mistake))
         self._url = url.rstrip("/")
+        # The add-on's family has entered neither URL nor token, so no message may ask it to check them.
+        self._is_supervised = urlsplit(url).path.strip("/") == SUPERVISOR_PATH
         self._token_file = token_file
         self._tls = tls_context(ca) if urlsplit(url).scheme == "https" else None
         self._token = self._read_token()
@@ -99,7 +113,8 @@ class HomeAssistant:
         """
         config = self._request("GET", "/api/config", _Config)
         if config.state != "RUNNING":
-            raise LinkDown(f"Home Assistant at {self._url} is starting or stopping")
+            message = Message("Home Assistant at %(url)s is starting or stopping", url=self._url)
+            raise LinkDown(STARTING if self._is_supervised else message)
         with suppress(ValueError):  # a proxy may drop the header
             if clock:
                 check_clock(parsedate_to_datetime(self._date).timestamp(), "Home Assistant")
@@ -121,8 +136,19 @@ class HomeAssistant:
         if (found := self.find(entity_id)) is not None:
             return found
         alike = get_close_matches(entity_id, [each.entity_id for each in self.states()], n=1, cutoff=0.8)
-        guess = f" (did you mean {alike[0]}?)" if alike else ""
-        raise NotFound(f"Home Assistant has no entity {entity_id}{guess}; correct it in the settings")
+        advice = or_pick_anew(Message("correct it in the settings"))
+        if alike:
+            raise NotFound(
+                Message(
+                    "Home Assistant has no entity %(entity)s (did you mean %(alike)s?); %(advice)s",
+                    entity=entity_id,
+                    alike=alike[0],
+                    advice=advice,
+                )
+            )
+        raise NotFound(
+            Message("Home Assistant has no entity %(entity)s; %(advice)s", entity=entity_id, advice=advice)
+        )
 
     def call(self, action: str, data: dict[str, Any], *, answers: bool = False) -> Any:  # noqa: ANN401 - JSON
         """Perform an action such as `timer.start`. Success does not prove that a device has obeyed."""
@@ -131,7 +157,9 @@ class HomeAssistant:
             return self._request("POST", path, object, data)
         except _TimedOut:
             self.check(clock=False)  # it answers only when an action is done, which may wait for a cloud
-            raise SlowAction(f"Home Assistant takes long to perform {action}; see its log") from None
+            raise SlowAction(
+                Message("Home Assistant takes long to perform %(action)s; see its log", action=action)
+            ) from None
 
     def call_once(self, action: str, data: dict[str, Any]) -> None:
         """Perform an action that must not be repeated. Only a request on a reused connection is retried."""
@@ -176,8 +204,19 @@ class HomeAssistant:
                 answer = msgspec.json.decode(socket.recv(), type=dict[str, Any])
             if not answer.get("success"):
                 code = answer.get("error", {}).get("code")
-                remedy = "use an administrator's token" if code == "unauthorized" else "see its log"
-                raise DeviceError(f"Home Assistant refuses {command} ({code}); {remedy}")
+                remedy = (
+                    Message("use an administrator's token")
+                    if code == "unauthorized"
+                    else Message("see its log")
+                )
+                raise DeviceError(
+                    Message(
+                        "Home Assistant refuses %(command)s (%(code)s); %(advice)s",
+                        command=command,
+                        code=code,
+                        advice=remedy,
+                    )
+                )
             return answer.get("result")
 
         token = self._usable_token()
@@ -219,12 +258,46 @@ class HomeAssistant:
         if status == HTTPStatus.UNAUTHORIZED:
             self._refused_at = time.monotonic()
             raise self._refusal()
-        what = f"{path} for {data['entity_id']}" if data and "entity_id" in data else path
         if path.startswith("/api/services/") and (explanation := self._explanation(text)):
-            action = what.removeprefix("/api/services/").replace("/", ".", 1)
-            raise DeviceError(f"Home Assistant refuses {action}: {explanation}")
+            action = path.removeprefix("/api/services/").replace("/", ".", 1)
+            raise DeviceError(
+                Message(
+                    "Home Assistant refuses %(action)s: %(explanation)s",
+                    action=_with_entity(action, data),
+                    explanation=explanation,
+                )
+            )
         error = NotFound if status == HTTPStatus.NOT_FOUND else DeviceError
-        raise error(f"{self._url} answers {what} with HTTP status {status}; check the URL, and its log")
+        raise error(self._wrong_status(_with_entity(path, data), status))
+
+    def _wrong_status(self, request: Text, status: int) -> Message:
+        if not self._is_supervised:
+            return Message(
+                "%(url)s answers %(request)s with HTTP status %(status)s; check the URL, and its log",
+                url=self._url,
+                request=request,
+                status=status,
+            )
+        if status in _GATEWAY_FAULTS:
+            return STARTING
+        return Message(
+            "Home Assistant answers %(request)s with HTTP status %(status)s; see its log",
+            request=request,
+            status=status,
+        )
+
+    def _unreachable(self, cause: Message) -> Message:
+        if self._is_supervised:
+            return Message(
+                "Home Assistant cannot be reached (%(cause)s); wait a few minutes, and restart it if "
+                "this stays",
+                cause=cause,
+            )
+        return Message(
+            "Home Assistant at %(url)s cannot be reached (%(cause)s); check the URL, and that it runs",
+            url=self._url,
+            cause=cause,
+        )
 
     def _explanation(self, body: bytes) -> str:
         try:
@@ -247,20 +320,22 @@ class HomeAssistant:
             yield
         except ssl.SSLCertVerificationError as error:
             self._connection.close()
-            reason = f"is not trusted ({error.verify_message}); name its root certificate as `ca`"
-            raise LinkDown(f"the certificate of {self._url} {reason}") from None
+            raise LinkDown(
+                Message(
+                    "the certificate of %(url)s is not trusted (%(reason)s); name its root certificate "
+                    "as `ca`",
+                    url=self._url,
+                    reason=distrust_of(error),
+                )
+            ) from None
         except OSError as error:
             self._connection.close()
-            message = Message(
-                "Home Assistant at %(url)s cannot be reached (%(cause)s); check the URL, and that it runs",
-                url=self._url,
-                cause=cause_of(error),
-            )
             kind = _TimedOut if isinstance(error, TimeoutError) else LinkDown
-            raise kind(message) from None
+            raise kind(self._unreachable(cause_of(error))) from None
         except (HTTPException, websocket.WebSocketException, msgspec.MsgspecError, UnicodeError):
             self._connection.close()
-            raise LinkDown(f"{self._url} does not answer as Home Assistant does; check the URL") from None
+            message = Message("%(url)s does not answer as Home Assistant does; check the URL", url=self._url)
+            raise LinkDown(STARTING if self._is_supervised else message) from None
 
     def _new_connection(self) -> HTTPConnection:
         return direct_connection(self._url, self._tls, timeout_s=2 * TIMEOUT_S)
@@ -276,11 +351,23 @@ class HomeAssistant:
     def _read_token(self) -> str:
         token = read_secret(self._token_file, _TOKEN)
         if not token.isascii() or " " in token:
-            raise DeviceError(f"{self._token_file} must hold {_TOKEN}, and nothing else")
+            raise DeviceError(
+                Message(
+                    "%(file)s must hold %(secret)s, and nothing else", file=self._token_file, secret=_TOKEN
+                )
+            )
         return token
 
     def _refusal(self) -> DeviceError:
+        if self._is_supervised:
+            return LinkDown(
+                Message("Home Assistant refuses the add-on; choose “Restart” on the add-on's page")
+            )
         return LinkDown(
-            f"Home Assistant refuses the token: it is wrong, deleted or expired; write {_TOKEN}"
-            f" into {self._token_file}"
+            Message(
+                "Home Assistant refuses the token: it is wrong, deleted or expired; write %(secret)s "
+                "into %(file)s",
+                secret=_TOKEN,
+                file=self._token_file,
+            )
         )

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from market.agents.ports import DeviceError
+from market.agents.wording import figure
+from market.devices.advice import in_addon, or_pick_anew
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.profile import ProfileStep
 from market.devices.home_assistant.units import WATTS, factor, from_celsius, measured, number, to_celsius
@@ -16,6 +18,7 @@ from market.devices.home_assistant.wiring import Wiring, reach
 from market.devices.links import BATTERY, CAR
 from market.devices.settings import CarEntities
 from market.households.cooling import Cooling
+from wattloom.messages import Message, Text
 
 if TYPE_CHECKING:
     from market.households.household import Household
@@ -104,7 +107,9 @@ class Control:
         if name == "$watts":
             return math.floor(set_point) if self._is_enough(set_point) else 0
         if name == "$amperes":
-            amperes = math.floor(1.01 * set_point / self._watts_per_ampere("the profile's set point"))
+            amperes = math.floor(
+                1.01 * set_point / self._watts_per_ampere(Message("the profile's set point"))
+            )
             return amperes if amperes >= self.wiring.profile.min_a else 0
         if entity is None:
             return None
@@ -138,10 +143,13 @@ class Control:
         full_w = self._rated_w if reference is None else measured(reference, WATTS)
         return factor(entity, {**WATTS, "%": full_w / 100} if full_w else WATTS)
 
-    def _watts_per_ampere(self, what: str) -> float:
+    def _watts_per_ampere(self, what: Text) -> float:
         named = self.wiring.named
         if not isinstance(named, CarEntities) or named.phases is None:
-            raise DeviceError(f"{what} is a current; add `phases` to [devices.home_assistant.car]")
+            advice = or_pick_anew(Message("add `phases` to [devices.home_assistant.car]"))
+            raise DeviceError(
+                Message("%(set_point)s is a current; %(advice)s", set_point=what, advice=advice)
+            )
         return named.phases * named.volts
 
     @property
@@ -161,8 +169,12 @@ class Control:
         normal_c = to_celsius(normal, degrees, entity.entity_id)
         if band is None or not band.low_c - 0.3 <= normal_c <= band.high_c + 0.3:
             raise DeviceError(
-                f"{self._setting_of(entity)} of the heat pump, {normal:g} {degrees},"
-                " is outside the comfort band"
+                Message(
+                    "%(setting)s of the heat pump, %(value)s %(unit)s, is outside the comfort band",
+                    setting=self._setting_of(entity),
+                    value=figure(normal, "g"),
+                    unit=degrees,
+                )
             )
         step = number(entity, "target_temp_step") or 0.5
         if degrees == "°F":  # the step is in the device's own unit, and Home Assistant shows whole °F
@@ -182,12 +194,13 @@ class Control:
         nearest = min(max(nearest, first), last)
         return float(round(nearest * step, 2)) if first <= last else normal
 
-    def _setting_of(self, entity: EntityState) -> str:
+    def _setting_of(self, entity: EntityState) -> Message:
         """Return the name of the setting that holds an entity's normal value."""
-        if self.wiring.cools:
-            return "`normal_cooling`"
-        name = self.wiring.restored.get(entity.entity_id)
-        return f"`first.{name}`" if self.wiring.named.profile else "`normal`"
+        name = (
+            f"first.{self.wiring.restored.get(entity.entity_id)}" if self.wiring.named.profile else "normal"
+        )
+        key = Message("`%(key)s`", key="normal_cooling" if self.wiring.cools else name)
+        return in_addon(Message("the normal value"), otherwise=key)
 
     def _wants_boost(self, target_c: float) -> bool:
         """Return whether the plan wants to store heat, and the room is still below the planned target."""
@@ -210,7 +223,9 @@ class Control:
 
     def _check_number(self, entity: EntityState, step: ProfileStep) -> None:
         if step.to == "0" and domain_of(entity.entity_id) == "number" and (number(entity, "min") or 0) > 0:
-            raise DeviceError(f"{entity.entity_id} cannot be set to 0; choose an entity that can")
+            raise DeviceError(
+                Message("%(entity)s cannot be set to 0; choose an entity that can", entity=entity.entity_id)
+            )
         if not step.to.endswith("$power"):
             return
         watts = self._watts_per_unit(entity)
@@ -218,16 +233,30 @@ class Control:
         if rated_w and entity.unit != "%":
             _check_scale(entity, watts, rated_w)
         if step.to[0] == "-" and number(entity, "min") == 0:
-            remedy = "correct the profile" if self.wiring.named.profile else "name two options"
+            remedy = (
+                Message("correct the profile") if self.wiring.named.profile else Message("name two options")
+            )
             raise DeviceError(
-                f"{entity.entity_id} takes no negative value; {remedy}, for charge and discharge"
+                Message(
+                    "%(entity)s takes no negative value; %(advice)s, for charge and discharge",
+                    entity=entity.entity_id,
+                    advice=remedy,
+                )
             )
         normal = float(self.normal.get(entity.entity_id, math.inf))
         if self.wiring.device == CAR and normal * watts < 0.9 * rated_w:
             raise DeviceError(
-                f"{self._setting_of(entity)} of the car is {normal:g} {entity.unit}, less than its power"
-                f" of {rated_w / 1_000:g} kW, so it would be late. That is the usual value of"
-                f" {entity.entity_id}; raise it, or give the charger's power as {normal * watts / 1_000:g} kW"
+                Message(
+                    "%(setting)s of the car is %(value)s %(unit)s, less than its power of %(rated_kw)s "
+                    "kW, so it would be late. That is the usual value of %(entity)s; raise it, or give "
+                    "the charger's power as %(normal_kw)s kW",
+                    setting=self._setting_of(entity),
+                    value=figure(normal, "g"),
+                    unit=entity.unit,
+                    rated_kw=figure(rated_w / 1000, "g"),
+                    entity=entity.entity_id,
+                    normal_kw=figure(normal * watts / 1000, "g"),
+                )
             )
 
 
@@ -263,7 +292,12 @@ def _check_options(entity: EntityState, wanted: list[Value | None]) -> None:
     for option in wanted:
         if option is not None and option not in options:
             raise DeviceError(
-                f"{entity.entity_id} has no option {option!r}; it has {', '.join(options)[:300]}"
+                Message(
+                    "%(entity)s has no option %(option)s; it has %(options)s",
+                    entity=entity.entity_id,
+                    option=repr(option),
+                    options=", ".join(options)[:300],
+                )
             )
 
 
@@ -274,6 +308,12 @@ def _check_scale(entity: EntityState, watts: float, rated_w: float) -> None:
         high * watts < rated_w / 20 or (watts >= 1_000 and high * watts > 200 * rated_w)
     ):
         raise DeviceError(
-            f"{entity.entity_id} goes up to {high:g} {entity.unit}, and the device has"
-            f" {rated_w / 1_000:g} kW; W and kW seem to be mixed up, so correct its unit"
+            Message(
+                "%(entity)s goes up to %(highest)s %(unit)s, and the device has %(rated_kw)s kW; W "
+                "and kW seem to be mixed up, so correct its unit",
+                entity=entity.entity_id,
+                highest=figure(high, "g"),
+                unit=entity.unit,
+                rated_kw=figure(rated_w / 1000, "g"),
+            )
         )

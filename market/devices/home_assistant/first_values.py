@@ -9,6 +9,7 @@ from identity import files
 from market.agents.ports import DeviceError
 from market.devices.settings import Option
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, message_of
 
 FILE: Final = "first-values.json"
 
@@ -44,8 +45,12 @@ class FirstValues:
             try:
                 self._found = msgspec.json.decode(self._file.read_bytes(), type=dict[str, FoundValues])
             except (OSError, ValueError, msgspec.MsgspecError):
-                remedy = "give your devices their usual settings, and delete it"
-                raise DeviceError(f"{self._file} cannot be read; {remedy}") from None
+                raise DeviceError(
+                    Message(
+                        "%(file)s cannot be read; give your devices their usual settings, and delete it",
+                        file=self._file,
+                    )
+                ) from None
 
     def of(self, device: str) -> FoundValues:
         """Return what is stored for a device."""
@@ -60,5 +65,9 @@ class FirstValues:
             msgspec.json.decode(content, type=dict[str, FoundValues])
             files.replace(self._file, content, mode=files.PUBLIC)
         except (OSError, WattloomError, msgspec.ValidationError) as error:
-            raise DeviceError(f"the first values of the devices cannot be stored: {error}") from None
+            is_invalid = isinstance(error, msgspec.ValidationError)
+            reason = Message("an entity has an invalid value") if is_invalid else message_of(error)
+            raise DeviceError(
+                Message("the first values of the devices cannot be stored: %(reason)s", reason=reason)
+            ) from None
         self._found[device] = found

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from identity import files
 from market.agents.ports import DeviceError, SetPoints, Telemetry, Weather
+from market.devices.advice import or_pick_anew
 from market.devices.home_assistant import appliances
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import least_w
@@ -35,6 +36,7 @@ from market.devices.links import (
 from market.devices.plausibility import NOISE_W
 from market.devices.settings import HomeAssistantSettings
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, Text
 
 if TYPE_CHECKING:
     from market.households.appliances import Appliance
@@ -80,7 +82,8 @@ class HomeAssistantDevices:
         battery = household().battery
         has_modes_only = BATTERY in self._wirings and self._wirings[BATTERY].profile.modes_only
         if has_modes_only and battery is not None and not battery.has_modes_only:
-            raise DeviceError("the battery takes no power; add modes_only = true to [battery] in home.toml")
+            advice = or_pick_anew(Message("add modes_only = true to [battery] in home.toml"))
+            raise DeviceError(Message("the battery takes no power; %(advice)s", advice=advice))
         self._steerings = {device: Steering(api, each, self._first) for device, each in self._wirings.items()}
         self._traits = {
             device: _traits(self._wirings[device])
@@ -115,7 +118,10 @@ class HomeAssistantDevices:
         grid_w = self._measure("grid_w", WATTS, named.grid, named.grid_minus)
         if grid_w is None:
             raise DeviceError(
-                f"{self._absent[0]} is unavailable in Home Assistant; check the meter's connection"
+                Message(
+                    "%(entity)s is unavailable in Home Assistant; check the meter's connection",
+                    entity=self._absent[0],
+                )
             )
         battery_w = self._measure("battery_w", WATTS, battery.power, battery.power_minus) if battery else None
         if battery and battery_w and battery.power_positive == "discharging":
@@ -149,7 +155,10 @@ class HomeAssistantDevices:
             outdoor_c=self._celsius(named.outdoor),
             by_hand=tuple(by_hand),
             notes=(
-                *(f"{each} is unavailable in Home Assistant" for each in dict.fromkeys(self._absent)),
+                *(
+                    Message("%(entity)s is unavailable in Home Assistant", entity=each)
+                    for each in dict.fromkeys(self._absent)
+                ),
                 *(note for notes in by_hand.values() for note in notes),
                 *(note for steering in self._steerings.values() for note in steering.warnings),
             ),
@@ -293,7 +302,10 @@ class HomeAssistantDevices:
             unplugged = ("off",)
         elif unplugged == ("off",):
             raise DeviceError(
-                f"{car.plugged_in} needs a profile that lists its states; choose a binary sensor"
+                Message(
+                    "%(entity)s needs a profile that lists its states; choose a binary sensor",
+                    entity=car.plugged_in,
+                )
             )
         contact = self._api.state(car.plugged_in)
         if not contact.is_available:
@@ -332,7 +344,7 @@ class HomeAssistantDevices:
         return None if value is None else to_celsius(value, sensor.unit, sensor.entity_id)
 
 
-def _by_kind(faults: Mapping[str, str]) -> dict[str, str]:
+def _by_kind(faults: Mapping[str, Text]) -> dict[str, Text]:
     return {HEAT_PUMP if each == COOLING else each: fault for each, fault in faults.items()}
 
 

@@ -14,12 +14,14 @@ from market.devices.home_assistant.values import (
     Values,
     as_text,
     domain_of,
+    in_message,
     is_same,
     rounding_step,
     shown,
 )
 from market.devices.home_assistant.wiring import Wiring
 from market.devices.links import READ_BACK_S, Misbehaves, device_label
+from wattloom.messages import Message
 
 WAIT_S: Final = 2.0
 """Timeout of the read-back right after a write, s. After that, later reads go on checking."""
@@ -184,7 +186,12 @@ class WrittenEntities:
 
     def _not_taken(self, entity_id: str) -> Misbehaves:
         return Misbehaves(
-            f"{entity_id} was set to {as_text(self.expected[entity_id])}, and shows"
-            f" {as_text(self._shown(self.states[entity_id]))};"
-            f" check that Home Assistant may steer {device_label(self._wiring.device)}"
+            Message(
+                "%(entity)s was set to %(written)s, and shows %(value)s; check that Home Assistant "
+                "may steer %(device)s",
+                entity=entity_id,
+                written=as_text(self.expected[entity_id]),
+                value=in_message(self._shown(self.states[entity_id])),
+                device=device_label(self._wiring.device),
+            )
         )

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import yaml
 
+from market.devices.advice import in_addon
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import EntityWrite, restoring
 from market.devices.home_assistant.first_values import FirstValues
@@ -23,13 +24,10 @@ from market.devices.home_assistant.wiring import SignedPower, Wiring, digest, re
 from market.devices.links import BATTERY, CAR, device_label
 from market.devices.plausibility import NOISE_W
 from market.devices.settings import BatteryEntities, HomeAssistantSettings
+from wattloom.messages import Message, Text
 
 PACKAGE: Final = "home-assistant-package.yaml"
 """The package's file in a home's folder."""
-
-INSTALL: Final = (
-    f"install {PACKAGE} from the home's folder in Home Assistant as packages/wattloom.yaml, and restart it"
-)
 
 BLIND_ATTEMPTS: Final = 3
 """Number of times that the automation performs an action whose result cannot be read back."""
@@ -94,7 +92,19 @@ def release_package(settings: HomeAssistantSettings, folder: Path | None = None)
     return HEADER + yaml.dump(package, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=1_000)
 
 
-def package_problem(api: HomeAssistant, timer: EntityState | None, wiring: Wiring, normal: Values) -> str:
+def install_advice() -> Message:
+    """Tell the family how to install the package."""
+    return in_addon(
+        Message("the add-on installs it again if you choose “Restart” on its page"),
+        otherwise=Message(
+            "install %(file)s from the home's folder in Home Assistant as "
+            "packages/wattloom.yaml, and restart it",
+            file=PACKAGE,
+        ),
+    )
+
+
+def package_problem(api: HomeAssistant, timer: EntityState | None, wiring: Wiring, normal: Values) -> Text:
     """Return why the installed release package makes it unsafe to steer a device; empty if it is safe."""
     automation = api.find(automation_id(wiring.device))
     name = _name_of(timer)
@@ -106,10 +116,16 @@ def package_problem(api: HomeAssistant, timer: EntityState | None, wiring: Wirin
         or script is None
         or not (automation.is_available and script.is_available)
     ):
-        return f"nothing would release it if the agent stopped; {INSTALL}"
+        return Message("nothing would release it if the agent stopped; %(advice)s", advice=install_advice())
     if name != timer_name(wiring, normal) and not is_outdated(timer, wiring, normal):
-        return f"the automation that releases it was made for other settings; {INSTALL}"
-    return "" if automation.state == "on" else f"{automation.entity_id} is switched off; switch it on"
+        return Message(
+            "the automation that releases it was made for other settings; %(advice)s", advice=install_advice()
+        )
+    return (
+        ""
+        if automation.state == "on"
+        else Message("%(entity)s is switched off; switch it on", entity=automation.entity_id)
+    )
 
 
 def is_outdated(timer: EntityState | None, wiring: Wiring, normal: Values) -> bool:

@@ -7,6 +7,7 @@ settles is not asked, and all else is.
 import difflib
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import reduce
 from itertools import count
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -16,6 +17,8 @@ import msgspec
 from market.agents.bounds import require_bounds
 from market.agents.pairing import HomeEquipment
 from market.agents.ports import DeviceError
+from market.agents.wording import figure
+from market.devices.advice import in_addon
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.profile import SENSORS, DeviceProfile, load_profile, shipped_profiles
@@ -25,6 +28,7 @@ from market.devices.home_assistant.values import (
     LEAST_FAHRENHEIT,
     as_text,
     domain_of,
+    in_message,
     is_same,
     shown,
     typed,
@@ -37,6 +41,7 @@ from market.households.devices import HeatPump
 from market.translation import later
 from wattloom.form import WrongField
 from wattloom.form_fields import fill_record
+from wattloom.messages import Message, Text, message_of
 
 CUSTOM: Final = "custom"
 READ_ONLY: Final = "read-only"
@@ -130,6 +135,8 @@ class SetupQuestion(msgspec.Struct, frozen=True, kw_only=True):
     is_optional : an empty answer means none
     problem : why the given answer is refused
     advice : what the family must prepare for the chosen profile
+    found : for a make, the profiles that Home Assistant has an integration for
+    entity_id, present : for a first value, its entity and what that shows now
     """
 
     name: str
@@ -138,8 +145,11 @@ class SetupQuestion(msgspec.Struct, frozen=True, kw_only=True):
     default: str | None = None
     is_assumed: bool = False
     is_optional: bool = False
-    problem: str = ""
+    problem: Text = ""
     advice: str = ""
+    found: tuple[str, ...] = ()
+    entity_id: str = ""
+    present: Text = ""
 
 
 def next_question(
@@ -189,7 +199,7 @@ def finish(
     """Build the Home Assistant settings and the model of the steered devices. May raise `WrongField`."""
     dialogue = _Dialogue(found, dict.fromkeys(FORECASTS, "") | dict(answers), known, folder)
     if (question := dialogue.walk()) is not None:
-        raise WrongField(question.name, question.problem or "is not answered; answer it")
+        raise WrongField(question.name, question.problem or Message("is not answered; answer it"))
     given = {
         name: value
         for name, value in dialogue.answers.items()
@@ -219,7 +229,7 @@ def finish(
     try:
         wirings_of(settings, folder)
     except DeviceError as error:
-        raise WrongField("devices", str(error)) from None
+        raise WrongField("devices", message_of(error)) from None
     return settings, model
 
 
@@ -386,7 +396,7 @@ class _Dialogue:
         )
         self._ask(question)
 
-    def _preferred_problem(self) -> str:
+    def _preferred_problem(self) -> Text:
         """Say why the typed preferred temperature does not fit the comfort band; empty if it does."""
         typed = self.answers.get("heat_pump.preferred_c", "")
         low_c = _number(self.answers.get("heat_pump.low_c", ""))
@@ -396,7 +406,12 @@ class _Dialogue:
         preferred_c = _number(typed)
         if preferred_c is not None and low_c <= preferred_c <= high_c:
             return ""
-        return f"is {typed!r}; write a number from {low_c:g} to {high_c:g}"
+        return Message(
+            "is %(value)s; write a number from %(least)s to %(most)s",
+            value=repr(typed),
+            least=figure(low_c, "g"),
+            most=figure(high_c, "g"),
+        )
 
     def _cooling(self) -> None:
         """Offer cooling if the thermostat has that mode. It stays off unless the family names a target."""
@@ -441,18 +456,19 @@ class _Dialogue:
         labels |= {each.name: f"Your own, {each.name}" for each in self._own_profiles(device)}
         labels |= {CUSTOM: custom, READ_ONLY: "Only read it, and do not steer it"}
         labels |= {each: title for each, title in shipped.items() if each not in found}
-        problem = ""
+        problem: Text = ""
         if (given := self.answers.get(name, "")).endswith(".yaml") and Path(given).name == given:
             try:
                 load_profile(given, self._folder)
             except DeviceError as error:
-                problem = str(error)
+                problem = message_of(error)
         question = SetupQuestion(
             name=name,
             text=f"Kind of {device.replace('_', ' ').replace('car', 'charger')}",
             choices=tuple(SetupChoice(*each) for each in labels.items()),
             default=found[0] if found else CUSTOM,
             is_assumed=len(found) < 2,
+            found=tuple(found),
             problem=problem,
         )
         return self._ask(question)
@@ -581,7 +597,15 @@ class _Dialogue:
         )
         default = as_text(now) if is_thermostat and isinstance(now, float) else None
         self._ask(
-            SetupQuestion(name=name, text=text, choices=choices, default=default, is_optional=is_optional)
+            SetupQuestion(
+                name=name,
+                text=text,
+                choices=choices,
+                default=default,
+                is_optional=is_optional,
+                entity_id=entity_id,
+                present=in_message(now),
+            )
         )
 
     def _fitting(self, profile: DeviceProfile, role: str) -> list[str]:
@@ -623,13 +647,25 @@ class _Dialogue:
             among = [each.entity_id for each in self._found.candidates.get(name, ())]
         if is_optional and not among and not self.answers.get(name):
             return ""
-        problem = "" if among else "Home Assistant has no entity that fits; add one, and run this again"
+        problem: Text = "" if among else _none_fits()
         if (given := self.answers.get(name)) and given not in among:
-            like = difflib.get_close_matches(given, among, n=1) or among[:8]
-            remedy = f"did you mean {' or '.join(like)}?" if like else "it has none that fits"
-            problem = f"Home Assistant has no entity {given} of the kind and unit that this takes; {remedy}"
+            like: Sequence[Text] = difflib.get_close_matches(given, among, n=1) or among[:8]
+            remedy = (
+                Message("did you mean %(entities)s?", entities=reduce(_either, like))
+                if like
+                else Message("it has none that fits")
+            )
+            problem = Message(
+                "Home Assistant has no entity %(entity)s of the kind and unit that this takes; %(advice)s",
+                entity=given,
+                advice=remedy,
+            )
         elif given and (lacking := _lacking_option(self._found.states[given], options)):
-            problem = f"{given} has no option {lacking!r}, which this make needs; check its integration"
+            problem = Message(
+                "%(entity)s has no option %(option)s, which this make needs; check its integration",
+                entity=given,
+                option=repr(lacking),
+            )
         choices = tuple(SetupChoice(each, _label(self._found.states[each])) for each in among)
         return self._ask(
             SetupQuestion(
@@ -655,7 +691,9 @@ class _Dialogue:
         given = self.answers.get(name)
         problem = question.problem
         if given and values and given not in values and not problem:
-            problem = f"is {given!r}; write one of {', '.join(values)}"
+            problem = Message(
+                "is %(value)s; write one of %(known)s", value=repr(given), known=", ".join(values)
+            )
         is_open = bool(problem) or given is None or not (given or question.is_optional)
         if is_open or self._takes_defaults:
             default = given if given is not None and not is_open else question.default
@@ -666,6 +704,17 @@ class _Dialogue:
         if is_open:
             raise _Open
         return given or ""
+
+
+def _none_fits() -> Message:
+    return in_addon(
+        Message("Home Assistant has no entity that fits; add one, and load this page again"),
+        otherwise=Message("Home Assistant has no entity that fits; add one, and run this again"),
+    )
+
+
+def _either(first: Text, second: Text) -> Text:
+    return Message("%(first)s or %(second)s", first=first, second=second)
 
 
 def _lacking_option(select: EntityState, wanted: Sequence[str]) -> str:
@@ -687,6 +736,9 @@ def _tables(answers: Mapping[str, str]) -> dict[str, Any]:
         table = tables
         for table_name in outer:
             if not isinstance(table := table.setdefault(table_name, {}), dict):
-                raise WrongField(name, f"does not go with an answer for {table_name}; remove one of them")
+                raise WrongField(
+                    name,
+                    Message("does not go with an answer for %(name)s; remove one of them", name=table_name),
+                )
         table[field] = value.split(",") if name == "sun_forecast" else value
     return tables

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from market.agents.ports import DeviceError
+from market.devices.advice import in_addon
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import Control, EntityWrite, restoring
 from market.devices.home_assistant.first_values import FirstValues
 from market.devices.home_assistant.own_writes import OwnWrites
 from market.devices.home_assistant.read_back import WrittenEntities
 from market.devices.home_assistant.release import (
-    INSTALL,
+    install_advice,
     is_outdated,
     package_problem,
     packaged_values,
@@ -45,6 +46,7 @@ from market.devices.links import (
     device_label,
 )
 from market.devices.plausibility import NOISE_W
+from wattloom.messages import Message, Text, joined
 
 if TYPE_CHECKING:
     from market.households.household import Household
@@ -95,7 +97,7 @@ class Steering:
         self.is_handed_back = False
 
     @property
-    def notes(self) -> list[str]:
+    def notes(self) -> list[Message]:
         """Sentences on why the device counts as overridden.
 
         A wrong `normal` in the settings looks the same. A thermostat that is off needs no explanation.
@@ -104,33 +106,57 @@ class Steering:
         if in_other_mode := self.entities.in_other_mode:
             unsteerable = (AUTO, HEAT_COOL, COOL if self._wiring.cools else HEAT)
             return [
-                f"{entity_id} is not steered in the mode {now[entity_id]}, because it may both heat and cool,"
-                " or has no single target; choose another mode"
+                Message(
+                    "%(entity)s is not steered in the mode %(mode)s, because it may both heat and cool, "
+                    "or has no single target; choose another mode",
+                    entity=entity_id,
+                    mode=now[entity_id],
+                )
                 for entity_id in in_other_mode
                 if now[entity_id] in unsteerable
             ]
         normal = self._wiring.fixed
         return [
-            f"{entity_id} shows {as_text(now[entity_id])}, and {as_text(normal[entity_id])} is normal"
+            Message(
+                "%(entity)s shows %(value)s, and %(normal)s is normal",
+                entity=entity_id,
+                value=as_text(now[entity_id]),
+                normal=as_text(normal[entity_id]),
+            )
             for entity_id in (self._abnormal() if self.is_by_hand else ())
         ]
 
     @property
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Message]:
         """Sentences on what a release would not restore; the device is steered all the same."""
         packaged = packaged_values(self._wiring, self._first)
         warnings = self._doubts()
         if self._own.releases > 1:
             warnings.append(
-                f"the release of {device_label(self._device)} is not confirmed, and is repeated;"
-                " look at its mode in its own app, and reload its integration"
+                Message(
+                    "the release of %(device)s is not confirmed, and is repeated; look at its mode in "
+                    "its own app, and reload its integration",
+                    device=device_label(self._device),
+                )
             )
         if not is_outdated(self._timer, self._wiring, packaged):
             return warnings
-        outdated = f"the automation that releases {device_label(self._device)} is outdated; {INSTALL}"
-        found = [f"{k} to {as_text(v)}" for k, v in packaged.items() if k not in self._wiring.fixed]
+        outdated = Message(
+            "the automation that releases %(device)s is outdated; %(advice)s",
+            device=device_label(self._device),
+            advice=install_advice(),
+        )
+        found = [
+            Message("%(entity)s to %(value)s", entity=k, value=as_text(v))
+            for k, v in packaged.items()
+            if k not in self._wiring.fixed
+        ]
         if found:
-            outdated += f". It will restore {', '.join(found)}; if that is not your value, set yours first"
+            outdated = Message(
+                "%(outdated)s. It will restore %(values)s; if that is not your value, set yours first",
+                outdated=outdated,
+                values=joined(found),
+            )
         return [*warnings, outdated]
 
     def read(self) -> None:
@@ -407,7 +433,14 @@ class Steering:
     def _require_needs(self) -> None:
         for entity_id, state in self.entities.states.items():
             if (needs := self._roles[entity_id].needs) and shown(state) not in (None, needs):
-                raise self._not_steered(f"{entity_id} shows {as_text(shown(state))}; choose {needs}")
+                raise self._not_steered(
+                    Message(
+                        "%(entity)s shows %(value)s; choose %(needed)s",
+                        entity=entity_id,
+                        value=as_text(shown(state)),
+                        needed=needs,
+                    )
+                )
 
     def _require_package(self) -> None:
         if self._wiring.named.profile and (doubts := self._doubts()):
@@ -416,17 +449,35 @@ class Steering:
         if problem := package_problem(self._api, self._timer, self._wiring, packaged):
             raise self._not_steered(problem)
 
-    def _doubts(self) -> list[str]:
+    def _doubts(self) -> list[Message]:
         return [
-            f"{entity_id} was found at {as_text(value)}, which may be left over from steering: as a limit,"
-            " 0 stops the device. Give it its usual value, or write that as"
-            f" first.{self._wiring.restored[entity_id]} under [devices.home_assistant.{self._device}]"
+            Message(
+                "%(entity)s was found at %(value)s, which may be left over from steering: as a "
+                "limit, 0 stops the device. Give it its usual value, or %(advice)s",
+                entity=entity_id,
+                value=as_text(value),
+                advice=self._keeping_advice(entity_id),
+            )
             for entity_id, value in self._normal.items()
             if entity_id not in self._wiring.fixed and self._wiring.is_doubtful(entity_id, value)
         ]
 
-    def _not_steered(self, problem: str) -> DeviceError:
-        return DeviceError(f"{device_label(self._device)} is not steered: {problem}")
+    def _keeping_advice(self, entity_id: str) -> Message:
+        return in_addon(
+            Message("choose “Pick devices anew” under “Set-up” to keep it"),
+            otherwise=Message(
+                "write that as first.%(role)s under [devices.home_assistant.%(device)s]",
+                role=self._wiring.restored[entity_id],
+                device=self._device,
+            ),
+        )
+
+    def _not_steered(self, problem: Text) -> DeviceError:
+        return DeviceError(
+            Message(
+                "%(device)s is not steered: %(problem)s", device=device_label(self._device), problem=problem
+            )
+        )
 
     def _call_timer(self, action: str, **data: int) -> None:
         self._api.call(f"timer.{action}", {"entity_id": timer_id(self._device), **data})

@@ -5,6 +5,7 @@ from typing import Final
 
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
+from wattloom.messages import Message
 
 WATTS: Final = {"mW": 1e-3, "W": 1.0, "kW": 1e3, "MW": 1e6}
 WATT_HOURS: Final = {"Wh": 1.0, "kWh": 1e3, "MWh": 1e6}
@@ -14,10 +15,23 @@ DEGREES: Final = {"°C": (1.0, 0.0), "°F": (1.8, 32.0), "K": (1.0, 273.15)}
 
 def factor(entity: EntityState, units: Mapping[str, float]) -> float:
     """Return the factor from the entity's unit to ours; raise `DeviceError` if it is not in `units`."""
-    if entity.unit not in units:
-        has = f"the unit {entity.unit[:20]}" if entity.unit else "no unit"
-        raise DeviceError(f"{entity.entity_id} has {has}; choose an entity in {', '.join(units)}")
-    return units[entity.unit]
+    if entity.unit in units:
+        return units[entity.unit]
+    known = ", ".join(units)
+    if not entity.unit:
+        raise DeviceError(
+            Message(
+                "%(entity)s has no unit; choose an entity in %(units)s", entity=entity.entity_id, units=known
+            )
+        )
+    raise DeviceError(
+        Message(
+            "%(entity)s has the unit %(unit)s; choose an entity in %(units)s",
+            entity=entity.entity_id,
+            unit=entity.unit[:20],
+            units=known,
+        )
+    )
 
 
 def number(entity: EntityState, attribute: str | None = None) -> float | None:
@@ -29,7 +43,11 @@ def number(entity: EntityState, attribute: str | None = None) -> float | None:
         return float(value)
     except (TypeError, ValueError):
         raise DeviceError(
-            f"{entity.entity_id} reads {str(value)[:40]!r}; choose an entity with a number"
+            Message(
+                "%(entity)s reads %(value)s; choose an entity with a number",
+                entity=entity.entity_id,
+                value=repr(str(value)[:40]),
+            )
         ) from None
 
 
@@ -42,7 +60,13 @@ def measured(entity: EntityState, units: Mapping[str, float]) -> float | None:
 def to_celsius(value: float, unit: str, entity_id: str) -> float:
     """Convert a temperature from `unit` to °C; raise `DeviceError` for an unknown unit."""
     if unit not in DEGREES:
-        raise DeviceError(f"{entity_id} has no unit of temperature; choose an entity in {', '.join(DEGREES)}")
+        raise DeviceError(
+            Message(
+                "%(entity)s has no unit of temperature; choose an entity in %(units)s",
+                entity=entity_id,
+                units=", ".join(DEGREES),
+            )
+        )
     per_kelvin, zero = DEGREES[unit]
     return (value - zero) / per_kelvin
 

@@ -6,6 +6,7 @@ from typing import Any, Final
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.units import number
+from wattloom.messages import Message, Text
 
 Value = float | str
 Values = dict[str, Value]
@@ -74,15 +75,28 @@ def typed(entity_id: str, value: Value) -> Value:
                 return float(value)
         except ValueError:
             pass
-        raise DeviceError(f"{entity_id} cannot be set to {value!r}; write a number")
+        raise DeviceError(
+            Message(
+                "%(entity)s cannot be set to %(value)s; write a number", entity=entity_id, value=repr(value)
+            )
+        )
     if domain_of(entity_id) == "switch" and value not in ("on", "off"):
-        raise DeviceError(f"{entity_id} cannot be set to {value!r}; write on or off")
+        raise DeviceError(
+            Message(
+                "%(entity)s cannot be set to %(value)s; write on or off", entity=entity_id, value=repr(value)
+            )
+        )
     return value if isinstance(value, str) else as_text(value)
 
 
 def as_text(value: Value | None) -> str:
-    """Format an entity's value for use in a message."""
+    """Format an entity's value."""
     return f"{value:.10g}" if isinstance(value, float | int) else (value or "nothing")[:60]
+
+
+def in_message(value: Value | None) -> Text:
+    """Return an entity's value, or the word for its absence, as the value of a message."""
+    return Message("nothing") if value in (None, "") else as_text(value)
 
 
 def is_same(one: Value | None, other: Value | None) -> bool:

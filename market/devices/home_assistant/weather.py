@@ -18,6 +18,7 @@ from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.units import to_celsius
 from market.devices.links import Moment, SunForecast
 from market.devices.settings import FORECAST_SOLAR, HomeAssistantSettings
+from wattloom.messages import Message, message_of
 
 SOLCAST: Final = "detailedForecast"
 OPEN_METEO: Final = "watts"
@@ -70,7 +71,7 @@ def read_weather(api: HomeAssistant, settings: HomeAssistantSettings) -> Weather
         faults.append(error)
     if faults and weather == Weather():
         raise faults[0]
-    return replace(weather, fault=str(faults[0])) if faults else weather
+    return replace(weather, fault=message_of(faults[0])) if faults else weather
 
 
 def _read_entity(api: HomeAssistant, entity: EntityState) -> Weather:
@@ -130,14 +131,16 @@ def forecast_solar_w(api: HomeAssistant) -> dict[int, float]:
     try:
         found = [forecasts[entry["entry_id"]] for entry in entries if entry["entry_id"] in forecasts]
         roofs = msgspec.convert(found, list[_EnergyForecast])
-    except (KeyError, TypeError, msgspec.ValidationError) as error:
-        raise DeviceError(f"the forecast of Forecast.Solar cannot be read ({error}); see its log") from None
+    except (KeyError, TypeError, msgspec.ValidationError):
+        raise DeviceError(Message("the forecast of Forecast.Solar cannot be read; see its log")) from None
     sun_w = Counter[int]()
     for roof in roofs:
         sun_w.update(_by_quarter_w({int(moment.timestamp()): wh for moment, wh in roof.wh_hours.items()}))
     if not sun_w:
         raise DeviceError(
-            "Forecast.Solar gives no forecast; choose it for your solar panels in the energy dashboard"
+            Message(
+                "Forecast.Solar gives no forecast; choose it for your solar panels in the energy dashboard"
+            )
         )
     return dict(sun_w)
 
@@ -164,16 +167,20 @@ def has_hourly_forecast(entity: EntityState) -> bool:
 
 def _sun_w(entity: EntityState) -> dict[int, float]:
     if not entity.is_available:
-        raise DeviceError(f"{entity.entity_id} is unavailable in Home Assistant")
+        raise DeviceError(Message("%(entity)s is unavailable in Home Assistant", entity=entity.entity_id))
     try:
         if SOLCAST in entity.attributes:
             periods = msgspec.convert(entity.attributes[SOLCAST], list[_SolcastPeriod])
             return {int(each.period_start.timestamp()): 1_000 * each.pv_estimate for each in periods}
         watts: SunForecast = msgspec.convert(entity.attributes.get(OPEN_METEO), SunForecast)
-    except msgspec.ValidationError as error:
+    except msgspec.ValidationError:
         raise DeviceError(
-            f"{entity.entity_id} is no solar forecast ({error}); choose one with the attribute {SOLCAST}"
-            f" or {OPEN_METEO}"
+            Message(
+                "%(entity)s is no solar forecast; choose one with the attribute %(first)s or %(second)s",
+                entity=entity.entity_id,
+                first=SOLCAST,
+                second=OPEN_METEO,
+            )
         ) from None
     return {int(moment.timestamp()): value for moment, value in watts.items()}
 
@@ -186,5 +193,7 @@ def _hours(api: HomeAssistant, entity: EntityState) -> list[_Hour]:
         return msgspec.convert(answer["service_response"][entity.entity_id]["forecast"], list[_Hour])
     except (KeyError, TypeError, msgspec.ValidationError):
         raise DeviceError(
-            f"{entity.entity_id} has no hourly forecast; choose another weather entity"
+            Message(
+                "%(entity)s has no hourly forecast; choose another weather entity", entity=entity.entity_id
+            )
         ) from None

@@ -10,6 +10,7 @@ from typing import NamedTuple
 import msgspec
 
 from market.agents.ports import DeviceError
+from market.devices.advice import or_pick_anew
 from market.devices.home_assistant.profile import (
     SENSORS,
     DeviceProfile,
@@ -26,6 +27,7 @@ from market.devices.settings import (
     HeatPumpEntities,
     HomeAssistantSettings,
 )
+from wattloom.messages import Message
 
 
 class SignedPower(NamedTuple):
@@ -119,21 +121,58 @@ def _joined(
     table = f"devices.home_assistant.{device}"
     wanted = profile.entities.keys() - set(SENSORS)
     if profile.device != device:
-        raise DeviceError(f"[{table}]: the profile {named.profile} is for a {profile.device}; choose another")
+        raise DeviceError(
+            Message(
+                "[%(table)s]: the profile %(profile)s is for a %(device)s; choose another",
+                table=table,
+                profile=named.profile,
+                device=profile.device,
+            )
+        )
     for part, given, known in (("entities", entity_ids, wanted), ("first", named.first, profile.restored)):
         if unknown := sorted(given.keys() - set(known)):
-            remedy = f"write one of {', '.join(sorted(known))}" if known else "remove it"
-            raise DeviceError(f"[{table}.{part}]: {unknown[0]} is unknown; {remedy}")
+            remedy = (
+                Message("write one of %(known)s", known=", ".join(sorted(known)))
+                if known
+                else Message("remove it")
+            )
+            raise DeviceError(
+                Message(
+                    "[%(table)s.%(part)s]: %(name)s is unknown; %(advice)s",
+                    table=table,
+                    part=part,
+                    name=unknown[0],
+                    advice=remedy,
+                )
+            )
     for name in sorted(wanted):
         domain = profile.entities[name].domain
         if name not in entity_ids and profile.entities[name].needs is None:
-            raise DeviceError(f"[{table}.entities] lacks {name}; add it, with a {domain} entity")
+            raise DeviceError(
+                Message(
+                    "[%(table)s.entities] lacks %(name)s; add it, with a %(domain)s entity",
+                    table=table,
+                    name=name,
+                    domain=domain,
+                )
+            )
         if name in entity_ids and domain_of(entity_ids[name]) != domain:
-            raise DeviceError(f"[{table}.entities]: {name} is {entity_ids[name]}; choose a {domain} entity")
+            raise DeviceError(
+                Message(
+                    "[%(table)s.entities]: %(name)s is %(entity)s; choose a %(domain)s entity",
+                    table=table,
+                    name=name,
+                    entity=entity_ids[name],
+                    domain=domain,
+                )
+            )
     if len(set(entity_ids.values())) < len(entity_ids):
-        raise DeviceError(f"[{table}.entities] names one entity twice; give each name its own")
+        raise DeviceError(
+            Message("[%(table)s.entities] names one entity twice; give each name its own", table=table)
+        )
     if "$device" in profile.variables and named.device_id is None:
-        raise DeviceError(f"[{table}] lacks device_id; `wattloom home init` finds it")
+        advice = or_pick_anew(Message("`wattloom home init` finds it"))
+        raise DeviceError(Message("[%(table)s] lacks device_id; %(advice)s", table=table, advice=advice))
     stated = {name: named.first.get(name, profile.entities[name].normal) for name in profile.restored}
     fixed = {
         entity_ids[name]: typed(entity_ids[name], value)
@@ -208,8 +247,11 @@ def _cooling(heating: Wiring, named: HeatPumpEntities) -> Wiring | None:
     steps = [step for _, step in heating.profile.steps()]
     if len(steps) != 1 or steps[0].to != "$temperature" or [*map(domain_of, heating.restored)] != ["climate"]:
         raise DeviceError(
-            f"[devices.home_assistant.heat_pump]: the profile {named.profile} cannot cool;"
-            " choose one that only sets a thermostat's target, or remove normal_cooling"
+            Message(
+                "[devices.home_assistant.heat_pump]: the profile %(profile)s cannot cool; choose one "
+                "that only sets a thermostat's target, or remove normal_cooling",
+                profile=named.profile,
+            )
         )
     fixed: Values = dict.fromkeys(heating.restored, named.normal_cooling)
     return replace(heating, device=COOLING, fixed=fixed, mode_digest="")

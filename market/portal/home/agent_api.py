@@ -30,6 +30,7 @@ from market.agents.pairing import (
     PortalProblem,
     SettledDay,
 )
+from market.agents.portal_refusals import REFUSALS
 from market.agents.private import facts as private
 from market.agents.private.desk import AskedOrder
 from market.agents.private.trade import LONGEST_S, MAX_NANO_PER_WH
@@ -73,19 +74,6 @@ RecordT = TypeVar("RecordT", bound=msgspec.Struct)
 SPOT_DAYS: Final = range(-1, 8)
 """Days, counted from today, whose spot prices an agent gets: enough to plan offline for a week."""
 
-UNKNOWN_KEY: Final = (
-    "this key is not the home's agent: the home has moved back or to another computer, or is not paired"
-)
-UNCHECKED: Final = "the portal cannot check this key while the ledger does not answer; try again later"
-TOO_OLD: Final = (
-    "this agent is too old for its market and gets no more bills, but it goes on steering your home: "
-    "install the newest release of Wattloom"
-)
-NO_MANDATE: Final = (
-    "this key is revoked or has expired, or the home has left the market; "
-    "to let it trade again, open Home, Keys in the portal"
-)
-
 
 @bp.post(pairing.PAIR)
 @public
@@ -93,19 +81,17 @@ def pair() -> Response:
     """Redeem a pairing code for a new key, and return the home's model; nothing changes until `start`."""
     portal = the_portal()
     if not network_may_try():
-        _refuse(429, "too many attempts from your network; try again in five minutes")
+        _refuse(429, "TOO_MANY_ATTEMPTS")
     asked = _read(pairing.Pair)
     try:
         VerifyingKey.from_spki(bytes.fromhex(asked.public_key))
     except IdentityRejected:
-        _refuse(400, "public_key: is no key on P-256")
+        _refuse(400, "MALFORMED", "public_key: is no key on P-256")
     household = portal.records.household(moving.claim(portal, asked.code, asked.public_key) or "")
     if household is None:
-        _refuse(
-            403, "the pairing code is wrong, used, or older than ten minutes; get a new one in the portal"
-        )
+        _refuse(403, "WRONG_CODE")
     if moving.has_left(portal, household):
-        _refuse(403, "the home has left the market, so no agent can run for it")
+        _refuse(403, "LEFT_BEFORE_PAIRING")
     now_s = int(portal.now_s())
     days = portal.records.readings(
         now_s - (HISTORY_DAYS + 1) * DAY_S, now_s + 1, source=Source.LIVE, home=household.home
@@ -144,17 +130,17 @@ def leave() -> Response:
     try:
         require_bounds(model)
     except WrongField as wrong:
-        _refuse(400, f"home.toml, {wrong}")
+        _refuse(400, "", f"home.toml, {wrong}")  # no code, so that the family's terminal names the field
     try:
         keys = custody.custody_of(portal, household.home)
     except Refused as refusal:
         if refusal.details.get("client_id") == NO_CERTIFICATE:
-            _refuse(403, "the home has left the market, so its utility runs no agent for it")
+            _refuse(403, "LEFT_BEFORE_RETURN")
         raise
     if keys.browser is not None:
-        _refuse(409, "a browser keeps your home's key; move back there, under Home, Where your agent runs")
+        _refuse(409, "KEY_IN_BROWSER")
     if keys.agent is None and keys.hosted is None:
-        _refuse(403, "this key is revoked; move back in the portal, under Home, Where your agent runs")
+        _refuse(403, "KEY_REVOKED")
     moving.move(portal, household, keys, "", model)
     return answer(Nothing())
 
@@ -177,7 +163,7 @@ def bills() -> Response:
     household, known = signed(KnownBills)
     # Agents from release 0.10.0 on also send `wants_proofs`.
     if request.get_json(force=True).keys() == {"marks"}:
-        _refuse(HTTPStatus.UPGRADE_REQUIRED, TOO_OLD)  # not final, so the agent goes on steering
+        _refuse(HTTPStatus.UPGRADE_REQUIRED, "TOO_OLD")  # not final, so the agent goes on steering
     now_s = int(portal.now_s())
     found = []
     being_corrected = []
@@ -261,7 +247,7 @@ def balance() -> Response:
     if not household.allows(Purpose.BALANCE):
         return answer(BalanceAnswer(has_consent=False))
     if not portal.reports.allows(household.home):
-        _refuse(429, "too many reports for the live balance; send one every five seconds at most")
+        _refuse(429, "TOO_MANY_REPORTS")
     return answer(
         BalanceAnswer(signal=portal.live_reports.exchange(household.home, report, at_s=int(portal.now_s())))
     )
@@ -276,7 +262,7 @@ def private_facts() -> Response:
         return answer(trading_facts(the_portal().town))
     except WattloomError as error:
         log.error("private trades cannot be made", reason=str(error))
-        _refuse(503, "its settings for private trades cannot be used")
+        _refuse(503, "NO_PRIVATE_TRADES")
 
 
 @bp.post(private.PURSE_ORDER)
@@ -299,10 +285,10 @@ def countersignature() -> Response:
     most_wh = household.connection_kw * WH_PER_KWH * min(deal.ends_at_s - deal.starts_at_s, LONGEST_S) / 3_600
     is_possible = deal.energy_wh <= most_wh and deal.price_nano_per_wh <= MAX_NANO_PER_WH
     if not is_possible or purpose_of(deal) != asked.commitment.purpose:
-        _refuse(422, "the deal is beyond the limits of a private trade, or is not the commitment's")
+        _refuse(422, "IMPOSSIBLE_DEAL")
     # Otherwise a key could sell energy that the home delivers after the key has been revoked.
     if deal.ends_at_s > the_portal().now_s():
-        _refuse(422, "the delivery is not over; ask again then")
+        _refuse(422, "DELIVERY_NOT_OVER")
     member = town.member(household.home)
     return answer(countersign(member, asked.side, asked.commitment, chain_id=town.settings.chain_id))
 
@@ -310,14 +296,16 @@ def countersignature() -> Response:
 @bp.errorhandler(ClientError)
 def explain(error: ClientError) -> Response:
     """Answer a ledger error with status 503 and its reason as JSON."""
-    return answer(PortalProblem(error=f"the ledger has not done it ({error}); try again in a minute"), 503)
+    return answer(
+        _problem("LEDGER_FAILED", f"the ledger has not done it ({error}); try again in a minute"), 503
+    )
 
 
 @bp.errorhandler(IdentityError)
 def explain_key(error: IdentityError) -> Response:
     """Answer with status 503 if a key in the market's folder is damaged; only the log names the file."""
     log.error("an agent's request lacks a key", reason=str(error))
-    return answer(PortalProblem(error="the portal cannot read a key; tell your utility"), 503)
+    return answer(_problem("DAMAGED_KEY"), 503)
 
 
 def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
@@ -326,9 +314,9 @@ def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
     portal = the_portal()
     if not custody.has_mandate(portal, household):
         if not portal.mandates.is_answered and portal.views.home(portal.town.party(household.home)) is None:
-            abort(answer(PortalProblem(error=UNCHECKED), 503))
+            abort(answer(_problem("UNCHECKED"), 503))
         # Not final: the agent goes on steering its home, which can give the mandate again.
-        abort(answer(PortalProblem(error=NO_MANDATE), 403))
+        abort(answer(_problem("NO_MANDATE"), 403))
     return household, _read(kind)
 
 
@@ -340,14 +328,14 @@ def answer(record: msgspec.Struct, status: int = 200) -> Response:
 def _agents_home() -> Household:
     household = _named_home()
     if not _has_signed(household.own_agent):
-        _refuse(403, UNKNOWN_KEY)
+        _refuse(403, "UNKNOWN_KEY")
     return household
 
 
 def _named_home() -> Household:
     name = request.headers.get(pairing.HOME_HEADER, "")
     household = the_portal().records.household(name) if name.isascii() and name.isprintable() else None
-    return household or _refuse(403, UNKNOWN_KEY)
+    return household or _refuse(403, "UNKNOWN_KEY")
 
 
 def _has_signed(public_key: str) -> bool:
@@ -369,11 +357,16 @@ def _read(kind: type[RecordT]) -> RecordT:
     try:
         return msgspec.json.decode(request.get_data(), type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        _refuse(400, f"the request is malformed: {str(error)[:200]}")
+        _refuse(400, "MALFORMED", f"the request is malformed: {str(error)[:200]}")
 
 
-def _refuse(status: int, sentence: str) -> NoReturn:
-    abort(answer(PortalProblem(error=sentence, is_final=status == HTTPStatus.FORBIDDEN), status))
+def _problem(code: str, details: str = "") -> PortalProblem:
+    """Return a refusal with its code. `details` replaces the code's own English text."""
+    return PortalProblem(error=details or str(REFUSALS[code]), code=code)
+
+
+def _refuse(status: int, code: str, details: str = "") -> NoReturn:
+    abort(answer(replace(_problem(code, details), is_final=status == HTTPStatus.FORBIDDEN), status))
 
 
 def _facts(portal: Portal, household: Household) -> MarketFacts:

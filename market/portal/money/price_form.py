@@ -12,7 +12,7 @@ from market.office.cells import unit_problem
 from market.portal.context import the_portal
 from market.portal.form_fields import CENTS, FormError, read_number
 from market.portal.formats import cents_unit
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.money.stated_prices import MAX_ROWS, StatedPrices
 from market.tariffs.unit_slips import is_below_one_cent
 from market.typed_numbers import has_cent_unit
@@ -65,5 +65,5 @@ def _read_cents(name: str) -> int | None:
         raise FormError(gettext("%(field)s: enter %(least)s to %(most)s %(unit)s, such as 9.5.", **values))
     if is_below_one_cent(cents) and not has_cent_unit(request.form[name]):
         problem = unit_problem(Decimal(f"{cents:g}"), name)
-        raise FormError(f"{price_label(name)}: {problem.said(gettext)}")
+        raise FormError(f"{price_label(name)}: {translated(problem.message)}")
     return round(cents * NANO_PER_WH_OF_CENT)

@@ -16,7 +16,7 @@ from market.office.customers.lookup import tariff_choices
 from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.money.home_bills import DayTotal, month_bills, month_end
 from market.portal.money.page import date_of_address
 from market.tariffs.errors import TariffError
@@ -120,9 +120,9 @@ def _check_split(asked: Checked) -> CheckedMonth:
     if (proof := _prove_split(asked)) is None:
         return CheckedMonth(month=asked.first, problem=_unavailable(asked).problem)
     try:
-        wrong = check_split_proof(proof, proof.state.lineage.genesis_hash).wrong
+        wrong = check_split_proof(proof, proof.state.lineage.genesis_hash, translated).wrong
     except ProofInvalid as error:
-        wrong = [str(error)]
+        wrong = [translated(error)]
     return CheckedMonth(month=asked.first, wrong=wrong)
 
 
@@ -131,9 +131,9 @@ def _check(asked: Checked) -> Checked:
     if proof is None:
         return _unavailable(asked)
     try:
-        return replace(asked, verdict=check_proof(proof, proof.state.lineage.genesis_hash))
+        return replace(asked, verdict=check_proof(proof, proof.state.lineage.genesis_hash, translated))
     except ProofInvalid as error:
-        problem = gettext("The proof is not valid. Tell your utility: %(reason)s", reason=str(error))
+        problem = gettext("The proof is not valid. Tell your utility: %(reason)s", reason=translated(error))
         return replace(asked, problem=problem)
 
 

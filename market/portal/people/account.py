@@ -11,7 +11,7 @@ from markupsafe import Markup
 
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.people import codes
 from market.portal.people.access import guests_too, needs_second_factor, start_session
 from market.portal.people.accounts import Account, AccountError, OpenLink, Role
@@ -69,7 +69,7 @@ def change_password() -> ResponseReturnValue:
     try:
         changed = the_portal().accounts.change_password(the_account().name, old, new)
     except AccountError as error:
-        return _page(problem=gettext(str(error)))
+        return _page(problem=translated(error))
     start_session(changed)
     return _page(done=gettext("Your password is changed. All other devices are signed out."))
 

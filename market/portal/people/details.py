@@ -18,7 +18,7 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.form_fields import FormError
 from market.portal.form_results import refuse_in_form
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.notices.page import send_link
 from market.portal.notices.subscriptions import CONFIRM_WITHIN_S
 from market.portal.office.importing import column_name
@@ -159,7 +159,7 @@ def _change(cells: dict[str, str], *, apply: bool = True) -> ImportResult:
         raise FormError(gettext("You have asked for many changes. Try again in an hour."))
     portal.records.require_writable()
     result = own_details.change_details(
-        portal.town, portal.records, home, cells, today=portal.today(), say=gettext, apply=apply
+        portal.town, portal.records, home, cells, today=portal.today(), say=translated, apply=apply
     )
     if result.faults:
         fault = result.faults[0]

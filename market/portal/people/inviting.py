@@ -29,6 +29,7 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject, LoggedChange
 from market.town.settings import MAIL_ADDRESS, MailSettings
 from market.translation import translate
+from wattloom.messages import Message, Text, message_of
 from wattloom.processes import check_stop
 
 LETTER_COLUMNS = (
@@ -62,8 +63,8 @@ class Mailed(msgspec.Struct, frozen=True):
     """
 
     sent: list[str]
-    failed: dict[str, str]
-    problem: str = ""
+    failed: dict[str, Text]
+    problem: Text = ""
     unsure: list[str] = []
 
 
@@ -147,16 +148,16 @@ class Inviting:
         for home in homes:
             check_stop()
             if unanswered == MAX_UNANSWERED:
-                return replace(mailed, problem="the mail server has ended the connection")
+                return replace(mailed, problem=Message("the mail server has ended the connection"))
             try:
                 if self._send(settings, home, utility, by):
                     unanswered = 0
                     mailed.sent.append(home)
                     progress(len(mailed.sent))
             except NoMailServer as error:
-                return replace(mailed, problem=str(error))
+                return replace(mailed, problem=message_of(error))
             except MailError as error:
-                mailed.failed[home] = str(error)
+                mailed.failed[home] = message_of(error)
                 if not isinstance(error, NOT_TAKEN):
                     unanswered += 1
                     mailed.unsure.append(home)

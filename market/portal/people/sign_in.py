@@ -16,7 +16,7 @@ from market.portal.home.consent import (
     ticked_on_joining,
     withdraw_consents,
 )
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.portal.market_kind import asks_for_orders
 from market.portal.people.access import current_account, first_page, guests_too, public, start_session
 from market.portal.people.accounts import Account, AccountError, AccountInvitation, Role, plain_name
@@ -159,7 +159,7 @@ def accept(code: str) -> ResponseReturnValue:
         account = accounts.accept(code, name, password, now_s=now_s)
     except AccountError as error:
         invitation = accounts.invitation(code, now_s=now_s)
-        return _welcome_page(invitation, gettext(str(error))), 400
+        return _welcome_page(invitation, translated(error)), 400
     # A script that sends no answer leaves the home's setting as it is.
     if _asks_for_orders(used) and (answer := request.form.get("orders")) in ("yes", "no"):
         the_portal().records.choose_orders(account.home, allowed=answer == "yes")

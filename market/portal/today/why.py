@@ -14,6 +14,7 @@ from market.portal.formats import clock, date_of, degrees, short_price
 from market.portal.language import gettext
 from market.portal.real_prices import with_vat
 from market.portal.today.device_words import WORDS_OF, cools_because
+from wattloom.messages import Message, message_of
 
 LATE_SLOTS: Final = 3
 """An agent counts as offline after this many slots without a plan."""
@@ -30,6 +31,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     unplanned : devices that it leaves out, because they are new or cannot be steered now
     at_once_until_s : until when the car charges at any price, because its people wish it
     faults : sentences that say why it is only a safe plan
+    messages : `faults` with their values apart, for translation
     is_car_away : whether the charger has reported that no car is plugged in
     pledges : the home's parts in the grid operator's events that are not over
     """
@@ -44,6 +46,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     pledges: list[AgentPromise] = []
     preferred_c: float | None = None
     is_car_away: bool = False
+    messages: list[Message] = []
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
@@ -72,6 +75,7 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
         at_once_until_s=wish.until_s if wish and wish.at_once and not is_car_away else None,
         is_car_away=is_car_away,
         faults=[each.sentence for each in plan.faults],
+        messages=[message_of(each.text) for each in plan.faults],
         pledges=[each for each in plan.pledges if each.event.end_s > at_s],
     )
 

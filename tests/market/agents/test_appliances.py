@@ -301,4 +301,4 @@ def test_a_waiting_start_survives_a_restart_at_home_but_not_a_restore(tmp_path):
     os.utime(path, (0, 0))  # a backup program puts the file back with its old date
     restored = run_of(HomeStore(path, HOME))
     assert (restored.stage, restored.awaits_start(at(10))) == (RunStage.UNKNOWN, False)
-    assert "restored from a backup" in restored.fault
+    assert "restored from a backup" in str(restored.fault)

@@ -20,6 +20,7 @@ from market.agents.pairing import HomeEquipment, MovedEquipment
 from market.agents.ports import Telemetry
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.simulated_house import TwoMassHouse
+from market.agents.wording import as_english
 from market.households.cooling import Comfort, Cooling
 from market.households.devices import HeatPump
 from market.households.household import Household
@@ -124,7 +125,7 @@ def watched(rooms_c, planned_c, *, pump=PREFERRING, bounds=None, **seen):
 def test_cold_rooms_get_the_normal_target_and_then_a_higher_one_and_the_family_is_told():
     watch, targets_c = watched([20.5, *[19.5] * 7], 20.5)
     assert targets_c == [20.5, 21, None, 21.5, 21.5, 22, 22, 22]
-    assert "colder than the comfort band" in watch.notes[0]
+    assert "colder than the comfort band" in as_english(watch.notes)[0]
 
 
 def test_an_open_window_is_not_reported_and_is_forgotten():
@@ -181,7 +182,7 @@ def test_warm_rooms_get_the_normal_target_for_cooling():
     pump = HeatPump(cooling=Cooling())
     watch, targets_c = watched([25.5, 26.4, 26.4], 25.5, pump=pump, normal_c=24, is_cooling=True)
     assert targets_c == [25.5, 24, None]
-    assert "warmer than the comfort band" in watch.notes[0]
+    assert "warmer than the comfort band" in as_english(watch.notes)[0]
 
 
 @pytest.mark.parametrize(("upper_w", "target_c"), [(1_000, 20.5), (5_000, None)])
@@ -190,7 +191,7 @@ def test_a_limit_of_the_grid_comes_before_the_correction(upper_w, target_c):
 
 
 def test_rooms_that_the_family_has_turned_down_are_not_reported():
-    assert watched([18] * 4, 20.5, by_hand=("heat_pump",))[0].notes == ()
+    assert as_english(watched([18] * 4, 20.5, by_hand=("heat_pump",))[0].notes) == ()
 
 
 @pytest.mark.parametrize("fields", [{"preferred_c": 23}, {"comfort": Comfort.STEADY}])

@@ -3,6 +3,7 @@ import time
 import pytest
 
 from chaincode.api.context import MarketClock
+from market.agents.wording import as_english
 from market.at_home.clock import HomeClock
 
 
@@ -18,7 +19,7 @@ def test_a_clock_that_is_set_wrong_is_noticed_at_once_and_trusted_again_once_it_
     clock.witness("portal", time.time())
     assert clock.is_confirmed
     set_clock(3 * 3_600)
-    assert "clock is 3 hours ahead of the market's" in clock.problem()
+    assert "clock is 3 hours ahead of the market's" in as_english(clock.problem())
     set_clock(0)
     assert clock.problem() == ""
 
@@ -28,7 +29,7 @@ def test_a_ledger_that_stands_still_proves_nothing_and_one_that_is_ahead_does():
     clock.see_block(int(time.time()) - 3_600)
     assert (clock.problem(), clock.is_confirmed) == ("", False)
     clock.see_block(int(time.time()) + 5 * 86_400)
-    assert "5 days behind" in clock.problem()
+    assert "5 days behind" in as_english(clock.problem())
 
 
 def test_the_ledger_outvotes_a_portal_with_a_wrong_clock():
@@ -41,7 +42,7 @@ def test_the_ledger_outvotes_a_portal_with_a_wrong_clock():
 
 def test_without_a_network_a_clock_is_wrong_if_it_is_behind_what_it_has_seen():
     clock = HomeClock(not_before_s=int(time.time()) + 30 * 86_400)
-    assert "30 days behind" in clock.problem()
+    assert "30 days behind" in as_english(clock.problem())
     clock.witness("portal", time.time())
     assert clock.problem() == ""
 

@@ -6,6 +6,7 @@ import pytest
 
 from market.at_home.jobs import Jobs
 from market.at_home.run import SESSION_S
+from market.holds.errors import NodeSilent
 from market.transactive.terms import MASKED_ROUND_S
 from network.client import CommitUnknown
 
@@ -37,3 +38,13 @@ async def test_a_job_that_fails_pauses_ever_longer_up_to_its_own_pause():
 
 async def test_an_agent_is_back_within_a_round_of_its_session_however_often_it_has_failed():
     assert max(await pauses_s(waits=True)) < MASKED_ROUND_S
+
+
+async def test_the_words_of_a_hold_nodes_library_are_not_shown_to_the_family():
+    async def trade():
+        raise NodeSilent("hold node a:7480: failed to connect to all addresses; [Errno 111]")
+
+    jobs = Jobs(SimpleNamespace())
+    assert not await jobs.attempt("private trades", trade)
+    shown = "a hold node does not answer, so private trades wait; the agent keeps trying"
+    assert str(jobs.faults["private trades"]) == shown

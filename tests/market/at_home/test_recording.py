@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from market.agents.batch import close_slots
 from market.agents.ports import Telemetry
+from market.agents.wording import as_english
 from market.at_home.alone.process import AloneProcess, OwnSite
 from market.at_home.alone.tariff import OwnTariff
 from market.at_home.clock import HomeClock
@@ -101,7 +102,9 @@ async def test_nothing_is_steered_while_a_replays_clock_stands_still(site):
     process = AloneProcess(site, dry_run=False)
     site.clock._moved_s -= STALLED_S + 1
     assert not await process._jobs.attempt("step", process._step)
-    assert process._status().faults == ["the simulated market's clock stands still, so nothing is steered"]
+    assert as_english(process._status().faults) == [
+        "the simulated market's clock stands still, so nothing is steered"
+    ]
     site.clock.see_block(midnight_of(site) + 1)
     assert await process._jobs.attempt("step", process._step)
 

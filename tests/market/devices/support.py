@@ -7,7 +7,7 @@ import msgspec
 
 from market.devices.home_assistant.first_values import FirstValues
 from market.devices.home_assistant.release import (
-    INSTALL,
+    install_advice,
     is_outdated,
     package_problem,
     packaged_values,
@@ -61,5 +61,7 @@ def package_problems(api, settings, folder):
         normal = packaged_values(wiring, first)
         problem = package_problem(api, timer, wiring, normal)
         if problem or is_outdated(timer, wiring, normal):
-            problems.append(f"{device_label(device)}: {problem or f'its automation is outdated; {INSTALL}'}")
+            problems.append(
+                f"{device_label(device)}: {problem or f'its automation is outdated; {install_advice()}'}"
+            )
     return problems

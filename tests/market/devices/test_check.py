@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from market.agents.ports import DeviceError, SetPoints
+from market.agents.wording import as_english
 from market.devices.check import DeviceCheck, check_devices
 from market.devices.links import SET_POINT_OF, DeviceTraits
 from market.devices.record import DeviceRecord
@@ -107,11 +108,13 @@ def test_a_profile_steers_only_while_its_set_up_has_passed_and_others_are_only_a
 
     before = status(Shaped(described=BY_PROFILE))
     assert (str(before), before.unchecked) == ("Heat to 21.0 °C", ("battery", "car", "heat_pump"))
-    assert before.notes == ("the battery is not steered until it has passed `wattloom home check`",)
+    assert as_english(before.notes) == (
+        "the battery is not steered until it has passed `wattloom home check`",
+    )
     checked(Shaped(described=BY_PROFILE), tmp_path)
     checked(Shaped(described=BY_PROFILE, stored_wh=9_900), tmp_path)
     after = status(Shaped(described=BY_PROFILE))
-    assert (after.set_points.battery_w, after.notes, after.unchecked) == (0, (), ("car",))
+    assert (after.set_points.battery_w, as_english(after.notes), after.unchecked) == (0, (), ("car",))
     changed = {"battery": replace(BY_PROFILE["battery"], digest="2")}
     assert status(Shaped(described=changed)).set_points.battery_w is None
     checked(Shaped(described=BY_PROFILE, battery=lambda told: None), tmp_path)

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.batch import step
 from market.agents.ports import DeviceError, SetPoints
+from market.agents.wording import as_english
 from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
 from market.commands.home.evcc_setup import with_evcc
 from market.devices.evcc_link import FROZEN_S, Evcc, EvccDevices
@@ -142,7 +143,7 @@ def test_a_battery_without_control_is_named_although_evcc_answers_200(site, link
     with pytest.raises(DeviceFaults, match="evcc cannot control the battery"):
         link.apply(SetPoints(until_s=180, battery_w=0))
     site.wait(30)
-    assert "cannot control" in link.read(30).faults["battery"]
+    assert "cannot control" in as_english(link.read(30).faults)["battery"]
 
 
 def test_readings_that_evcc_only_keeps_are_not_believed(site, link):
@@ -150,7 +151,7 @@ def test_readings_that_evcc_only_keeps_are_not_believed(site, link):
     site.wait(30)
     seen = link.read(0)
     assert seen.stored_wh is None
-    assert "no state of charge" in seen.notes[0]
+    assert "no state of charge" in as_english(seen.notes)[0]
     with pytest.raises(DeviceError, match="grid power stays at -400 W"):
         link.read(FROZEN_S + 1)
 

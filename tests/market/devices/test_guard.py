@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, SetPoints, Telemetry
+from market.agents.wording import as_english
 from market.devices.guard import PAUSE_S, Guard
 from market.devices.links import MANUAL_OVERRIDE_S, DeviceFaults, DeviceTraits
 from market.devices.record import DeviceRecord
@@ -184,7 +185,7 @@ def test_an_implausible_reading_is_named_and_nothing_is_steered_by_it(reading, s
         guard.read(EVENING_S + 60)
     guard.apply(SetPoints(until_s=EVENING_S + 200, battery_w=1_000))
     assert link.sent[-1] is None
-    assert guard.status.notes == (str(refusal.value),)
+    assert as_english(guard.status.notes) == (str(refusal.value),)
     link.now = QUIET
     assert tick(guard, 120, battery_w=1_000).battery_w == 1_000
     assert guard.status.notes == ()
@@ -218,7 +219,7 @@ def test_a_battery_that_runs_the_wrong_way_is_not_tried_again_at_once():
     assert guard.read(EVENING_S + 300).left_out == ("battery",)
     assert link.sent[-1] is None
     assert tick(guard, 299 + PAUSE_S, battery_w=1_000) is None
-    assert "with 1.0 kW, it discharges with 1.0 kW; check the signs" in guard.status.notes[0]
+    assert "with 1.0 kW, it discharges with 1.0 kW; check the signs" in as_english(guard.status.notes)[0]
     assert tick(guard, 300 + PAUSE_S, battery_w=1_000)
 
 
@@ -339,7 +340,7 @@ def test_a_release_that_one_device_refuses_raises_an_error_that_names_the_device
     link.release = refuse_battery
     with pytest.raises(DeviceFaults) as refusal:
         guard.release()
-    assert refusal.value.reasons == {"battery": "the inverter is offline"}
+    assert as_english(refusal.value.reasons) == {"battery": "the inverter is offline"}
 
 
 def test_no_check_starts_in_a_dry_run():

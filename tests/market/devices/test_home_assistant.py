@@ -17,6 +17,7 @@ from market.agents.ledger import StandaloneLedger
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.simulated_house import Conditions, OneMassHouse
 from market.agents.store import MemoryStore
+from market.agents.wording import as_english
 from market.devices.check import check_devices
 from market.devices.home_assistant.candidates import find_candidates
 from market.devices.opening import open_devices
@@ -146,7 +147,7 @@ def test_a_sleeping_inverter_is_a_fault_only_while_the_sun_is_high(rig, opened):
     for elevation, notes in ((-8, ()), (30, ("sensor.inverter is unavailable in Home Assistant",))):
         api.put_state("sun.sun", "above_horizon", {"elevation": elevation})
         seen = devices.read(EVENING_S)
-        assert (seen.sun_w, seen.notes) == (0, notes)
+        assert (seen.sun_w, as_english(seen.notes)) == (0, notes)
         assert seen.unavailable == (("sun_w",) if notes else ())
 
 
@@ -216,10 +217,12 @@ def test_a_change_by_hand_wins_also_over_the_release(rig, opened):
     settle(rig)
     for tick in (1, 2, 3):
         steer(devices, EVENING_S + 100 * tick, **ALL)
-    assert "the battery was changed by hand, and is left alone" in devices.status.notes
+    assert "the battery was changed by hand, and is left alone" in as_english(devices.status.notes)
     assert str(devices.status) == "Pause the car"
     devices.close()
-    assert "climate.living_room shows 23, and 20.5 is normal" in steer(opened(), heat_pump_c=21).notes
+    assert "climate.living_room shows 23, and 20.5 is normal" in as_english(
+        steer(opened(), heat_pump_c=21).notes
+    )
     settle(rig)
     assert (rig.house.target_c, rig.house.mode) == (23, NORMAL)
 
@@ -245,7 +248,7 @@ def test_a_device_that_ignores_its_set_point_is_named_and_left_in_peace(rig, ope
     devices = opened()
     steer(devices, battery_w=2_000)
     settle(rig)
-    faults = devices.read(EVENING_S + 10).faults
+    faults = as_english(devices.read(EVENING_S + 10).faults)
     assert "battery_mode was set to Forced charge, and shows Self-consumption" in faults["battery"]
     steer(devices, EVENING_S + 20, battery_w=2_000)
     assert devices.status.set_points is None
@@ -270,7 +273,7 @@ def test_a_thermostat_that_takes_no_value_is_left_out_and_the_inverter_is_writte
         now = steer(devices, EVENING_S + 20 * tick, battery_w=0, heat_pump_c=21.5)
     assert now.left_out == ("heat_pump",)
     assert str(devices.status) == "Hold the battery"
-    assert "the heat pump is left out" in devices.status.notes[0]
+    assert "the heat pump is left out" in as_english(devices.status.notes)[0]
     assert [each for each in rig.house.writes if "mode" in each[0]] == [("select.battery_mode", CHARGE)]
 
 
@@ -324,7 +327,7 @@ def test_a_wrong_setting_is_named_and_nothing_stays_forced(rig, opened, change, 
 )
 def test_a_wrong_setting_of_the_charger_is_named_and_the_others_go_on(rig, opened, setting, sentence):
     steer(devices := opened(lambda table: table["car"].pop(setting)), **ALL)
-    assert sentence in devices.status.notes[0]
+    assert sentence in as_english(devices.status.notes)[0]
     eventually(lambda: (rig.house.battery_w, rig.house.target_c) == (2_000, 21.5))
     assert (rig.house.current_a, rig.house.charger) == (16, "ON")
 
@@ -365,7 +368,7 @@ def test_an_expired_token_is_named_but_never_shown_and_a_new_one_needs_no_restar
     with pytest.raises(DeviceError, match="refuses the token"):
         devices.record([SettledSlot(0, 1, 1, 0)], slot_s=3_600, currency="EUR")
     shown = f"{capsys.readouterr()} {devices.status!r}"
-    assert "refuses the token" in devices.status.notes[0]
+    assert "refuses the token" in as_english(devices.status.notes)[0]
     assert expired[-20:] not in shown
     file.write_text(rig.home_assistant.token)
     assert devices.read(EVENING_S).stored_wh == 5_000
@@ -477,7 +480,7 @@ def checked_for_cooling(rig, opened, monkeypatch):
     settle(rig)
     devices, clock = opened(with_cooling, COOLED), itertools.count(EVENING_S - 86_400, 40)
     for at_s in (next(clock), *itertools.islice(clock, 20, 21)):
-        assert "the cooling is not steered until" in steer(devices, at_s, heat_pump_c=23).notes[0]
+        assert "the cooling is not steered until" in as_english(steer(devices, at_s, heat_pump_c=23).notes)[0]
     report = check_devices(devices, now_s=lambda: next(clock))
     assert [(each.action, each.verdict) for each in report.steps] == [
         ("cool", "passed"),

@@ -17,6 +17,7 @@ from paho.mqtt import subscribe
 
 from identity.tls import TlsAuthority
 from market.agents.ports import DeviceError, SetPoints
+from market.agents.wording import as_english
 from market.at_home import checking
 from market.at_home.folder import HomeFolder
 from market.devices.broker import Broker
@@ -92,9 +93,9 @@ def test_telemetry_comes_as_one_object_or_field_by_field_and_set_points_go_out(b
     ("payload", "sentence"),
     [
         ({"grid_kw": 1.2}, "the field 'grid_kw' is unknown (did you mean grid_w? Power is in W"),
-        ({"grid_w": "1,2"}, "grid_w: Expected `float | null`"),
+        ({"grid_w": "1,2"}, 'grid_w cannot be "1,2"'),
         ({"grid_w": 1, "at_s": 86_400}, "ahead of that of the devices"),
-        (b"\xff{", "JSON is malformed"),
+        (b"\xff{", "it is malformed; publish a JSON object"),
         (b" " * 700_000, "more than 65536 bytes"),
         (b'{"grid_w":' + b"[" * 30_000, "was refused"),
     ],
@@ -105,7 +106,7 @@ def test_a_bad_message_is_named_and_changes_nothing(bridge, devices, payload, se
     bridge.publish(payload)
     now = eventually(lambda: (now := devices.read(EVENING_S)).notes and now)
     assert now.grid_w == 400, now.notes
-    assert sentence in now.notes[0], now.notes
+    assert sentence in as_english(now.notes)[0], now.notes
     assert reported(bridge, devices, grid_w=401).notes == ()
 
 
@@ -128,7 +129,7 @@ def test_a_home_that_floods_a_shared_connection_is_not_heard_for_a_while(
     now = anna.read(EVENING_S)
     assert now.grid_w == 400
     assert bob.read(EVENING_S).notes == ()
-    assert "too many messages come on wattloom/anna/telemetry" in now.notes[0]
+    assert "too many messages come on wattloom/anna/telemetry" in as_english(now.notes)[0]
 
     monkeypatch.setattr("market.devices.broker.UNHEARD_S", -1)
     assert reported(bridge, anna, grid_w=402).notes == ()
@@ -143,7 +144,7 @@ def test_a_plug_state_that_expires_is_named(monkeypatch):
     deliver("telemetry/car_is_plugged_in", b"true", False)
     clock.monotonic.return_value = 121.0
     deliver("telemetry", b'{"grid_w": 400}', False)
-    assert link.read(0).notes == ("no car_is_plugged_in has come on telemetry in 120 s",)
+    assert as_english(link.read(0).notes) == ("no car_is_plugged_in has come on telemetry in 120 s",)
 
 
 @pytest.mark.parametrize(
@@ -219,7 +220,10 @@ def test_a_set_point_that_is_reported_is_read_back(bridge, devices, monkeypatch)
     devices.read(EVENING_S)
     bridge.publish({"battery_set_w": None})
     assert eventually(lambda: devices.read(EVENING_S).left_out) == ("battery",)
-    assert "the battery was set to 1000, and battery_set_w reports normal mode" in devices.status.notes[0]
+    assert (
+        "the battery was set to 1000, and battery_set_w reports normal mode"
+        in as_english(devices.status.notes)[0]
+    )
     eventually(lambda: bridge.heard[-1][1] == RELEASE)
 
 
@@ -232,7 +236,7 @@ def test_a_cooling_target_has_its_own_field_and_must_be_read_back(
     link.apply(SetPoints(until_s=EVENING_S + 60, heat_pump_c=23))
     assert eventually(lambda: bridge.heard)[0][1] == RELEASE | {"cooling_c": 23, "valid_s": 60}
     monkeypatch.setattr("market.devices.mqtt.READ_BACK_S", -1)
-    assert "cooling_set_c reports normal mode" in link.read(EVENING_S).faults["heat_pump"]
+    assert "cooling_set_c reports normal mode" in as_english(link.read(EVENING_S).faults)["heat_pump"]
     assert link.read_back("heat_pump", is_release=False) == "pending"
     assert reported(bridge, link, grid_w=401, cooling_set_c=23).faults == {}
     assert link.read_back("heat_pump", is_release=False) == "shown"

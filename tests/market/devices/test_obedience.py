@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.store import MemoryStore
+from market.agents.wording import as_english
 from market.devices.back_off import PAUSE_S
 from market.devices.links import DeviceFaults, DeviceTraits
 from market.devices.record import DeviceRecord
@@ -55,7 +56,7 @@ def test_a_device_that_does_not_follow_is_shown_released_and_named_while_others_
     statuses = home.steer(guard := home.guarded(), 300, heat_pump_c=21, **wanted)
     assert f"{status}, heat to 21.0 °C" in map(str, statuses)
     assert str(guard.status) == "Heat to 21.0 °C"
-    [note] = guard.status.notes
+    [note] = as_english(guard.status.notes)
     assert note.startswith(f"the {device} does not follow")
     assert home.told(device) is None
     assert guard.read(home.at_s).left_out == (device,)
@@ -66,7 +67,7 @@ def test_a_power_below_the_chargers_minimum_is_a_pause_and_no_fault():
     home = Shaped(is_plugged_in=True, described={"car": DeviceTraits(min_w=4_140)})
     home.car = lambda told: told and told * (told >= 4_140)
     statuses = home.steer(home.guarded(), 900, car_w=1_700)
-    assert {(str(each), each.notes) for each in statuses} == {("Pause the car", ())}
+    assert {(str(each), as_english(each.notes)) for each in statuses} == {("Pause the car", ())}
 
 
 def test_a_device_that_is_left_out_is_in_no_plan_or_promise():
@@ -124,7 +125,9 @@ def test_a_thermostat_that_refuses_costs_the_inverter_no_write_and_is_tried_ever
     assert [each for each in home.writes if each[1] == "battery"] == [(EVENING_S, "battery", 0)]
     tries_s = [at_s for at_s, device, value in home.writes if device == "heat_pump" and value]
     assert [later - earlier for earlier, later in pairwise(tries_s)] == [PAUSE_S * n for n in (1, 2, 4, 8)]
-    assert guard.status.notes == ("climate.living_room refuses 22 (the heat pump is left out for now)",)
+    assert as_english(guard.status.notes) == (
+        "climate.living_room refuses 22 (the heat pump is left out for now)",
+    )
 
 
 def test_a_link_that_fails_at_each_write_without_naming_a_device_backs_off():
@@ -143,7 +146,7 @@ def test_a_link_that_fails_at_each_write_without_naming_a_device_backs_off():
         except DeviceError:
             home.wait(20)
     assert 6 < len(home.writes) <= 20
-    assert guard.status.notes == ("refused",)
+    assert as_english(guard.status.notes) == ("refused",)
 
 
 def test_a_release_that_a_device_refuses_is_owed_but_not_repeated_at_each_tick():
@@ -172,7 +175,7 @@ def test_nothing_is_steered_by_an_old_reading_of_the_meter():
     assert statuses[0].set_points
     assert statuses[-1].set_points is None
     assert home.told("heat_pump") is None
-    assert "has not been reported for over 10 minutes" in statuses[-1].notes[0]
+    assert "has not been reported for over 10 minutes" in as_english(statuses[-1].notes)[0]
 
 
 def test_a_device_that_is_only_read_is_left_out_without_a_warning(tmp_path):

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, SetPoints, Telemetry
+from market.agents.wording import as_english
 from market.devices.guard import Guard
 from tests.market.devices.support import BERLIN, EVENING_S, HOUSEHOLD
 
@@ -42,7 +43,7 @@ def steered(house, battery_w, *, hours):
         with suppress(DeviceError):
             guard.read(at_s)
             guard.apply(SetPoints(until_s=at_s + 180, battery_w=battery_w))
-    return guard.status.notes
+    return as_english(guard.status.notes)
 
 
 @pytest.mark.parametrize("battery_w", [2_000, -2_000])

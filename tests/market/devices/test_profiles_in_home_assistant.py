@@ -11,6 +11,7 @@ import yaml
 
 from market.agents.pairing import HomeEquipment
 from market.agents.ports import DeviceError, SetPoints
+from market.agents.wording import as_english
 from market.commands.home.device_picker import pick_devices
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.home_assistant.discovery import survey
@@ -318,7 +319,7 @@ def test_set_up_names_the_integration_that_a_goodwe_battery_needs(home):
     home.set("select.goodwe_mode", options=["general", "off_grid", "backup", "eco", "peak_shaving"])
     answers = GRID | {"sun": "", "battery.profile": "goodwe"}
     question = next_question(survey(home.api), answers, KNOWN, home.folder)
-    assert "select.goodwe_mode has no option 'eco_charge'" in question.problem
+    assert "select.goodwe_mode has no option 'eco_charge'" in as_english(question.problem)
     assert "Install the GoodWe integration from HACS" in question.advice
 
 
@@ -371,7 +372,10 @@ def test_a_command_is_repeated_before_the_device_drops_it(home, monkeypatch):
 def test_an_inverter_outside_remote_control_is_named(home):
     link = home.set_up_profile("solaredge-modbus-multi")
     home.set("select.i1_control", value="Time of Use")
-    assert "select.i1_control shows Time of Use; choose Remote Control" in link.read(0).faults["battery"]
+    assert (
+        "select.i1_control shows Time of Use; choose Remote Control"
+        in as_english(link.read(0).faults)["battery"]
+    )
 
 
 def test_a_slow_action_is_no_absent_server_and_no_mode_starts_before_its_power(home, monkeypatch):
@@ -498,7 +502,7 @@ modes:
 
 def test_a_set_up_of_0_2_0_steers_on_with_a_warning_and_gets_its_limit_back(home):
     link = home.set_up_as_0_2_0()
-    notes = steer(link, battery_w=0, car_w=0, heat_pump_c=22).notes
+    notes = as_english(steer(link, battery_w=0, car_w=0, heat_pump_c=22).notes)
     assert [" is outdated; install" in each for each in notes] == [True] * 3
     assert f"It will restore {LIMIT} to 5000" in notes[0]
     assert home.changed() == {LIMIT: 0, COMMAND: CHARGE, "switch.pulsar": "off", "climate.room": 22}
@@ -522,12 +526,12 @@ def test_a_set_up_of_0_2_0_steers_on_with_a_warning_and_gets_its_limit_back(home
 def test_a_limit_that_0_2_0_has_left_at_0_is_named_and_the_family_mends_it(home):
     home.set(LIMIT, value=0)
     link = home.set_up_as_0_2_0()
-    assert f"{LIMIT} was found at 0" in steer(link, battery_w=800).notes[0]
+    assert f"{LIMIT} was found at 0" in as_english(steer(link, battery_w=800).notes)[0]
     assert home.changed() == {LIMIT: 800, COMMAND: CHARGE}
     assert LIMIT not in (home.folder / PACKAGE).read_text()
     link.release()
     home.set(LIMIT, value=5_000)
-    assert "was found at 0" not in " ".join(steer(link, battery_w=800).notes)
+    assert "was found at 0" not in " ".join(as_english(steer(link, battery_w=800).notes))
     link.release()
     assert home.changed() == {}
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from market.agents.wording import as_english
 from market.devices.check import check_devices
 from tests.market.devices.simulated_makes import GRID, RESERVE_WH, GoE, SimulatedHome, Sonnen, Sungrow
 
@@ -49,14 +50,14 @@ def test_a_restarted_agent_knows_its_own_discharge_under_the_package_of_0_3_0(ho
     home.start_agent()
     home.steer(None, 40)
     assert not home.make.is_forced
-    assert "by hand" not in str(home.guard.status.notes)
+    assert "by hand" not in str(as_english(home.guard.status.notes))
 
 
 def test_a_home_that_passed_with_0_3_0_steers_on_and_is_told_of_the_new_package(home_with, tmp_path):
     (tmp_path / "devices.json").write_text('{"checked":{"battery":"sungrow:507de4"},"writes":{}}')
     (tmp_path / "first-values.json").write_text('{"battery":{"values":{},"is_written":false}}')
     home = steering(home_with(Sungrow(), package=PACKAGE_OF_0_3_0, has_passed=False), 2_000)
-    [note] = home.guard.status.notes
+    [note] = as_english(home.guard.status.notes)
     assert note.startswith("the automation that releases the battery is outdated; install")
     home.kill_agent()
     home.live(200)
@@ -82,7 +83,7 @@ def test_a_select_that_always_shows_normal_fails_the_check(home_with):
     report = check_devices(home.guard, now_s=home.time, stop=home)
     assert report.steps[0].verdict == "failed"
     assert home.guard.status.unchecked == ("battery",)
-    assert "select.sonnen_mode was set to manual, and shows timeofuse" in report.steps[0].detail
+    assert "select.sonnen_mode was set to manual, and shows timeofuse" in as_english(report.steps[0].detail)
     assert not home.make.is_forced
 
 
@@ -103,7 +104,7 @@ def test_a_lost_release_is_repeated_while_the_meter_shows_the_discharge(home_wit
     if has_agent:
         home.server.run_automations = False
         home.steer(None, 500)
-        assert "the release of the battery is not confirmed" in str(home.guard.status.notes)
+        assert "the release of the battery is not confirmed" in str(as_english(home.guard.status.notes))
     else:
         home.kill_agent()
         home.live(500)
@@ -114,7 +115,7 @@ def test_a_lost_release_is_repeated_while_the_meter_shows_the_discharge(home_wit
     home.make.writes.clear()
     home.live(7_200)
     assert home.make.writes == []
-    assert not has_agent or "not confirmed" not in str(home.guard.status.notes)
+    assert not has_agent or "not confirmed" not in str(as_english(home.guard.status.notes))
 
 
 def test_a_select_that_falls_back_to_normal_leaves_no_battery_forced(home_with):
@@ -144,7 +145,7 @@ def test_a_mode_that_arrives_just_after_the_automations_release_is_released_too(
         home.make.take(*write)
     home.steer(None, 600)
     assert not home.make.is_forced
-    assert "by hand" not in str(home.guard.status.notes)
+    assert "by hand" not in str(as_english(home.guard.status.notes))
 
 
 @pytest.mark.parametrize(
@@ -164,7 +165,7 @@ def test_a_restarted_agent_leaves_what_a_person_has_set_meanwhile(home_with, by_
     home.start_agent()
     home.steer(0, 900)
     assert home.make.writes == []
-    assert "the battery was changed by hand, and is left alone" in home.guard.status.notes
+    assert "the battery was changed by hand, and is left alone" in as_english(home.guard.status.notes)
 
 
 def test_a_person_may_choose_our_own_values_once_the_release_is_read_back(home_with):
@@ -236,7 +237,7 @@ def test_a_level_that_does_not_fall_is_named(home_with):
     home = home_with(Sungrow())
     home.server.freeze("sensor.sg_level")
     steering(home, -3_000, 420)
-    assert "level does not fall" in home.guard.status.notes[0]
+    assert "level does not fall" in as_english(home.guard.status.notes)[0]
 
 
 def test_a_pause_that_the_charger_drops_is_written_again_but_not_for_ever(home_with):
@@ -249,4 +250,4 @@ def test_a_pause_that_the_charger_drops_is_written_again_but_not_for_ever(home_w
     home.make.take("select.goe_frc", "0")
     home.live(300)
     assert home.make.power_w == 11_040
-    assert "the car does not follow" in home.guard.status.notes[0]
+    assert "the car does not follow" in as_english(home.guard.status.notes)[0]

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from market.agents.ports import SetPoints
+from market.agents.wording import as_english
 from market.devices.guard import Guard
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.link import HomeAssistantDevices
@@ -189,7 +190,9 @@ def test_agent_and_automation_write_only_in_a_mode_that_only_heats(
     unit.modes = offered
     unit.steer(20)
     assert unit.writes == [20] * only_heats
-    assert any(f"not steered in the mode {mode}" in note for note in unit.seen.notes) != only_heats
+    assert (
+        any(f"not steered in the mode {mode}" in note for note in as_english(unit.seen.notes)) != only_heats
+    )
     unit.target_c = 20
     unit.kill()
     unit.start()
@@ -203,4 +206,4 @@ def test_a_thermostat_under_the_package_of_0_5_0_is_steered_with_a_warning(unit_
     unit._package["timer"]["wattloom_heat_pump"]["name"] = "Wattloom steers the heat pump (00d455-98453d)"
     unit.steer(22)
     assert unit.target_c == 22
-    assert "is outdated; install" in unit.guard.status.notes[0]
+    assert "is outdated; install" in as_english(unit.guard.status.notes)[0]

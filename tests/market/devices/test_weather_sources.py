@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 
 from market.agents.forecast.weather import sun_with
+from market.agents.wording import as_english
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.weather import read_weather
 from wattloom import DAY_S
@@ -43,10 +44,10 @@ def test_an_unavailable_roof_leaves_the_temperature_but_no_partial_sum():
     weather = read(sensors, hours=[{"datetime": moment(0), "temperature": 4}])
     assert weather.outdoor_c == ((0, 4),)
     assert weather.sun_w == ()
-    assert "sensor.west is unavailable" in weather.fault
+    assert "sensor.west is unavailable" in as_english(weather.fault)
 
 
 def test_a_failing_weather_entity_leaves_the_solar_forecast():
     weather = read([roof(900, 1_000)])
     assert dict(weather.sun_w)[12 * 3_600] == 1_000
-    assert "weather.home" in weather.fault
+    assert "weather.home" in as_english(weather.fault)

@@ -9,13 +9,14 @@ from market.agents.ports import DeviceError
 from market.at_home import evcc
 from market.at_home.addon.home import Stage
 from market.at_home.page.set_up.steps import answers, as_number, onward, page, the_home
-from market.at_home.page.set_up.wording import question_text
+from market.at_home.page.set_up.wording import question_text, with_label
 from market.at_home.reserve import RESERVE, proposed_percent, reserve_share
 from market.devices.evcc_link import NO_CONTROL, Evcc
 from market.devices.home_assistant.setup import SetupQuestion
 from market.devices.settings import EvccSettings
 from market.portal.language import gettext
 from wattloom.form import WrongField
+from wattloom.messages import message_of
 
 TEMPLATE: Final = "set_up_evcc.html"
 SIZES: Final = ("capacity_kwh", "power_kw")
@@ -48,7 +49,9 @@ def link() -> ResponseReturnValue:
         problem = gettext(
             "evcc does not answer at this address as expected. Check the address, and try again."
         )
-        return page(problem, str(error), template=TEMPLATE), 422
+        return page(
+            problem, error.what if isinstance(error, WrongField) else message_of(error), template=TEMPLATE
+        ), 422
     if not found.is_controllable:
         detail = NO_CONTROL if found.devices else ""
         return page(gettext("evcc has no battery that it can steer."), detail, template=TEMPLATE), 422
@@ -63,7 +66,7 @@ def link() -> ResponseReturnValue:
         battery = evcc.battery_of(values | {"reserve_share": reserve_share(given.get(RESERVE, ""))})
     except WrongField as wrong:
         return page(
-            gettext("These answers do not fit together."), str(wrong), template=TEMPLATE, fields=fields
+            gettext("These answers do not fit together."), with_label(wrong), template=TEMPLATE, fields=fields
         ), 422
     home.put_linked(evcc.linked_to_evcc(draft, settings, battery))
     home.take_over()

@@ -7,11 +7,12 @@ from flask import Response, current_app, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.agents.pairing import BalanceWorth
+from market.agents.wording import as_english
 from market.at_home.addon.home import AddonHome, Stage
-from market.at_home.addon.remedies import with_buttons
 from market.devices.check import DeviceCheck
 from market.devices.check_report import CheckReport
 from market.portal.answers import show
+from wattloom.messages import Text
 
 EXTENSION: Final = "add-on"
 LONGEST_ANSWER: Final = 1_000
@@ -36,7 +37,7 @@ class SetUpPage(msgspec.Struct, frozen=True, kw_only=True):
     portal: str
     key_to_confirm: str
     is_running: bool
-    problem: str
+    problem: Text
     has_devices: bool
     unchecked: tuple[str, ...]
     check: CheckReport | None
@@ -46,7 +47,7 @@ class SetUpPage(msgspec.Struct, frozen=True, kw_only=True):
     is_learning: bool
 
 
-def page(problem: str = "", detail: str = "", *, template: str = "set_up.html", **words: object) -> Response:
+def page(problem: str = "", detail: Text = "", *, template: str = "set_up.html", **words: object) -> Response:
     """Render the current step, or another template of the set-up with additional variables."""
     home = the_home()
     source = home.source
@@ -62,7 +63,7 @@ def page(problem: str = "", detail: str = "", *, template: str = "set_up.html", 
         portal=draft.portal if draft else linked_portal,
         key_to_confirm=home.key_to_confirm,
         is_running=source is not None,
-        problem=with_buttons(home.problem),
+        problem=home.problem,
         has_devices=found is not None,
         unchecked=source.status().unchecked if source else (),
         check=found.report if found else None,
@@ -71,9 +72,9 @@ def page(problem: str = "", detail: str = "", *, template: str = "set_up.html", 
         is_alone=is_alone,
         is_learning=source is not None and source.status().is_learning,
     )
-    return show(
-        template, figures, **{"given": answers()} | words, problem=problem, detail=with_buttons(detail)
-    )
+    if request.path.endswith(".json"):
+        figures = as_english(figures)
+    return show(template, figures, **{"given": answers()} | words, problem=problem, detail=detail)
 
 
 def answers() -> dict[str, str]:

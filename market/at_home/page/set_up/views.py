@@ -13,7 +13,7 @@ from market.at_home.page.ingress import USER_HEADER
 from market.at_home.page.set_up import evcc_views, tariff_views
 from market.at_home.page.set_up.reserve import with_reserve
 from market.at_home.page.set_up.steps import answers, as_number, onward, page, the_check, the_home
-from market.at_home.page.set_up.wording import explain, is_open
+from market.at_home.page.set_up.wording import explain, is_open, with_label
 from market.at_home.reserve import RESERVE, reserve_share
 from market.at_home.settings import HomeSettings, portal_problem
 from market.devices.home_assistant import discovery, setup
@@ -22,6 +22,7 @@ from market.portal.cross_site import READING
 from market.portal.language import gettext
 from wattloom.errors import WattloomError
 from wattloom.form import WrongField
+from wattloom.messages import message_of
 from wattloom.terminal import is_address
 
 JOIN: Final = "set_up_join.html"
@@ -41,8 +42,8 @@ def require_administrator() -> ResponseReturnValue | None:
 
 @bp.errorhandler(WattloomError)
 def refuse(error: WattloomError) -> ResponseReturnValue:
-    """Show the current step again, with a remedy and the original error message."""
-    return page(explain(error), detail=str(error)), 422
+    """Show the current step again, with a remedy and the error's own message."""
+    return page(explain(error), detail=message_of(error)), 422
 
 
 @bp.get("/set-up", endpoint="show")
@@ -76,7 +77,7 @@ def pair() -> ResponseReturnValue:
     try:
         the_home().pair(portal, code, (gateway,) if gateway else ())
     except WattloomError as error:
-        return again(explain(error), str(error)), 422
+        return again(explain(error), message_of(error)), 422
     return take_over()
 
 
@@ -102,9 +103,11 @@ def pick() -> ResponseReturnValue:
     try:
         home.put_devices(*setup.finish(survey, picked, _draft().model, home.folder.path, {"url": home.url}))
     except WrongField as wrong:
-        return page(gettext("These answers do not fit together."), str(wrong), questions=questions), 422
+        return page(
+            gettext("These answers do not fit together."), with_label(wrong), questions=questions
+        ), 422
     except WattloomError as error:
-        return page(explain(error), str(error), questions=questions), 422
+        return page(explain(error), message_of(error), questions=questions), 422
     return take_over()
 
 

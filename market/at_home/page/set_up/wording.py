@@ -1,31 +1,32 @@
 """The set-up's questions, the check's steps and the errors, in the language of the request."""
 
-import re
 from pathlib import Path
 from typing import Final, cast
 
 from markupsafe import Markup
 
 from market.agents.ports import DeviceError
-from market.at_home.addon.remedies import STARTING, with_buttons
 from market.at_home.utility import NotAdmitted, PortalAway, WrongClock
 from market.devices.check_report import CheckStep
+from market.devices.home_assistant.api import STARTING
+from market.devices.home_assistant.profile import shipped_profiles
 from market.devices.home_assistant.setup import CUSTOM, OTHER_BATTERY, READ_ONLY, SetupChoice, SetupQuestion
 from market.households.kinds import DeviceName
 from market.portal.formats import power
-from market.portal.language import gettext, language
+from market.portal.language import gettext, language, translated
 from market.portal.today.device_words import WORDS_OF, device_name
 from market.translation import translate
 from network.client import NotAnswered
 from wattloom.errors import WattloomError
+from wattloom.form import WrongField, field_name
+from wattloom.messages import Text, message_of, prefixed
 
 TIMES: Final = ("car.returns", "car.leaves", "car.leaves_at_weekends")
-FOUND: Final = ", found in Home Assistant"
 
 
 def explain(error: WattloomError) -> str:
     """Say what has failed, and what to do."""
-    if with_buttons(str(error)) == STARTING:
+    if message_of(error) == STARTING:
         return gettext("Home Assistant is starting. Try again in a few minutes.")
     sentences = {
         NotAdmitted: gettext("The portal does not take this code, or no longer. Get a new one there."),
@@ -40,6 +41,14 @@ def explain(error: WattloomError) -> str:
     return next(
         (text for kind, text in sentences.items() if isinstance(error, kind)), gettext("Not possible")
     )
+
+
+def with_label(wrong: WrongField) -> Text:
+    """Say what is wrong with an answer, after the label of its field if the form has one."""
+    names = field_name(wrong.place), f"battery.{field_name(wrong.place)}"  # evcc's form has only a battery
+    labels = (question_text(SetupQuestion(name=name, text="")) for name in names)
+    label = next(filter(None, labels), "")
+    return prefixed(label, wrong.what) if label else wrong.what
 
 
 def is_open(question: SetupQuestion) -> bool:
@@ -111,12 +120,12 @@ def question_text(question: SetupQuestion) -> str:
         return gettext("A positive value of this sensor means")
     if name.endswith("_minus"):
         return gettext("Sensor for the other direction, if this one is never negative")
-    if field.startswith("first.") and (found := re.match(r"Value of (\S+) .* now ([^;]*)", question.text)):
+    if question.entity_id:
         sentence = gettext(
             "Value of %(entity)s when nobody steers. It is now %(value)s; a limit of 0 stops the device."
         )
-        return sentence % {"entity": found[1], "value": found[2]}
-    return of_profile(question.text)
+        return sentence % {"entity": question.entity_id, "value": translated(question.present)}
+    return question.text and of_profile(question.text)
 
 
 def tariff_labels(*, is_spot: bool) -> dict[str, str]:
@@ -146,9 +155,13 @@ def choice_text(question: SetupQuestion, choice: SetupChoice) -> str:
     """Return a choice; entities and their options keep the names that Home Assistant gives them."""
     if question.name.endswith(".profile"):
         ways = {CUSTOM: gettext("Another make"), READ_ONLY: gettext("Only read it, and do not steer it")}
-        title = translate(Path(__file__).parent, language(), choice.label.removesuffix(FOUND))
-        found = gettext("%(make)s, found in Home Assistant", make=title)
-        return ways.get(choice.value, found if choice.label.endswith(FOUND) else title)
+        if choice.value in ways:
+            return ways[choice.value]
+        if (shipped := shipped_profiles().get(choice.value)) is None:
+            return gettext("Your own, %(file)s", file=choice.value)
+        title = translate(Path(__file__).parent, language(), shipped.title)
+        is_found = choice.value in question.found
+        return gettext("%(make)s, found in Home Assistant", make=title) if is_found else title
     words = {
         "yes": gettext("Yes"),
         "no": gettext("No"),
@@ -241,7 +254,6 @@ WORDS: Final = {
         step_name,
         verdict,
         step_lines,
-        with_buttons,
     )
 }
 """The functions that templates may call."""

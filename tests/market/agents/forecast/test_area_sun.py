@@ -12,6 +12,7 @@ from market.agents.forecast.area_sun import AreaSun, area_forecast_kwh, fit_pane
 from market.agents.forecast.outlook import forecast_homes
 from market.agents.ports import Weather
 from market.agents.store import MemoryStore
+from market.agents.wording import as_english
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar, time_zone
@@ -81,7 +82,7 @@ def test_the_devices_forecast_comes_first_unless_it_is_implausible():
     own, in_kw = (Weather(sun_w=tuple((at_s, w) for at_s in street.today)) for w in (1_234.0, 1.234))
     assert street.forecast_wh(street.area, own)[12] == pytest.approx(1_234, abs=1)
     assert street.error(street.forecast_wh(street.area, in_kw, agent)) < 0.15
-    assert "Check its unit" in agent.weather_fault
+    assert "Check its unit" in as_english(agent.weather_fault)
 
 
 @pytest.mark.parametrize("fault", ["expired", "another place", "no past", "no future", "a new home"])

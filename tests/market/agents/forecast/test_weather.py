@@ -69,7 +69,9 @@ def test_each_part_of_a_forecast_outlasts_its_source_for_six_hours(ledger):  # n
     seen = []
     for hour in (3, 5, 9, 10, 12):
         agent.observe(at(hour))
-        seen.append((agent.weather and (agent.weather.sun_w, agent.weather.outdoor_c), agent.weather_fault))
+        seen.append(
+            (agent.weather and (agent.weather.sun_w, agent.weather.outdoor_c), str(agent.weather_fault))
+        )
     assert seen == [
         ((sun_w, cold), ""),
         ((sun_w, warm), "no sun"),

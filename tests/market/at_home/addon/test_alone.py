@@ -11,11 +11,13 @@ import pytest
 from market.agents.ports import DeviceError
 from market.at_home.addon import home as addon_home
 from market.at_home.addon.home import AddonHome
-from market.at_home.addon.remedies import STARTING, with_buttons
 from market.at_home.alone.tariff import TOKEN_FILE, OwnFacts, PricePeriod
 from market.at_home.folder import HomeFolder
 from market.at_home.page.set_up.app import create_addon_page
 from market.at_home.reserve import reserve_share
+from market.devices import advice
+from market.devices.advice import run_check
+from market.devices.home_assistant.api import STARTING
 from market.households.household import HomeBattery
 from tests.market.at_home.addon.supervisor import OWN_ADDRESS, PREFIX
 from tests.market.at_home.harness import ROOT
@@ -153,7 +155,7 @@ def test_the_reserve_is_a_percentage():
 def test_a_home_assistant_that_starts_is_not_blamed_on_a_url(client, home):
     with home.api() as api, pytest.raises(DeviceError) as refusal:
         api.check()
-    assert with_buttons(str(refusal.value)) == STARTING
+    assert refusal.value.args == (STARTING,)
     client.post("/set-up/tariff", data=FIXED)
     del home.is_administrator  # which asks by a WebSocket
     for page in (client.get("/set-up").text, client.post("/set-up/cancel").text):
@@ -162,16 +164,42 @@ def test_a_home_assistant_that_starts_is_not_blamed_on_a_url(client, home):
 
 
 def test_no_message_about_devices_names_a_command_or_the_settings_file():
-    texts = []
+    naming, kept_from_addon = [], set()
     for file in (ROOT / "market/devices").rglob("*.py"):
-        nodes = list(ast.walk(ast.parse(file.read_bytes())))
-        docstrings = {each.value for each in nodes if isinstance(each, ast.Expr)}
-        texts += [
-            str(each.value) for each in nodes if isinstance(each, ast.Constant) and each not in docstrings
-        ]
-    naming = [each for each in texts if re.search(r"wattloom home|home\.toml", each)]
+        for node in ast.walk(ast.parse(file.read_bytes())):
+            if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):  # a docstring
+                kept_from_addon.add(node.value)
+            elif (isinstance(node, ast.keyword) and node.arg == "otherwise") or (
+                isinstance(node, ast.Call) and getattr(node.func, "id", "") == "or_pick_anew"
+            ):
+                kept_from_addon.update(ast.walk(node))
+            elif isinstance(node, ast.Constant) and re.search(r"wattloom home|home\.toml", str(node.value)):
+                naming.append(node)
     assert len(naming) > 2
-    assert [each for each in naming if re.search(r"wattloom home|home\.toml", with_buttons(each))] == []
+    assert [each.value for each in naming if each not in kept_from_addon] == []
+
+
+def test_advice_names_a_button_only_in_the_add_on(monkeypatch):
+    monkeypatch.setattr(advice, "_is_addon", False)
+    assert str(run_check()) == "run `wattloom home check`"
+    advice.advise_buttons()
+    assert str(run_check()) == "choose “I agree: start the check” under “Set-up”"
+
+
+def test_a_refused_form_is_explained_in_german_by_its_labels(client):
+    german = {"Accept-Language": "de"}
+    page = client.post("/set-up/tariff", data=FIXED | {"cents_per_kwh": "0,32"}, headers=german).text
+    assert "ist 0,32, also weniger als ein Cent; für 0,32 je kWh geben Sie 32 ein" in page
+    client.post("/set-up/tariff", data=FIXED)
+    assert "Home Assistant startet oder stoppt gerade" in client.get("/set-up", headers=german).text
+    form = {"save": "yes", "battery.capacity_kwh": "10", "battery.power_kw": "4"}
+    with running_evcc() as site:
+        form |= {"url": site.url, "battery.reserve_percent": "120"}
+        page = client.post("/set-up/evcc", data=form, headers=german).text
+    assert "in Prozent: geben Sie 0 oder einen Prozentwert von 1 bis 90 ein, etwa 20" in page
+    page = client.post("/set-up/evcc", data=form, headers=german).text
+    assert f"evcc unter {site.url} ist nicht erreichbar" in page
+    assert "Errno" not in page
 
 
 def test_the_form_takes_dates_holidays_hourly_means_and_an_export_limit_and_shows_them_again(client, home):

@@ -12,6 +12,7 @@ import typer
 import yaml
 
 from market.agents.pairing import BalanceWorth
+from market.agents.wording import as_english
 from market.at_home.addon.home import AddonHome
 from market.at_home.addon.main import supervisor_address
 from market.at_home.folder import HomeFolder
@@ -135,7 +136,7 @@ def test_a_damaged_folder_is_named_on_the_page_that_pairs_anew(home, url):
     home.folder.put_settings(HomeSettings(portal=url))
     restarted = AddonHome(home.folder, home.url, "hunter3")
     assert restarted.stage == "pair"
-    assert "market.json: is missing or damaged" in restarted.problem
+    assert "market.json: is missing or damaged" in as_english(restarted.problem)
 
 
 def test_the_trusted_address_is_that_of_the_supervisors_url_unless_one_is_given():

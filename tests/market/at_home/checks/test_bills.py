@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from market.agents import pairing
+from market.agents.wording import as_english
 from market.at_home.checks import checker, evidence
 from market.at_home.checks.results import LINEAGE, Outcome
 from market.at_home.folder import HomeFolder
@@ -110,7 +111,7 @@ async def test_true_bills_are_checked_and_the_status_shows_the_hash(rig, ann):
 async def test_a_halved_bill_is_a_fault_with_both_amounts_and_evidence_that_anybody_can_check(rig, ann):
     billed_nano = (await bill_of(rig.market, "ann", FIRST)).amount_nano
     report = await rig.report(ann, of_first_day(halve))
-    [fault] = report.faults
+    [fault] = as_english(report.faults)
     amounts = (
         f"the portal shows {billed_nano / 2e9:.2f} EUR, and the ledger bills {billed_nano / 1e9:.2f} EUR"
     )
@@ -148,20 +149,20 @@ ALTERED = {
 
 async def test_each_altered_figure_is_found_although_the_total_is_true(rig, ann):
     for words, change in ALTERED.items():
-        [fault] = (await rig.report(ann, of_first_day(change))).faults
+        [fault] = as_english((await rig.report(ann, of_first_day(change))).faults)
         assert words in fault
 
 
 async def test_another_currency_is_found(rig, ann):
     report = await rig.report(ann, lambda _, answer: answer.get("tariff", {}).update(currency="CHF"))
-    assert "the ledger's currency is EUR" in report.faults[0]
+    assert "the ledger's currency is EUR" in as_english(report.faults)[0]
 
 
 async def test_the_true_bill_and_proof_of_another_home_or_day_do_not_pass(rig, ann, folder):
     bobs, own = await rig.answer(folder / "bob"), await rig.answer(ann)
     report = await rig.report(ann, of_bills(lambda answer: answer.update(bobs)))
     assert report.days == {FIRST: Outcome.WRONG, SECOND: Outcome.WRONG}
-    assert await amount_of(rig, FIRST) in report.faults[0]
+    assert await amount_of(rig, FIRST) in as_english(report.faults)[0]
 
     first, second = own["days"]
     swapped = {
@@ -176,7 +177,7 @@ async def test_another_homes_proof_is_a_fault_even_if_no_gateway_answers(rig, an
     bobs = await rig.answer(folder / "bob")
     async with rig.link(ann, of_bills(lambda answer: answer.update(bobs))) as link:
         await link.ask_portal()
-        assert "it is the proof of another home" in link.checker.report.faults[0]
+        assert "it is the proof of another home" in as_english(link.checker.report.faults)[0]
 
 
 async def test_the_portal_cannot_rename_the_home(rig, ann):
@@ -189,7 +190,7 @@ async def test_a_forged_proof_is_a_fault(rig, ann):
         bill = answer["proofs"][str(FIRST)]["state"]["values"][0]
         bill["value"] = bill["value"].replace('"version":1', '"version":2')
 
-    [fault] = (await rig.report(ann, of_bills(forge))).faults
+    [fault] = as_english((await rig.report(ann, of_bills(forge))).faults)
     assert "its proof is false (the ledger does not have this value" in fault
 
 
@@ -197,7 +198,7 @@ async def test_readings_that_are_not_those_of_the_ledgers_bill_are_a_fault(rig, 
     def other_salt(answer):
         answer["proofs"][str(FIRST)]["periods"][0]["statement"]["salt"] = "00" * 16
 
-    [fault] = (await rig.report(ann, of_bills(other_salt))).faults
+    [fault] = as_english((await rig.report(ann, of_bills(other_salt))).faults)
     assert "the bill is for other readings" in fault
 
 
@@ -212,7 +213,7 @@ async def test_a_false_bill_without_a_proof_is_found_at_the_gateway(rig, ann):
         as_release_0_9(route, answer)
         of_first_day(halve)(route, answer)
 
-    [fault] = (await rig.report(ann, hide)).faults
+    [fault] = as_english((await rig.report(ann, hide)).faults)
     assert f"the ledger bills {await amount_of(rig, FIRST)}" in fault
 
 
@@ -220,7 +221,7 @@ async def test_a_day_that_the_portal_leaves_out_is_a_fault_until_it_comes(rig, a
     def leave_out(answer):
         answer["days"] = [day for day in answer["days"] if day["day"] != str(FIRST)]
 
-    [fault] = (await rig.report(ann, of_bills(leave_out))).faults
+    [fault] = as_english((await rig.report(ann, of_bills(leave_out))).faults)
     assert (
         f"{FIRST} is missing: the portal shows none, and the ledger bills {await amount_of(rig, FIRST)}"
         in fault
@@ -245,7 +246,7 @@ async def test_a_day_that_is_being_corrected_counts_as_missing_only_after_two_da
     assert report.days == {FIRST: Outcome.NOT_CHECKED, SECOND: Outcome.NOT_CHECKED}
     assert report.faults == []
     await rig.market.clock.wait_until(BILLED_S + 2 * 86_400 + 60)
-    assert f"{FIRST} is missing" in (await rig.report(ann)).faults[0]
+    assert f"{FIRST} is missing" in as_english((await rig.report(ann)).faults)[0]
 
 
 async def test_a_gateway_whose_proofs_are_not_valid_is_a_fault(rig, ann):
@@ -253,7 +254,9 @@ async def test_a_gateway_whose_proofs_are_not_valid_is_a_fault(rig, ann):
         await link.ask_portal()
         link.client.prove_state = AsyncMock(side_effect=ProofRefused("a signature is wrong"))
         await link.checker.ask_gateway()
-        assert link.checker.report.faults == ["the gateway's proofs are not valid; tell your utility"]
+        assert as_english(link.checker.report.faults) == [
+            "the gateway's proofs are not valid; tell your utility"
+        ]
 
 
 async def test_a_change_of_validators_that_a_restore_has_undone_raises_no_alarm(rig, ann):
@@ -280,7 +283,7 @@ async def test_a_stale_bill_with_its_true_old_proof_is_a_fault(rig, ann):
         answer["days"] = [old["days"][0], *answer["days"][1:]]
         answer["proofs"] = answer.get("proofs", {}) | old["proofs"]
 
-    [fault] = (await rig.report(ann, of_bills(replay))).faults
+    [fault] = as_english((await rig.report(ann, of_bills(replay))).faults)
     assert fault.startswith(f"the bill for {FIRST} is wrong")
     assert f"the ledger bills {await amount_of(rig, FIRST)}" in fault
 
@@ -345,14 +348,14 @@ async def test_a_portal_that_names_another_genesis_is_contradicted_by_the_gatewa
     report = await rig.report(ann, rename)
     assert set(report.days.values()) == {Outcome.NOT_CHECKED}
     assert report.new_since == THIRD
-    assert "the portal names the genesis hash abab" in report.faults[0]
+    assert "the portal names the genesis hash abab" in as_english(report.faults)[0]
 
 
 async def test_a_proof_of_another_ledger_is_a_fault(rig, ann):
     def other_genesis(answer):
         answer["proofs"][str(FIRST)]["state"]["lineage"]["genesis"] = "e30="
 
-    [fault] = (await rig.report(ann, of_bills(other_genesis))).faults
+    [fault] = as_english((await rig.report(ann, of_bills(other_genesis))).faults)
     assert "not of this one" in fault
 
 
@@ -380,7 +383,7 @@ async def test_an_agent_that_has_never_got_a_hash_says_that_it_cannot_check(rig,
 
 async def test_a_full_folder_of_evidence_hides_no_fault(rig, ann, monkeypatch):
     monkeypatch.setattr(evidence, "MAX_BYTES", 0)
-    [fault] = (await rig.report(ann, of_first_day(halve))).faults
+    [fault] = as_english((await rig.report(ann, of_first_day(halve))).faults)
     assert "could not be saved" in fault
     assert list(Path(ann, "evidence").iterdir()) == []
 
@@ -389,8 +392,8 @@ async def test_a_fault_reaches_the_agents_status_its_page_and_its_mqtt_figures(r
     async with rig.link(ann, of_first_day(halve)) as link:
         process = HomeProcess(link, dry_run=True)
         await process._ask_portal()
-        [fault] = link.checker.report.faults
-        assert fault in process._status().faults
+        [fault] = as_english(link.checker.report.faults)
+        assert fault in as_english(process._status().faults)
         assert process._figures(BILLED_S).bill_faults == (fault,)
         assert "Wrong or missing" in unguarded_page(process._source()).test_client().get("/today").text
 
@@ -453,7 +456,7 @@ async def test_a_portal_cannot_hide_a_bill_by_calling_it_void(rig, ann):
         answer.update(days=[], void=[str(FIRST)])
 
     await rig.report(ann)
-    [fault] = (await rig.report(ann, of_bills(call_void))).faults
+    [fault] = as_english((await rig.report(ann, of_bills(call_void))).faults)
     assert f"{FIRST} is missing" in fault
 
 
@@ -506,7 +509,7 @@ async def test_a_market_that_is_away_is_reported_in_sentences_and_in_german(ann,
     await process._report()
     page = unguarded_page(process._source()).test_client().get("/today", headers={"Accept-Language": "de"})
     await link.close()
-    portal, ledger, time = process._status().faults
+    portal, ledger, time = as_english(process._status().faults)
     assert re.fullmatch(r"the portal at \S+ cannot be reached \(the connection is refused\)", portal)
     assert re.fullmatch(r"the ledger at \S+ cannot be reached", ledger)
     assert time == "the simulated market has not told its time yet"

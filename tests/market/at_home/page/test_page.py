@@ -8,9 +8,11 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.batch import step
 from market.agents.ledger import StandaloneLedger
+from market.agents.ports import DeviceError, Telemetry
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.page.status import SessionDay
+from market.devices.plausibility import Plausibility
 from market.households.devices import CarWish, HomeCar
 from market.households.household import Household
 from market.households.readings import Source
@@ -19,6 +21,7 @@ from market.tariffs.invoice_share import InvoiceShare
 from market.transactive.participant import Standing
 from tests.market.at_home.page.family import CALENDAR, DAY, Family, at, reading
 from tests.market.replay.days import TARIFF as DEAR_EVENINGS
+from wattloom.messages import message_of
 
 GERMAN = {"Accept-Language": "de"}
 
@@ -91,6 +94,19 @@ def test_a_fault_is_shown_as_text(family, browser):
     assert "sensor.&lt;b&gt;grid&lt;/b&gt; does not exist" in page
     assert "Your agent has no reading of your devices now" in page
     assert "cannot reach the charger" in page
+
+
+def test_a_fault_of_the_devices_is_german_on_the_page_and_english_text_for_programs(family, browser):
+    with pytest.raises(DeviceError) as refusal:
+        Plausibility().check(Telemetry(at_s=family.at_s, grid_w=-1_250_000), family.household)
+    fault = message_of(refusal.value)
+    family.report(telemetry=replace(family.status.telemetry, notes=(fault,)), faults=[fault])
+    page = browser.get("/today", headers=GERMAN).text
+    assert "die Netzleistung beträgt -1.250.000 W und liegt damit außerhalb von" in page
+    assert "das sieht aus wie W, die als kW angegeben sind, korrigieren Sie also die Einheit</p>" in page
+    status = browser.get("/today.json").json["agent"]
+    assert status["faults"] == status["telemetry"]["notes"] == [str(fault)]
+    assert str(fault).startswith("grid power reads -1,250,000 W, outside of")
 
 
 def test_old_telemetry_is_not_shown_as_now(family, browser):
