@@ -14,11 +14,11 @@ from market.assessment.invoices import Outcome
 from market.assessment.prices import shareable_wh
 from market.assessment.readings import MeterReadings
 from market.data.curves.recording import read_options
-from market.data.meter_file import NO_REGISTERS
+from market.data.meter_file import NAME_REGISTERS, NETTED
 from market.data.meter_table.words import fold
 from market.local_time import local_time
 from market.tariffs.cautions import Caution, cannot_pay, coarse_peak_caution, sharing_cautions
-from market.tariffs.mistakes import doubts, spot_unit_doubts
+from market.tariffs.mistakes import doubt_parts, spot_unit_doubts
 from market.tariffs.tariff import Tariff
 
 GENERATED_HOMES: Final = Caution("the homes are generated", "name your own meter file to assess real ones")
@@ -49,9 +49,10 @@ def tariff_cautions(tariff: Tariff, name: str, readings: Readings) -> Iterator[C
     summary = readings.summary
     days = readings.selection.days
     yield from sharing_cautions(tariff, name, days[0], days[-1])
-    yield from map(_divided, doubts(tariff))
+    for doubt in doubt_parts(tariff):
+        yield Caution(str(doubt.finding), str(doubt.advice))
     if tariff.bill_both_registers and summary.has_unclear_columns:
-        yield _divided(f"the tariff bills both registers, but a meter's {NO_REGISTERS}")
+        yield Caution(f"the tariff bills both registers, but a meter's {NETTED}", str(NAME_REGISTERS))
     if coarse := coarse_peak_caution(tariff, max(summary.steps_s), days[0], days[-1]):
         yield coarse._replace(finding=f"for some meters, {coarse.finding}")
     if days[0] < tariff.valid_from:

@@ -273,9 +273,7 @@ def _file_warnings(readings: Readings, names: Mapping[Path, str]) -> list[FileWa
         for reason in summary.skipped_files
     ]
     for file, warning in summary.warnings:
-        warnings.append(
-            warning if len(names) == 1 else warning._replace(text=f"{names[file]}: {warning.text}")
-        )
+        warnings.append(warning if len(names) == 1 else warning.about(names[file]))
     for meter in readings.meters:
         if meter.fault and meter.meter not in readings.selection.homes_left_out:
             fault = f"{names[meter.fault.file]}: {meter.fault.within_file()}"

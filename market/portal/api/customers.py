@@ -30,7 +30,7 @@ from market.office.homes.member_forms import form_table, new_customer_cells
 from market.portal.api.operations import ApiError, FieldProblem, PageSize, as_json, operation
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
-from market.portal.language import gettext
+from market.portal.language import translated
 from market.portal.office.importing import import_table
 from market.portal.office.members import home_fields
 from market.town.records.points import MeteringPoint
@@ -136,7 +136,7 @@ def create_customer(body: NewCustomer) -> Response:
     try:
         cells = new_customer_cells(_cells(body, (*home_fields(), *customer_columns(town))))
     except CellProblem as problem:
-        raise _refusal([Remark(0, problem.column, problem.said(gettext))]) from None
+        raise _refusal([Remark(0, problem.column, translated(problem.message))]) from None
     table = form_table([cells], by_point=town.mode.has_metering_points)
     with _CREATING:
         return _create(table)

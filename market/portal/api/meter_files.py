@@ -59,16 +59,16 @@ def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
     """
     taken = import_upload(Upload(safe_name(query.name), body))
     if not taken.is_taken:
-        reasons = [FieldProblem("", each) for each in (*taken.left_out, *taken.warnings)]
+        reasons = [FieldProblem("", str(each)) for each in (*taken.left_out, *taken.warnings)]
         raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, "No reading of this file was imported.", reasons)
-    held = [str(held_warning(the_portal().town, taken.held))] if taken.held else []
+    held = [held_warning(the_portal().town, taken.held)] if taken.held else []
     result = MeterFileResult(
         understood=taken.understood,
         homes=len(taken.homes),
         changed_days=[the_portal().local(start_s).date() for start_s in sorted(taken.days)],
         history_days=[the_portal().local(start_s).date() for start_s in sorted(taken.history_days)],
         netted_wh=taken.netted_wh,
-        left_out=taken.left_out,
-        warnings=[*taken.warnings, *held],
+        left_out=[str(each) for each in taken.left_out],
+        warnings=[str(each) for each in (*taken.warnings, *held)],
     )
     return as_json(result)
