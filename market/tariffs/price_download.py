@@ -61,10 +61,11 @@ def collect_prices(
         if not missing:
             return found
     causes = "; second source: ".join(collector.cause(missing[0]) for collector in collectors)
-    raise NoPrice(
-        f"no spot prices for {missing[0]}: {causes}; the simulation needs the prices of {needed[0]} to "
-        f"{needed[-1]}; add the missing days as second_prices, or use meter readings of other days"
+    cause = (
+        f"{causes}; the simulation needs the prices of {needed[0]} to {needed[-1]}; add the missing days as "
+        "second_prices, or use meter readings of other days"
     )
+    raise NoPrice.of_spot(missing[0], cause)  # only a terminal shows it
 
 
 def write_prices(prices: Mapping[date, Sequence[int]], zone: tzinfo, file: Path) -> None:

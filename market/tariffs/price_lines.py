@@ -15,7 +15,7 @@ from market.tariffs.errors import TariffError
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import Validity
 from wattloom.form import WrongField
-from wattloom.messages import prefixed
+from wattloom.messages import Message, Text, joined, message_of, prefixed
 
 PER_KWH: Final = "cents_per_kwh"
 
@@ -171,8 +171,21 @@ def with_lists(tariff: Tariff, name: str, lists: dict[str, list[Validity]]) -> T
         changed = Tariff(**msgspec.structs.asdict(tariff) | changes)
         changed.named(name)
     except WrongField as error:
-        raise TariffError(prefixed(name or tariff.name, error)) from error
+        raise TariffError(prefixed(name or tariff.name, form_problem(error))) from error
     return changed.with_spot(tariff.spot_prices)
+
+
+def form_problem(error: WrongField) -> Text:
+    """Return a tariff's mistake for somebody who has used a form, and so does not know the file's keys."""
+    lists = {
+        "charges": Message("the prices"),
+        "discounts": Message("the discounts"),
+        "grid_prices": Message("the grid operator's prices"),
+    }
+    last = error.place[-1] if error.place else ""
+    if isinstance(last, int):  # the problem of a whole line is a sentence of its own
+        return error.what
+    return joined([lists[last], error.what], " ") if last in lists else message_of(error)
 
 
 def extended(tariff: Tariff, first: date, *, is_endless: bool = True) -> Tariff:

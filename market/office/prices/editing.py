@@ -28,6 +28,7 @@ from market.tariffs.charges import NamedTariff, Rate
 from market.tariffs.earlier_values import with_value
 from market.tariffs.history import other_currency
 from market.tariffs.marketable import require_marketable
+from market.tariffs.mistakes import refuse_mistakes
 from market.tariffs.price_lines import (
     INSIDE,
     PRICE_FIELDS,
@@ -35,6 +36,7 @@ from market.tariffs.price_lines import (
     Price,
     PriceKey,
     extended,
+    form_problem,
     prices_of,
     prices_on,
 )
@@ -48,6 +50,7 @@ from market.town.own_prices import FORM_SOURCE, is_example, require_own_prices
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
 from wattloom.file_locks import lock_file
+from wattloom.form import WrongField
 from wattloom.messages import Message, prefixed
 
 MAX_TARIFFS: Final = 100
@@ -217,6 +220,10 @@ def plan_prices(town: Town, records: Records, cells: Cells) -> PricePlan:
         tariff = form.changed(cells, _free_day(cells, form.free), replaces_later=False)
     else:
         tariff, key = _with_main_prices(form, cells)
+    try:
+        refuse_mistakes(tariff)
+    except WrongField as error:
+        raise TariffError(form_problem(error)) from error
     text = as_yaml(with_confirmed(town, tariff, key, form.free, form.per_kwh_cells(cells)))
     if form.name or "new_tariff" in cells:
         return plan_text(town, records, text)

@@ -363,7 +363,7 @@ def test_the_preview_of_prices_warns_of_a_tariff_that_has_ended(staff):
     text = staff.get("/office/prices.json").json["text"] + "confirmed_cents: [28, 18]\n"
     ended = re.sub("(?m)^valid_from: .*", "valid_from: 2024-01-01\nvalid_until: 2024-12-31", text)
     pages = [staff.post("/office/prices", data={"text": each, "preview": "1"}).text for each in (text, ended)]
-    assert ["the tariff ended on 2024-12-31" in each for each in pages] == [False, True]
+    assert ["the tariff ended on 31 Dec 2024" in each for each in pages] == [False, True]
 
 
 def test_own_grid_prices_do_not_make_the_examples_price_of_shared_energy_count(portal, staff):

@@ -58,6 +58,13 @@ def test_a_test_message_arrives_and_a_running_service_has_the_same_settings(port
         assert refused.status_code == 422
         assert "554" in refused.text
         assert "market.toml" not in refused.text
+        german = staff.post(
+            "/office/mail/test", data={"to": "me@example.org"}, headers={"Accept-Language": "de"}
+        )
+        assert (
+            "der Mailserver antwortet mit 554: 5.1.8 sender address rejected; der Fehler liegt beim Absender"
+            in german.text
+        )
     file.write_text(file.read_text() + "[")
     assert service.mail.user == "energy"  # an edit with a mistake does not switch e-mail off
 

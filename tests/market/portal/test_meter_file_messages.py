@@ -74,3 +74,14 @@ def test_a_clerk_reads_in_german_what_is_wrong_with_a_meter_file(portal, sign_in
     form = hidden_fields(staff.get(READINGS)) | {"file": (io.BytesIO(content.encode()), "grid.csv")}
     page = staff.post(READINGS, data=form, headers={"Accept-Language": "de"})
     assert sentence in html.unescape(re.sub("<[^>]*>", "", page.text))
+
+
+def test_the_stored_note_on_an_unknown_meter_is_german_and_links_to_its_remedies(portal, sign_in):
+    staff = sign_in("", Role.STAFF)
+    file = io.BytesIO(table(HEADER, "AT77,0.5").encode())
+    staff.post(READINGS, data=hidden_fields(staff.get(READINGS)) | {"file": (file, "grid.csv")})
+    page = staff.get(READINGS, headers={"Accept-Language": "de"}).text
+    assert "grid.csv: kein Haushalt hat den Zähler AT77" in page
+    assert 'meter=AT77">Legen Sie seinen Haushalt an</a>' in page
+    assert ">Wenn der Zähler eines Haushalts getauscht wurde, tragen Sie das ein</a>" in page
+    assert str(portal.town.inbox) not in page

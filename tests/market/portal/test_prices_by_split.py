@@ -1,6 +1,8 @@
 """The tariffs of a community with the official split, from the forms to the invoices."""
 
+import html
 import io
+import re
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date
@@ -15,9 +17,9 @@ from market.office.approval_requests.store import ApprovalNeeded, reject_imports
 from market.office.changes.change_log import SERVICE
 from market.office.invoice_runs.run import preview_run, write_run
 from market.portal.money.shared_months import shared_months
-from market.portal.office.price_words import price_remedy
 from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
+from market.portal.remedy_links import with_remedy
 from market.town.countries import EXAMPLE_SOURCE
 from market.town.folder import Town
 from market.town.own_prices import FORM_SOURCE, PricesUnconfirmed
@@ -207,9 +209,8 @@ def test_wrong_cells_and_an_outdated_preview_change_nothing(town, staff):
         assert faults(refused) == [fault]
     weekend = {"new2_of": "energy_cents", "new2_price": "8", "new2_days": "weekend"}
     assert "two prices for one time" in staff.post("/office/prices", data=form | night | weekend).text
-    assert (
-        "grid_prices: are missing" in staff.post("/office/prices", data=form | {"energy_cents": "80%"}).text
-    )
+    lacks_grid = staff.post("/office/prices", data=form | {"energy_cents": "80%"})
+    assert "the grid operator's prices are missing from" in html.unescape(lacks_grid.text)
     preview = staff.post("/office/prices", data=form | night | {"preview": "1"})
     assert (town.path / "tariff.yaml").read_text() == text
     enter(staff, fee="3")
@@ -220,10 +221,12 @@ def test_wrong_cells_and_an_outdated_preview_change_nothing(town, staff):
 def test_a_member_whose_tariff_is_missing_leads_to_the_form_that_adds_it(town, portal, staff):
     import_values(town, VALUES)
     change(town, homes_of(portal)[1], member_tariff="Groß & klein")
-    [held] = invoice(town, preview_run).held
+    report = invoice(town, preview_run)
+    [held] = report.held
     with staff:
         staff.get("/office/prices")
-        url, _ = price_remedy(held.reasons[0])
+        link = with_remedy(report.message_for(held.reasons[0]))
+    url = html.unescape(re.search('href="([^"]*)"', link)[1])
     assert prefilled(staff.get(url))["new_tariff"] == "Groß & klein"
 
 
