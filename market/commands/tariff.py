@@ -125,7 +125,7 @@ def check(
     if replaces is not None:
         found.require_same_past(_read_earlier(replaces), until=datetime.now(found.zone).date())
     spot, spot_warnings = _check_spot(found)
-    warnings = [*doubts(found), *spot_warnings]
+    warnings: list[object] = [*doubts(found), *spot_warnings]
     if not is_official:  # there, the members' own suppliers bill grid fees and pay for feed-in
         warnings += current_cautions(found, tariff)
     if published_name(tariff):
@@ -173,13 +173,13 @@ def _check_source(tariff: Tariff, source: PriceSource) -> tuple[str, list[str]]:
     if problems:
         raise TariffError(problems[0])
     if not series:
-        return f"{source.name} has none yet", passed_over
+        return f"{source.name} has none yet", list(map(str, passed_over))
     first, last = (local_time(at_s, tariff.zone).date() for at_s in (min(series), max(series)))
     days = (first + timedelta(days=more) for more in range((last - first).days + 1))
     gaps = [day for day in days if not all(at_s in series for at_s in quarters_of(day, tariff.zone))]
     lowest, highest = (f"{pick(series.values()) / CENT_PER_KWH:.2f}" for pick in (min, max))
     summary = f"{source.name}, {first} to {last}, from {lowest} to {highest} cents per kWh"
-    warnings = [*spot_unit_doubts(tariff, series.values()), *passed_over]
+    warnings = [*spot_unit_doubts(tariff, series.values()), *map(str, passed_over)]
     if gaps:
         warnings.append(f"spot prices are not complete on {len(gaps)} of these days, first on {gaps[0]}")
     return summary, warnings

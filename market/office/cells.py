@@ -61,15 +61,6 @@ class CellProblem(WattloomError):
         self.remedy = remedy
         super().__init__(prefixed(column, self.message) if column else self.message)
 
-    def said(self, say: Callable[..., str]) -> str:
-        """Return the sentence, translated by `say`."""
-        return self.message.fill(say(self.message.sentence), date.isoformat, str)
-
-    @property
-    def values(self) -> dict[str, str]:
-        """The values of the message."""
-        return self.message.values
-
 
 class BadCells(WattloomError):
     """A row or a form cannot be used."""

@@ -134,7 +134,8 @@ def show_limits(
 
     shown, groups = desk.run(read)
     if as_json:
-        show_json(groups)
+        rows = msgspec.to_builtins(groups)
+        show_json([{name: value for name, value in row.items() if name != "messages"} for row in rows])
     elif not groups:
         typer.echo(f"{shown} has no limits and no plan; state a limit with wattloom grid limit")
     for group in [] if as_json else groups:

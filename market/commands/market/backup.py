@@ -121,7 +121,9 @@ def backup(
     for warning in taken.warnings:
         warn(warning)
     if taken.problems:
-        fail(f"the market is damaged, and so is its backup: {'; '.join(taken.problems)}", exit_code=1)
+        fail(
+            f"the market is damaged, and so is its backup: {'; '.join(map(str, taken.problems))}", exit_code=1
+        )
 
 
 def recovery_code(folder: Folder, confirm: Confirm = False, new: New = False) -> None:

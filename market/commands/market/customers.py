@@ -8,6 +8,7 @@ from typing import Annotated
 
 import msgspec
 import typer
+from msgspec.structs import replace
 
 from identity import files
 from market.billing.bank.items import open_items
@@ -288,6 +289,8 @@ def invite_homes(
             with show_progress() as shown:
                 mailed = inviting.send_mails(progress=lambda count: shown.show(f"{count} e-mails sent"))
     if as_json:
+        failed = {home: str(reason) for home, reason in mailed.failed.items()}
+        mailed = replace(mailed, failed=failed, problem=str(mailed.problem))
         show_json({"url": url, "ways": inviting.ways, "mailed": mailed, "letters": written})
     elif write:
         typer.echo(

@@ -155,7 +155,7 @@ def _of_records(town: Town) -> dict[str, Any]:
                     "duty": each.duty.name.lower(),
                     "times": each.times,
                     "first": _moment(town, each.first_s),
-                    "reason": each.reason,
+                    "reason": str(each.reason),
                 }
                 for each in failing_duties(town, records)
             ],
@@ -221,7 +221,7 @@ def _settlement(town: Town, views: "Views", now_s: int) -> str | None:
     today = local_time(now_s, town.settings.zone).date()
     days = (today + timedelta(days=ahead) for ahead in range(AHEAD + 1))
     periods = {day: views.period(town.settings.slots_of(day).start) for day in days}
-    return "; ".join(describe_days(town.settings.trading, periods)) or None
+    return "; ".join(map(str, describe_days(town.settings.trading, periods))) or None
 
 
 def _tariff(town: Town) -> str:
@@ -229,7 +229,7 @@ def _tariff(town: Town) -> str:
     from market.service.health.files import tariff_standing  # loads the service
 
     try:
-        return tariff_standing(town)[0]
+        return str(tariff_standing(town)[0])
     except TariffError as error:
         return f"cannot be used: {error}"
 

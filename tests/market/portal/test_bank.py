@@ -211,7 +211,7 @@ def test_a_stored_report_is_shown_in_german_and_an_earlier_releases_note_as_stor
     keep_run(office.town, report)
     staff = signed_in(office, Role.STAFF)
     page = staff.get("/office/invoices", headers={"Accept-Language": "de"}).text
-    assert "01.04.2024 bis 02.04.2024: Es fehlen Messwerte. Importieren Sie sie." in page
+    assert "01.04.2024 bis 02.04.2024: Messwerte fehlen. Importieren Sie sie." in page
     assert (
         "debits-1-2.xml: stammt aus einem unterbrochenen Lauf; reichen Sie die Datei nur einmal ein" in page
     )

@@ -143,6 +143,6 @@ def test_the_stored_reason_of_a_failed_mail_is_shown_in_german_and_stays_english
     office.inbox.answer = "451 4.3.0 Try again"
     office.staff.post("/office/mail", data={"kind": "invoice", "number": "1"})
     german = {"Accept-Language": "de"}
-    assert "der Mailserver antwortet" in office.staff.get("/office/mail", headers=german).text
+    assert "der Mailserver antwortet mit 451" in office.staff.get("/office/mail", headers=german).text
     unsent = office.staff.get("/office/mail.json", headers=german).json["unsent"]
     assert any(each["reason"].startswith("the mail server answers 451") for each in unsent)
