@@ -98,9 +98,6 @@ class FileWarning:
         """Return the warning with the name of its file before it."""
         return replace(self, problem=prefixed(file, self.problem))
 
-    def _replace(self, text: str) -> "FileWarning":
-        return self.about(text.removesuffix(f": {self.text}"))
-
     def __hash__(self) -> int:
         return hash(self.text)
 

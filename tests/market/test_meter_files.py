@@ -51,7 +51,8 @@ def by_inbox(town, file):
     """Put a file into the market's folder; return the journal's notes, and each home's kWh."""
     (town.inbox / file.name).write_bytes(file.read_bytes())
     with closing(town.records()) as records:
-        notes, known = import_inbox(town, records), readings_of(town, records, FIRST).known
+        notes = list(map(str, import_inbox(town, records)))
+        known = readings_of(town, records, FIRST).known
     return notes, {home: sum(each.net_wh) / 1000 for home, each in known.items()}
 
 
@@ -242,10 +243,10 @@ async def test_a_farm_waits_alone_until_its_true_connection_is_registered(tmp_pa
         write_readings(town.inbox / "ann.csv", meters=["AT1"])
         write_readings(town.inbox / "farm.csv", meters=["AT2"], kwh="900")
         note = await morning_after(running, FIRST)
-        assert "1 homes billed" in note
+        assert "1 homes billed" in str(note)
         assert "farm" in run(market, "held-readings", town.path).stdout
         run(market, "change-home", town.path, "farm", "--connection-kw", "1000")
-        assert f"{FIRST}: 2 homes billed" in await morning_after(running, FIRST + timedelta(days=1))
+        assert f"{FIRST}: 2 homes billed" in str(await morning_after(running, FIRST + timedelta(days=1)))
         farm, ann = [(await bill_of(running, home)).amount_nano for home in ("farm", "ann")]
         assert farm == 1800 * ann
         asked = HomeId(party_id=town.party("farm"))

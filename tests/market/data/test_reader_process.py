@@ -131,8 +131,8 @@ def test_a_good_file_stays_in_the_inbox_if_its_reader_is_stopped_or_does_not_sta
     file = write_readings(town.inbox / "good.csv")
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", str(town.path / "no-python"))
-        [note] = import_inbox(town, records)
-        assert "did not start" in hand_in(town, records, "sent.csv", file.read_bytes()).left_out[0]
+        [note] = map(str, import_inbox(town, records))
+        assert "did not start" in str(hand_in(town, records, "sent.csv", file.read_bytes()).left_out[0])
     assert note.startswith("good.csv stays in the inbox (the process that reads files did not start")
     assert import_inbox(town, records) == []
     assert [each.name for each in (town.inbox / "done").iterdir()] == ["good.csv"]
@@ -143,13 +143,13 @@ def test_every_entrance_reads_under_the_limits(town, records, tmp_path, monkeypa
     for file in (town.inbox / "a.zip", tmp_path / "a.zip"):
         file.write_bytes(swollen())
     with little_memory(monkeypatch):
-        assert import_inbox(town, records) == ["a.zip is refused"]
+        assert list(map(str, import_inbox(town, records))) == ["a.zip is refused"]
         assert "memory" in (town.inbox / "refused" / "a.zip.txt").read_text()
-        assert "memory" in hand_in(town, records, "b.zip", swollen()).left_out[0]
+        assert "memory" in str(hand_in(town, records, "b.zip", swollen()).left_out[0])
         with pytest.raises(DataError, match="memory"):
             read_home_table(file)
         for body in (None, swollen()):
-            assert "memory" in sources._read(file, body, Wanted(VIENNA, "EUR")).problems[0]
+            assert "memory" in str(sources._read(file, body, Wanted(VIENNA, "EUR")).problems[0])
         with pytest.raises(StatementError, match=r"a\.zip: .*memory"):
             bank._read_statements([("a.zip", swollen())], ibans=set(), currency="EUR")
 
@@ -157,7 +157,7 @@ def test_every_entrance_reads_under_the_limits(town, records, tmp_path, monkeypa
 def test_a_file_that_cannot_be_stored_is_put_aside(town, records, monkeypatch):
     write_readings(town.inbox / "odd.csv")
     monkeypatch.setattr(file_import, "keep_readings", lambda *_, **__: round(float("inf")))
-    assert import_inbox(town, records) == ["odd.csv is refused"]
+    assert list(map(str, import_inbox(town, records))) == ["odd.csv is refused"]
     assert "OverflowError; keep the file" in (town.inbox / "refused" / "odd.csv.txt").read_text()
 
 
@@ -197,7 +197,7 @@ def test_workbooks_that_swell_are_put_aside_and_those_with_a_formatted_last_row_
     with zipfile.ZipFile(io.BytesIO(ods(*rows))) as old, zipfile.ZipFile(town.inbox / "d.ods", "w") as new:
         for name in old.namelist():
             new.writestr(name, old.read(name).replace(b"</table:table>", rest.encode()))
-    assert sorted(import_inbox(town, records)) == ["a.xlsx is refused", "b.ods is refused"]
+    assert sorted(map(str, import_inbox(town, records))) == ["a.xlsx is refused", "b.ods is refused"]
     assert sorted(each.name for each in (town.inbox / "done").iterdir()) == ["c.xlsx", "d.ods"]
     assert import_inbox(town, records) == []
 
