@@ -3,6 +3,7 @@
 from typing import Final
 
 from market.households.household import HomeBattery
+from market.typed_numbers import parse_quantity
 from wattloom.form import WrongField
 from wattloom.messages import Message
 
@@ -21,12 +22,10 @@ def proposed_percent(known: HomeBattery | None) -> str:
 
 def reserve_share(typed: str) -> float:
     """Convert a percentage that the user has entered to a fraction. May raise `WrongField`."""
-    try:
-        percent = float(typed.replace(",", ".").removesuffix("%"))
-    except ValueError:
-        percent = -1.0
-    if not (percent == 0 or 1 <= percent <= MAX_PERCENT):  # 0.2 is most likely meant as 20 per cent
+    percent = parse_quantity(typed, {"%": 1})
+    # 0.2 is most likely meant as 20 per cent.
+    if percent is None or not (percent == 0 or 1 <= percent <= MAX_PERCENT):
         raise WrongField(
             RESERVE, Message("write 0, or a percentage from 1 to %(most)s, such as 20", most=MAX_PERCENT)
         )
-    return percent / 100
+    return float(percent) / 100

@@ -39,6 +39,7 @@ from market.devices.settings import FORECAST_SOLAR, HomeAssistantSettings
 from market.households.cooling import Comfort, Cooling
 from market.households.devices import HeatPump
 from market.translation import later
+from market.typed_numbers import as_number, parse_quantity
 from wattloom.form import WrongField
 from wattloom.form_fields import fill_record
 from wattloom.messages import Message, Text, message_of
@@ -207,7 +208,7 @@ def finish(
         if not (name.endswith(".profile") and value in (CUSTOM, READ_ONLY))
     }
     for name in given.keys() & {*TEMPERATURES, *COOLING_MODEL}:
-        given[name] = given[name].replace(",", ".")
+        given[name] = as_number(given[name])
     of_model = MODEL.keys() | HEATING_MODEL.keys() | COOLING_MODEL.keys() | UNASKED
     steered = {
         k: v for k, v in given.items() if dialogue.answers.get(f"{k.split('.')[0]}.profile") != READ_ONLY
@@ -256,10 +257,8 @@ def normal_target_c(answers: Mapping[str, str]) -> float | None:
 
 
 def _number(typed: str) -> float | None:
-    try:
-        return float(typed.replace(",", "."))
-    except ValueError:
-        return None
+    number = parse_quantity(typed)
+    return None if number is None else float(number)
 
 
 class _Open(Exception):

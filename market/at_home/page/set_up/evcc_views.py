@@ -8,13 +8,14 @@ from flask.typing import ResponseReturnValue
 from market.agents.ports import DeviceError
 from market.at_home import evcc
 from market.at_home.addon.home import Stage
-from market.at_home.page.set_up.steps import answers, as_number, onward, page, the_home
+from market.at_home.page.set_up.steps import answers, onward, page, the_home
 from market.at_home.page.set_up.wording import question_text, with_label
 from market.at_home.reserve import RESERVE, proposed_percent, reserve_share
 from market.devices.evcc_link import NO_CONTROL, Evcc
 from market.devices.home_assistant.setup import SetupQuestion
 from market.devices.settings import EvccSettings
 from market.portal.language import gettext
+from market.typed_numbers import as_number
 from wattloom.form import WrongField
 from wattloom.messages import message_of
 

@@ -82,11 +82,6 @@ def answers() -> dict[str, str]:
     return {name: value.strip()[:LONGEST_ANSWER] for name, value in request.form.items()}
 
 
-def as_number(typed: str) -> str:
-    """Replace the decimal comma in a number that the user has entered with a point."""
-    return typed.replace(",", ".")
-
-
 def onward() -> ResponseReturnValue:
     """Redirect to the next step."""
     return redirect(url_for("set_up.show"), code=303)

@@ -11,9 +11,10 @@ from flask.typing import ResponseReturnValue
 
 from market.at_home.addon.home import Stage
 from market.at_home.alone.tariff import MAX_PERIODS, SOURCES, OwnTariff, tariff_of
-from market.at_home.page.set_up.steps import answers, as_number, onward, page, the_home
+from market.at_home.page.set_up.steps import answers, onward, page, the_home
 from market.at_home.page.set_up.wording import tariff_labels
 from market.portal.language import gettext
+from market.typed_numbers import as_number
 from wattloom.errors import WattloomError
 from wattloom.form import WrongField
 from wattloom.messages import Message, Text

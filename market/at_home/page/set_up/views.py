@@ -12,7 +12,7 @@ from market.at_home.addon.home import Stage
 from market.at_home.page.ingress import USER_HEADER
 from market.at_home.page.set_up import evcc_views, tariff_views
 from market.at_home.page.set_up.reserve import with_reserve
-from market.at_home.page.set_up.steps import answers, as_number, onward, page, the_check, the_home
+from market.at_home.page.set_up.steps import answers, onward, page, the_check, the_home
 from market.at_home.page.set_up.wording import explain, is_open, with_label
 from market.at_home.reserve import RESERVE, reserve_share
 from market.at_home.settings import HomeSettings, portal_problem
@@ -20,6 +20,7 @@ from market.devices.home_assistant import discovery, setup
 from market.portal.answers import download
 from market.portal.cross_site import READING
 from market.portal.language import gettext
+from market.typed_numbers import as_number
 from wattloom.errors import WattloomError
 from wattloom.form import WrongField
 from wattloom.messages import message_of
