@@ -152,6 +152,8 @@ SEPARATORS = ";\t|,"
 """The comma is tried last, because it also occurs in numbers."""
 SAMPLE_LINES, SAMPLE_WIDTH = 100, 500
 """The part of a table in which its separator is looked for, which bounds the time that this takes."""
+NOT_IN_SAMPLE: Final = re.compile(r', |[^\w\s.,;:|"/@+()-]')
+"""CleverCSV would split at the commas of names and addresses, and try each rare sign as an escape."""
 _DETECTOR_LOCK: Final = threading.Lock()
 """CleverCSV changes a global limit while it works."""
 LOOK_AT_LINES = 200
@@ -377,8 +379,7 @@ def separator_of(head: Sequence[str]) -> str:
     lines = [line[:SAMPLE_WIDTH].rstrip("\r\n") for line in head if line.strip()][:SAMPLE_LINES]
     if lines and (said := re.match(rf"(?:sep=|100(?=.NEM1))([{SEPARATORS}])", lines[0])):
         return said[1]
-    # CleverCSV would split at the commas of names and addresses, and it refuses NUL.
-    sample = re.sub(", |\0", "", "\n".join(lines))
+    sample = NOT_IN_SAMPLE.sub("", "\n".join(lines))
     signs = [sign for sign in SEPARATORS if sign in sample] or [","]
     if len(signs) == 1:
         return signs[0]

@@ -1,4 +1,6 @@
 import pytest
+from clevercsv import Detector
+from clevercsv.potential_dialects import get_dialects
 
 from market.data.tables import table
 from market.data.tables.table import DataError, read_text
@@ -90,3 +92,14 @@ def test_the_separator_of_a_very_wide_table_is_found():
     header = ";".join(f"home{number}" for number in range(20_000))
     row = ";".join(f"{number % 13},{number % 100}" for number in range(20_000))
     assert table.separator_of([header, *[row] * 199]) == ";"
+
+
+def test_rare_signs_are_not_tried_as_escape_characters(monkeypatch):
+    tried = []
+
+    def detect(_self, sample, delimiters):
+        tried.extend(get_dialects(sample, delimiters=delimiters))
+
+    monkeypatch.setattr(Detector, "detect", detect)
+    assert table.separator_of([f"a{sign};0,5{sign}'~\n" for sign in "§¶·¿¡†‡•…‰\\"]) == ";"
+    assert {dialect.escapechar for dialect in tried} == {""}
