@@ -26,6 +26,7 @@ from identity.errors import IdentityRejected, KeyFileError
 from identity.parsing import load_certificate, malformed_is_ours, with_positive_serial
 from identity.signatures import VerifyingKey, low_s, to_wire
 from wattloom.loaded_certificates import note_loaded
+from wattloom.messages import Message, Remedy, prefixed
 
 _ECDSA_SHA256 = ec.ECDSA(hashes.SHA256())
 _URI = b"pkcs11:"
@@ -77,10 +78,10 @@ class SigningKey:
             key = load_pem_private_key(pem, password.encode() if password and b"ENCRYPTED" in pem else None)
         except (ValueError, TypeError, UnsupportedAlgorithm) as error:
             raise KeyFileError(
-                f"private key: cannot be read, or its passphrase is wrong or missing ({error})"
+                Message("private key: cannot be read, or its passphrase is wrong or missing")
             ) from error
         if not isinstance(key, ec.EllipticCurvePrivateKey) or not isinstance(key.curve, ec.SECP256R1):
-            raise KeyFileError("private key: must be on P-256; make one with `wattloom identity`")
+            raise KeyFileError(Message("private key: must be on P-256; make one with `wattloom identity`"))
         return cls(key)
 
     @classmethod
@@ -99,13 +100,13 @@ class SigningKey:
     @classmethod
     def load(cls, path: Path, *, password: str | None = None) -> "SigningKey":
         """Read a file; raise `KeyFileError` if others may read it or it holds no P-256 key."""
+        content = files.read_private(path)
         try:
-            content = files.read_private(path)
             if content.startswith(_URI):
                 return cls._of_hardware(content)
             return cls.from_pem(content, password)
         except KeyFileError as error:
-            raise KeyFileError(str(error) if str(path) in str(error) else f"{path}: {error}") from error
+            raise KeyFileError(prefixed(path, error)) from error
 
     @classmethod
     def _of_hardware(cls, uri: bytes) -> "SigningKey":
@@ -162,7 +163,13 @@ class Credential:
         key = SigningKey.load(folder / f"{cls.STEM}.key", password=password)
         chain = load_pem(folder / f"{cls.STEM}.pem")
         if VerifyingKey.from_certificate(chain[0]).spki != key.public_key.spki:
-            raise KeyFileError(f"{folder}: {cls.STEM}.pem is not the certificate of {cls.STEM}.key")
+            raise KeyFileError(
+                Message(
+                    "%(folder)s: %(name)s.pem is not the certificate of %(name)s.key",
+                    folder=folder,
+                    name=cls.STEM,
+                )
+            )
         return cls(key=key, chain=chain)
 
 
@@ -244,8 +251,10 @@ def load_pem(path: Path) -> tuple[bytes, ...]:
             for certificate in chain or (b"",):  # a file without any is refused too
                 x509.load_der_x509_certificate(with_positive_serial(certificate))
     except IdentityRejected as error:
-        problem = f"{path}: holds no readable PEM certificates"
+        problem = Message("%(path)s: holds no readable PEM certificates", path=path)
         if content.startswith(_DER_START):
-            problem += "; convert a binary certificate with `openssl x509 -inform DER -in FILE -out NEW.pem`"
+            problem.remedy = Remedy(
+                "convert a binary certificate with `openssl x509 -inform DER -in FILE -out NEW.pem`"
+            )
         raise KeyFileError(problem) from error
     return chain

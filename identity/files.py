@@ -26,7 +26,9 @@ def write_new(path: Path, content: bytes, *, mode: int) -> None:
     try:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     except FileExistsError:
-        raise KeyFileError(f"{path}: exists already; choose another folder, nothing is overwritten") from None
+        raise KeyFileError(
+            Message("%(path)s: exists already; choose another folder, nothing is overwritten", path=path)
+        ) from None
     except OSError as error:
         raise _not_written(path, error) from error
     try:
@@ -80,7 +82,9 @@ def make_folder(folder: Path) -> None:
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        raise KeyFileError(f"{folder}: cannot be made ({error.strerror})") from error
+        raise KeyFileError(
+            Message("%(folder)s: cannot be made (%(reason)s)", folder=folder, reason=system_reason(error))
+        ) from error
 
 
 def sync_folder(folder: Path) -> None:
@@ -112,10 +116,16 @@ def _read(path: Path, *, private: bool) -> bytes:
                 _require_private(path, file.fileno())
             content = file.read(MAX_FILE_BYTES + 1)
     except OSError as error:
-        raise KeyFileError(f"{path}: cannot be read ({error.strerror})") from error
+        raise KeyFileError(
+            Message("%(path)s: cannot be read (%(reason)s)", path=path, reason=system_reason(error))
+        ) from error
     if len(content) > MAX_FILE_BYTES:
         raise KeyFileError(
-            f"{path}: larger than {MAX_FILE_BYTES} bytes, so it is not a key or certificate file"
+            Message(
+                "%(path)s: larger than %(most)s bytes, so it is not a key or certificate file",
+                path=path,
+                most=MAX_FILE_BYTES,
+            )
         )
     return content
 
@@ -125,8 +135,13 @@ def _require_private(path: Path, descriptor: int) -> None:
     mode = stat.S_IMODE(status.st_mode)
     if mode & 0o077 and not (mode == HANDED_OVER and _is_handed_over(status, descriptor)):
         raise KeyFileError(
-            f"{path}: mode {mode:04o} lets others access the key; run: chmod 600 {shlex.quote(str(path))}, "
-            "or pass it with systemd's LoadCredential="
+            Message(
+                "%(path)s: mode %(mode)s lets others access the key; run: chmod 600 %(quoted)s, "
+                "or pass it with systemd's LoadCredential=",
+                path=path,
+                mode=f"{mode:04o}",
+                quoted=shlex.quote(str(path)),
+            )
         )
 
 

@@ -7,6 +7,7 @@ import typer
 
 from identity import files
 from identity.errors import KeyFileError
+from wattloom.messages import Message
 
 PassphraseFile = Annotated[
     Path | None,
@@ -35,7 +36,9 @@ def read_passphrase(path: Path | None) -> str | None:
     try:
         passphrase = files.read_private(path).decode().partition("\n")[0].strip("\r")
     except UnicodeDecodeError as error:
-        raise KeyFileError(f"{path}: is not UTF-8 text") from error
+        raise KeyFileError(Message("%(path)s: is not UTF-8 text", path=path)) from error
     if not passphrase:
-        raise KeyFileError(f"{path}: the first line is empty; write the passphrase there")
+        raise KeyFileError(
+            Message("%(path)s: the first line is empty; write the passphrase there", path=path)
+        )
     return passphrase

@@ -157,7 +157,7 @@ class Database:
         if inspect(connection).has_table("alembic_version"):
             found = connection.scalar(text("SELECT version_num FROM alembic_version"))
         if found is not None and found not in self._formats:
-            raise newer_format(f"database {_shown(self.url)}", found, self._formats[0])
+            raise newer_format(Message("database %(url)s", url=_shown(self.url)), found, self._formats[0])
         return found
 
     def _keep_copy(self, connection: Connection, found: str | None) -> str:

@@ -17,6 +17,7 @@ from typing import Any, Final
 from wattloom.atomic_files import replacing
 from wattloom.errors import MachineFault, WattloomError
 from wattloom.logs import log
+from wattloom.messages import Message
 
 FORMAT_FILE: Final = "FORMAT"
 
@@ -28,8 +29,13 @@ class FormatRefused(MachineFault):
 def newer_format(what: object, found: object, known: object) -> FormatRefused:
     """Return the refusal of data that a later release has written."""
     return FormatRefused(
-        f"{what} has format {found}, and this release of Wattloom knows formats up to {known}: "
-        "install the release that wrote it, or a later one"
+        Message(
+            "%(what)s has format %(found)s, and this release of Wattloom knows formats up to %(known)s: "
+            "install the release that wrote it, or a later one",
+            what=what,
+            found=found,
+            known=known,
+        )
     )
 
 
@@ -67,7 +73,9 @@ class FolderFormat:
             return {}
         stated = read_stated(path.read_bytes(), f"the {self.kind} in {folder}", self.version)
         if not isinstance(stated.get("format"), int):
-            raise FormatRefused(f"{path} states no format: restore the file from a backup")
+            raise FormatRefused(
+                Message("%(path)s states no format: restore the file from a backup", path=path)
+            )
         return stated
 
 

@@ -434,7 +434,7 @@ class Hosting:
                 try:
                     agent.devices = self.houses.devices(agent.household, state, at_s)
                 except DeviceError as error:
-                    agent.devices = _Unreachable(str(error))
+                    agent.devices = _Unreachable(message_of(error))
 
 
 def _lacks_plan(agent: Agent, start_s: int) -> bool:
@@ -452,7 +452,7 @@ def _linked(agents: Sequence[Agent]) -> list[Agent]:
 class _Unreachable:
     """Stands in for devices whose link failed to open; each call raises, so the agent reports the cause."""
 
-    def __init__(self, cause: str) -> None:
+    def __init__(self, cause: Message) -> None:
         self._cause = cause
 
     def read(self, *_: object) -> NoReturn:

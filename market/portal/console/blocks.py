@@ -13,7 +13,7 @@ from chaincode.governance.messages import Validators
 from chaincode.governance.records import address_of
 from market.portal.console.words import ConsoleError, decoded
 from market.portal.context import the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, translated
 from market.read_model.blocks import NOT_KEPT, ReadBlock, Reader
 from market.read_model.indexer import entry_of, introduced_in
 from market.read_model.search import IndexEntry
@@ -153,9 +153,9 @@ def verdict_on(found: ReadBlock, client: Client) -> tuple[bool | None, str]:
         check_block_id(found.block, commit.block_id)  # (2) the votes are for this block
         verify_commit(commit, commit.block_id, found.height, chain_id, validators)  # (3) by its validators
     except (ChainError, ProofRefused) as error:
-        return False, str(error)
+        return False, translated(error)
     except Refused as refusal:
-        return None, str(refusal)
+        return None, translated(refusal)
     return True, ""
 
 

@@ -40,17 +40,18 @@ READERS = [("**.py", "python"), ("**.html", "jinja2")]
 def sentences_of_messages():
     keywords = dict.fromkeys(("Message", "Remedy"))
     found = (each for file in modules_with_messages() for each in extract_from_file("python", file, keywords))
-    return {each[1] for each in found if has_words(each[1]) or each[1] in catalogue("de")}
+    return {each[1] for each in found if needs_translation(each[1])}
 
 
-def has_words(sentence):
-    """Tell a sentence from a frame such as `%(subject)s: %(text)s`, which needs no translation."""
-    return re.search("[A-Za-z]", re.sub(VALUE, "", sentence)) is not None
+def needs_translation(sentence):
+    """Tell a sentence from a frame such as `%(subject)s: %(text)s`, which may have no translation."""
+    return re.search("[A-Za-z]", re.sub(VALUE, "", sentence)) is not None or sentence in catalogue("de")
 
 
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.office)]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
+    sentences = {each for each in sentences if needs_translation(each)}
     sentences |= sentences_of_messages() | descriptions_of_fields()
     sentences |= names_of_checks() | texts_of_checks() | texts_of_ledger() | set(CHECKS.values())
     sentences |= {each.sentence for each in (*Standing, *BalanceStatus)}
