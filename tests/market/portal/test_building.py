@@ -314,12 +314,12 @@ def test_a_backup_needs_the_password_and_a_single_treasurer_and_is_logged(town, 
     )
     assert len(downloads()) == 2, "the code and the backup"
 
-    (town.path / "customers.yaml").rename(tmp_path / "customers.yaml")
+    (town.path / "customers.yaml").rename(tmp_path / "moved")
     damaged = staff.post("/office/backup", data={"password": PASSWORD}, headers={"Accept-Language": "de"})
     assert damaged.status_code == 409
     assert "der Markt ist beschädigt, und damit auch seine Sicherung: " in damaged.text
     assert "customers.yaml: fehlt, obwohl der Markt Rechnungen geschrieben hat" in damaged.text
-    (tmp_path / "customers.yaml").rename(town.path / "customers.yaml")
+    (tmp_path / "moved").rename(town.path / "customers.yaml")
 
     portal.accounts.accept(portal.accounts.invite(Role.STAFF, "", now_s=0), "colleague", PASSWORD, now_s=0)
     for path in ("/office/backup", "/office/backup/code"):

@@ -128,6 +128,7 @@ def test_the_command_and_the_console_warn_of_a_tariff_that_ends_soon(staff, town
     assert json.loads(command(town, lasting, "--json").stdout)["warnings"] == []
     german = staff.post("/office/tariff", data={"text": ending}, headers={"Accept-Language": "de"})
     assert "der Tarif endet am 31.07.2024, und spätere Tage können damit weder" in german.text
+    assert "tragen Sie die aktuellen Preise" in german.text
 
 
 def test_a_tariffs_mistake_is_german_and_names_the_file_as_the_market_does(staff):
@@ -137,7 +138,6 @@ def test_a_tariffs_mistake_is_german_and_names_the_file_as_the_market_does(staff
     assert "tariff.yaml, Zeile" in page.text
     assert "valid_until: 31.01.2020 liegt vor valid_from" in page.text
     assert "; schreiben Sie den letzten Tag, an dem es gilt" in page.text
-    assert "tragen Sie die aktuellen Preise" in german.text
 
 
 def test_a_preview_that_another_change_has_outdated_enters_nothing(staff, town):
