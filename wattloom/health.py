@@ -203,7 +203,7 @@ def check_disks(part: Part, folders: Iterable[Path]) -> Check:
             "the disk of %(folder)s has %(free)s GB free (%(share)s)",
             folder=folder,
             free=f"{free / GB:.1f}",
-            share=f"{share:.0%%}",
+            share=f"{share:.0%}",
         )
         return disk.found(state, finding)
 

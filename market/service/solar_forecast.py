@@ -130,7 +130,8 @@ def fetch_area_sun(settings: SolarForecastSettings, folder: Path, *, now_s: int)
 
 def _decoded(body: bytes) -> _Hourly:
     if LATE_ERROR in body:
-        raise ValueError(body[body.index(LATE_ERROR) :].decode(errors="replace"))
+        said = body[body.index(LATE_ERROR) :].decode(errors="replace")
+        raise ValueError(Message("it says: %(text)s", text=said))
     return msgspec.json.decode(body, type=_Answer).hourly
 
 

@@ -42,7 +42,7 @@ async def bill_completed_days(market: Market) -> None:
         before = entry.message or entry.note
         added = Message(
             "added at %(time)s: %(note)s; before that: %(before)s",
-            time=f"{now:%%H:%%M}",
+            time=f"{now:%H:%M}",
             note=note,
             before=before,
         )

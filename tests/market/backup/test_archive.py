@@ -218,7 +218,7 @@ def test_a_very_deep_folder_in_a_homes_inbox_stops_no_backup_and_no_morning(tmp_
         assert left_out.endswith("/d: lies too deep")
         with closing(town.records()) as records:
             records.change_household("ann", until=date(2024, 6, 2), wants_erasure=True)
-            [note] = erase_due(town, records, date.max)
+            [note] = map(str, erase_due(town, records, date.max))
         if sys.version_info < (3, 12):
             assert note == f"ann is not erased yet: {own}: has too deep folders; delete it with `rm -r`"
         else:  # newer versions of `rmtree` do not recurse, but may run out of file descriptors

@@ -362,7 +362,7 @@ async def test_an_event_whose_baselines_are_newer_than_the_backup_is_paid(tmp_pa
             if not is_same:  # then they are awaited for a week
                 assert "is not proven" in note
                 await clock.wait_until(grid.at(grid.EVENT_DAY + timedelta(days=8), 7))
-                note = (await serve_grid(market))[0].note
+                note = str((await serve_grid(market))[0].note)
             assert note.endswith(f"8.0 of 8.0 kWh delivered, {paid} paid")
             event = await read_event(market.utility, grid.EVENT)
             assert (await audit_event(market.utility, market.records, new.settings, event) == []) == is_same

@@ -100,7 +100,7 @@ def test_accounts_go_at_once_and_records_on_the_day_that_the_page_names(sign_in,
 
     assert erase_due(town, portal.records, due - timedelta(days=1)) == []
     assert files_with(tmp_path, "AT-METER-ONE")
-    assert erase_due(town, portal.records, due) == ["home0001 is erased"]
+    assert list(map(str, erase_due(town, portal.records, due))) == ["home0001 is erased"]
     assert files_with(tmp_path, "AT-METER-ONE") == []
     assert (town.path / "customers.yaml").read_text() == CUSTOMERS.replace(LEAVES, "")
     assert portal.records.readings(0, 2**40, source=Source.LIVE, home="home0001") == {}
@@ -112,7 +112,7 @@ def test_erasure_waits_for_a_file_of_customers_that_can_be_read_in_any_layout(si
     sign_in("home0001").post("/home/erasure", data=ERASE)
     file = town.path / "customers.yaml"
     file.write_text("homes: [")
-    assert "not erased yet" in erase_due(town, portal.records, date.max)[0]
+    assert "not erased yet" in str(erase_due(town, portal.records, date.max)[0])
     file.write_text(json.dumps(yaml.safe_load(CUSTOMERS)))
     erase_due(town, portal.records, date.max)
     assert list(yaml.safe_load(file.read_text())["homes"]) == ["home0002"]

@@ -128,7 +128,7 @@ def test_a_homes_private_trades_are_exported_and_erased_and_its_partners_stay(si
     assert "-300" in found["private_trades.json"]
     assert "leaves_at_weekends" in found["home.json"]
     browser.post("/home/erasure", data=ERASE)
-    assert erase_due(portal.town, portal.records, date(2025, 1, 1)) == ["home0001 is erased"]
+    assert list(map(str, erase_due(portal.town, portal.records, date(2025, 1, 1)))) == ["home0001 is erased"]
     assert files_with(portal.town.path / "node", "home0001") == []
     assert sign_in("home0002").get("/market/private.json").json["trades"][0]["is_complete"]
 

@@ -110,7 +110,7 @@ def test_a_check_fails_if_the_earlier_ledger_is_deleted(pilot, successor):
     run(update_views(moved, successor))
     assert polled_faults(moved) == {}
     shutil.rmtree(moved.ledger().path)
-    [fault] = polled_faults(moved).values()
+    [fault] = map(str, polled_faults(moved).values())
     assert re.search(r"ledger/moved-to-\w+\.json: is lost", fault)
 
 

@@ -193,7 +193,7 @@ def test_a_comment_may_end_a_file_of_certificates_and_half_a_certificate_may_not
     (copy.path / "peers.pem").write_text(f"{root}# ----- south has left; {'see the minutes ' * 9}\n")
     assert problems_of(copy.path) == []
     (copy.path / "peers.pem").write_text(root + root[:200])
-    assert problems_of(copy.path) == ["peers.pem: is cut off; restore it from a backup"]
+    assert list(map(str, problems_of(copy.path))) == ["peers.pem: is cut off; restore it from a backup"]
 
 
 def test_a_damaged_read_model_is_left_out_of_a_backup(town, tmp_path):

@@ -73,7 +73,7 @@ def radiation(value):
 @pytest.mark.parametrize(
     ("spoil", "problem"),
     [
-        (lambda _: b"<html>Sign in to this network</html>", "malformed"),
+        (lambda _: b"<html>Sign in to this network</html>", "it has another format"),
         (
             lambda _: b"Unexpected error while streaming data: noDataAvailableForThisLocation",
             "noDataAvailable",
@@ -81,13 +81,13 @@ def radiation(value):
         (lambda _: b'{"hourly":{Unexpected error while streaming data: timeoutReached', "timeoutReached"),
         (lambda _: b'{"elevation": ' + b"[" * 100_000, "no usable forecast"),
         (lambda _: b" " * 300_000, "more than 262144 bytes"),
-        (lambda answer: answer["hourly_units"].update(shortwave_radiation="MJ/m²"), "MJ/m²"),
+        (lambda answer: answer["hourly_units"].update(shortwave_radiation="MJ/m²"), "it has another format"),
         (lambda answer: answer["hourly"]["time"].reverse(), "one value for each hour"),
         (lambda answer: answer["hourly"]["shortwave_radiation"].append(0), "one value for each hour"),
-        (lambda answer: answer["hourly"].update(time=[]), "length >= 1"),
+        (lambda answer: answer["hourly"].update(time=[]), "it has another format"),
         (radiation(None), "only 0 of the next 24 hours"),
-        (radiation(9_999), "<= 1500"),
-        (radiation(float("nan")), "malformed"),
+        (radiation(9_999), "it has another format"),
+        (radiation(float("nan")), "it has another format"),
         (radiation(0), "does not rise and set"),
         (radiation(500), "does not rise and set"),
     ],

@@ -105,7 +105,7 @@ async def live_the_day(stack, path):
     ):
         east.settings = replace(settings, **change)
         wanted = start_s(FIRST) + (hour + 2) * 3_600, {"ann": 100}
-        seen.notes.append((await place_orders(east, *wanted, due_s=int(east.clock.seconds()))).note)
+        seen.notes.append(str((await place_orders(east, *wanted, due_s=int(east.clock.seconds()))).note))
     east.settings = settings
     *by_order, by_request = METERS
     await request(east, north, start_s(FIRST) + by_request * 3_600)
@@ -185,7 +185,7 @@ async def test_agents_order_nothing_while_only_one_utility_caps_gains_and_the_jo
         async with two_markets(tmp_path, tariffs, since=FIRST, until=FIRST) as (_, east):
             assert await order(east, 20, Side.BUY, 20) == "FORBIDDEN"
             done = await place_orders(east, start_s(FIRST), {"ann": 100}, due_s=int(east.clock.seconds()))
-    assert "only north caps gains on that day; east must upgrade its market" in done.note
+    assert "only north caps gains on that day; east must upgrade its market" in str(done.note)
 
 
 def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_fee(valley):

@@ -92,7 +92,7 @@ async def opened(town, clock=None, houses=None):
 
 async def morning_after(market, day):
     """Do what is due on the morning after a day; return the journal's note."""
-    return (await result_of_morning_after(market, day)).note
+    return str((await result_of_morning_after(market, day)).note)
 
 
 async def result_of_morning_after(market, day):

@@ -75,7 +75,7 @@ async def test_open_days_are_billed_corrected_proven_and_invoiced_and_new_ones_w
             assert len(issued) == 2
             assert back_up(town, tmp_path).file.is_file()
 
-            [note] = await open_days(market)
+            [note] = map(str, await open_days(market))
             assert MISSING_VOTE in note
             assert await market.period(JULY_6) is None
             check = check_of_days(market)

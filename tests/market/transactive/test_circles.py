@@ -92,7 +92,7 @@ async def test_agents_whose_circle_is_not_whole_send_nothing_and_say_why():
     client = MemoryClient(street, HOST)
     results = describe(await read_masked(client, session_id), await circle_seats(client, session_id))
     assert [each.detail for each in results if each.kind] == ["did not join: town.h00"]
-    assert [each.note for each in results[1:]] == [
+    assert [str(each.note) for each in results[1:]] == [
         "wait for the rest of their circle, or for three newcomers: town.h01, town.h02, town.h03",
         "did not join: town.h00",
     ]

@@ -209,7 +209,10 @@ async def test_a_wrong_password_and_a_lost_pdf_lose_nothing(office, inbox, sampl
     (office.folder / sample.month / "ann-1.pdf").unlink()
     send(office)
     assert states(office) == ["damaged", "sent"]
-    assert "invoice-1: Its PDF is lost" in judge_mailings(mailings_of(office), now_s=NOW_S).sentence
+    assert (
+        "invoice-1: Its PDF is lost"
+        in judge_mailings(office.town.invoices, mailings_of(office), now_s=NOW_S).sentence
+    )
 
 
 async def test_a_damaged_record_of_one_email_holds_up_no_other(office, inbox):
@@ -235,7 +238,7 @@ async def test_a_damaged_document_is_named_and_holds_up_no_other(office, inbox):
     file.write_bytes(whole[:100])
     assert "1.json" in send(office)[0].reason
     assert states(office) == ["waiting", "sent"]
-    assert "invoice-1: " in judge_mailings(mailings_of(office), now_s=NOW_S).sentence
+    assert "invoice-1: " in judge_mailings(office.town.invoices, mailings_of(office), now_s=NOW_S).sentence
     file.write_bytes(whole)
     send(office)
     assert states(office) == ["sent"] * 2

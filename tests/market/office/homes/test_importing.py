@@ -288,7 +288,7 @@ def test_the_records_go_before_the_file_and_a_check_says_so(town, records, take)
 def test_an_erased_customer_is_gone_and_keeps_the_name_taken(town, records, take):
     take(ROWS, apply=True)
     records.change_household("home0001", until=FIRST, wants_erasure=True)
-    assert erase_due(town, records, date.max) == ["home0001 is erased"]
+    assert list(map(str, erase_due(town, records, date.max))) == ["home0001 is erased"]
     assert list(records.customers()) == ["home0002"]
     assert take("meter,name\n0071,Next\n").new[0].home == "home0003"
 

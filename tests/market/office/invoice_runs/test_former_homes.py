@@ -69,7 +69,10 @@ async def test_money_that_no_invoice_evens_out_is_named_until_it_is_paid_in_or_b
         for home in ("ann", "bob"):
             market.records.change_household(home, wants_erasure=True)
         await invoices_of(market, date(2024, 8, 5))
-        assert erase_due(town, market.records, date(2024, 10, 1)) == ["ann is erased", "bob is erased"]
+        assert list(map(str, erase_due(town, market.records, date(2024, 10, 1)))) == [
+            "ann is erased",
+            "bob is erased",
+        ]
         assert await named() == ([lacks, has], [])
 
         assert (await deposit("ann", "0.04")).exit_code == 0

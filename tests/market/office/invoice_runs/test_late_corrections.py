@@ -126,7 +126,7 @@ def test_a_late_change_holds_an_erasure_back_only_where_it_can_be_invoiced(tmp_p
         records.change_household("ann", wants_erasure=True)
         with records.transaction() as transaction:
             mark_late(town, transaction, {"ann": [FIRST]})
-        [note] = erase_due(town, records, DECEMBER)
+        [note] = map(str, erase_due(town, records, DECEMBER))
         assert ("a late correction is open" if writes_invoices else "ann is erased") in note
         assert len(records.open_corrections()) == writes_invoices
 

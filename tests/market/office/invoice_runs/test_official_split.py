@@ -317,7 +317,7 @@ def leave(town, home, day):
 
 def erasure_notes(town):
     with closing(town.records()) as records:
-        return erase_due(town, records, date(2025, 8, 1))
+        return list(map(str, erase_due(town, records, date(2025, 8, 1))))
 
 
 @pytest.mark.long

@@ -31,4 +31,4 @@ async def run_invoice_duty(market, day):
 async def invoices_of(market, day):
     """Write what is due on a day; return what the journal says, and all invoices."""
     _, result = await run_invoice_duty(market, day)
-    return result.note, read_issued(market.town.path / "invoices")
+    return str(result.note), read_issued(market.town.path / "invoices")

@@ -85,7 +85,7 @@ async def bill(market, *days):
 
 async def open_on(market, day):
     await market.clock.wait_until(start_s(june(day)) + 3_600)
-    return await open_days(market)
+    return list(map(str, await open_days(market)))
 
 
 def changed(town, old, new):

@@ -133,12 +133,12 @@ async def test_a_changed_mandate_is_delegated_again_and_a_revoked_key_is_not(tow
                 yield home, [OrderTerms(side=Side.BUY, energy_wh=50, price_nano_per_wh=150_000)]
 
         result = await send_batches(market, NOON_S, bids())
-        assert result.note == "1 of 2 orders are in the book: 1 refused with FORBIDDEN"
+        assert str(result.note) == "1 of 2 orders are in the book: 1 refused with FORBIDDEN"
         await send_batches(market, NOON_S, bids())
         assert (await book_of(market, NOON_S)).orders == 1
         await market.clock.wait_until(NOON_S - 1)
         late = await send_batches(market, NOON_S, bids())
-        assert (late.status, late.note) == (INCOMPLETE, "0 of 2 orders are in the book: 2 came too late")
+        assert (late.status, str(late.note)) == (INCOMPLETE, "0 of 2 orders are in the book: 2 came too late")
 
 
 async def test_the_service_follows_books_and_requests_without_reading_all_trades_for_each_book(
@@ -209,5 +209,5 @@ async def test_a_batch_without_an_answer_does_not_keep_the_next_one_back(town, m
         monkeypatch.setattr("market.service.duties.order_batches.MAX_ROWS", 1)
         monkeypatch.setattr(market.utility, "submit", lose_first)
         result = await send_batches(market, NOON_S, bids())
-        assert (result.status, result.note) == (INCOMPLETE, "the ledger has not confirmed 1 orders")
+        assert (result.status, str(result.note)) == (INCOMPLETE, "the ledger has not confirmed 1 orders")
         assert list(await read_exposures(market, NOON_S)) == ["town.bob"]

@@ -194,7 +194,7 @@ async def test_an_event_whose_baselines_are_lost_is_not_proven_by_others(tmp_pat
         write_day(town, EVENT_DAY, AT1=KEPT)
         result = await result_of_morning_after(market, EVENT_DAY)
         assert result.status == INCOMPLETE
-        assert "its baselines are not in the records" in result.note
+        assert "its baselines are not in the records" in str(result.note)
         assert (await read_event(market.utility, EVENT)).phase is Phase.FIRM
 
 
@@ -254,7 +254,7 @@ async def test_a_stop_of_the_service_does_not_use_up_the_wait_for_readings(tmp_p
     async with opened(town) as market:
         await announce(market)
         await stop(market, at(EVENT_DAY, 21), at(back, 9))
-        assert (await serve_grid(market))[0].note.endswith("18:00 waits for measured readings")
+        assert str((await serve_grid(market))[0].note).endswith("18:00 waits for measured readings")
         write_day(town, EVENT_DAY, AT1=KEPT, AT2=KEPT)
         assert "8.0 of 8.0 kWh delivered, 4.00 paid" in await morning_after(market, back)
 

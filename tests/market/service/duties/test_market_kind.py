@@ -162,7 +162,7 @@ async def test_a_charter_and_a_peer_to_peer_market_refuse_each_other(tmp_path):
             await market.utility.submit("metering:sign_charter", charter)
         north.settings = peer.settings
         await north.clock.wait_until(start_s(FIRST) + 3_600)
-        [note] = await open_days(north)
+        [note] = map(str, await open_days(north))
     assert note.startswith(f"the market is closed from {CHANGES} on: a member of a joint community cannot")
 
 

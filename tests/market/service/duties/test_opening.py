@@ -132,7 +132,7 @@ async def test_while_its_file_is_wrong_the_old_tariff_stays_also_after_a_stop(tm
 @pytest.mark.parametrize(("old", "new"), [("2024-01-01", "2024-06-04"), ("feed_in:", DISCOUNT)])
 async def test_a_market_starts_although_it_cannot_open_tomorrow(tmp_path, old, new):
     async with opened(town_of(tmp_path, tariff=TARIFF.replace(old, new))) as market:
-        [note] = await open_days(market)
+        [note] = map(str, await open_days(market))
         assert note.startswith(f"the market is closed from {FIRST} on: ")
 
 
@@ -186,7 +186,7 @@ async def test_a_sharing_key_is_mended_while_the_market_runs(tmp_path):
     (path / SETTINGS).write_text((path / SETTINGS).read_text().replace("# sharing", "sharing"))
     (path / "sharing.yaml").write_text("inside_cents_per_kwh: 5")
     async with opened(Town(path)) as market:
-        assert "choose inside_cents_per_kwh" in (await open_days(market))[0]
+        assert "choose inside_cents_per_kwh" in str((await open_days(market))[0])
         (path / "sharing.yaml").write_text("inside_cents_per_kwh: 10")
         assert await open_days(market) == []
 

@@ -44,7 +44,7 @@ async def test_the_note_counts_orders_that_are_refused_displaced_or_late(market,
     assert await order(market, NOON_S, 100, 200, 300, 10, 0) == (DutyResult(), 600)
 
     result, demand_wh = await order(market, NOON_S + 3_600, 100, 900_000, 0, 0, 0)
-    assert result.note == "1 of 2 orders are in the book: 1 refused with BEYOND_CAPACITY"
+    assert str(result.note) == "1 of 2 orders are in the book: 1 refused with BEYOND_CAPACITY"
     assert demand_wh == 100
     assert result.status == DONE
 
@@ -52,14 +52,16 @@ async def test_the_note_counts_orders_that_are_refused_displaced_or_late(market,
         monkeypatch.setattr(module, "MAX_ORDERS", 3)
     for _ in range(2):  # as after a stop
         result, demand_wh = await order(market, NOON_S + 7_200, 100, 200, 300, 400, 60)
-        assert result.note == "3 of 5 orders are in the book: 2 found no place among the 3 of a full book"
+        assert (
+            str(result.note) == "3 of 5 orders are in the book: 2 found no place among the 3 of a full book"
+        )
         assert demand_wh == 900
         assert result.status == INCOMPLETE
 
     await market.clock.wait_until(NOON_S + 10_800)
     height = (await market.utility.describe()).height
     result, demand_wh = await order(market, NOON_S + 10_800, 100, 200, 300, 400, 60)
-    assert result.note == "0 of 5 orders are in the book: 5 came too late"
+    assert str(result.note) == "0 of 5 orders are in the book: 5 came too late"
     assert demand_wh == 0
     blocks = market.utility.blocks(height + 1, to_height=(await market.utility.describe()).height)
     assert sum([len(block.results) async for block in blocks]) == 1, "the others are not even sent"
@@ -87,7 +89,10 @@ async def test_the_slots_entry_in_the_journal_has_the_note(market, monkeypatch):
 async def test_a_home_with_a_damaged_key_is_named_and_the_others_order(market):
     (market.town.keys / "h0" / "agent.key").write_text("")
     result, demand_wh = await order(market, NOON_S, 100, 200, 300, 0, 0)
-    assert result == DutyResult("no order, because a key file cannot be read: h0", INCOMPLETE)
+    assert (str(result.note), result.status) == (
+        "no order, because a key file cannot be read: h0",
+        INCOMPLETE,
+    )
     assert demand_wh == 500
 
 
@@ -116,7 +121,10 @@ async def test_an_agent_does_not_order_what_its_home_has_traded_in_private(marke
     result, _ = await order(market, NOON_S, 500, -500, -500, 500, 500)
 
     assert await ordered_wh(market) == [("town.h0", 500 - 300), ("town.h2", 500 - 50), ("town.h3", 500)]
-    assert result == DutyResult("no order, because a file of private trades cannot be read: h4", INCOMPLETE)
+    assert (str(result.note), result.status) == (
+        "no order, because a file of private trades cannot be read: h4",
+        INCOMPLETE,
+    )
 
 
 async def test_a_restarted_service_places_no_second_order_after_the_terms_have_changed(market, monkeypatch):

@@ -55,7 +55,7 @@ async def test_a_private_purchase_leaves_the_bill_only_while_its_seller_is_bille
         result = await bill_day(market, start_s(FIRST), trades)
         assert ((await bill_of(market, "ann")).amount_nano > 0) == pays
         assert (
-            "private purchases of town.ann do not count, because town.bob has left" in result.note
+            "private purchases of town.ann do not count, because town.bob has left" in str(result.note)
         ) == pays
         assert not await days_to_bill_again(market, trades, at_s=int(market.clock.seconds()))
 
@@ -179,7 +179,7 @@ async def test_a_bill_that_is_too_large_for_the_ledger_holds_up_no_other(tmp_pat
         result = await bill_day(market, start_s(FIRST), trades)
         assert (await bill_of(market, "cleo")).amount_nano == 2 * before.amount_nano
     assert result.status == INCOMPLETE
-    assert "too large for their connections: bob" in result.note
+    assert "too large for their connections: bob" in str(result.note)
 
 
 @pytest.mark.long

@@ -38,7 +38,7 @@ async def test_sharing_alone_and_a_fixed_price_have_no_community_price(tmp_path,
         market.town = changed(town, old, new)
         market.settings = market.town.settings
         await market.clock.wait_until(start_s(FIRST))
-        [note] = await open_days(market)
+        [note] = map(str, await open_days(market))
         day = FIRST + timedelta(days=AHEAD)
         assert not (await market.period(day)).has_community_price
         assert note.startswith(f"from {day} on bills follow the meter")
