@@ -200,9 +200,9 @@ def test_the_root_and_the_client_certificate_are_in_the_expiry_check(tmp_path, m
         url = f"{with_tables(postgres.new_database())}?sslcert={certificate}&sslkey={key}"
         with opened(f"{url}&sslmode=disable") as database:
             database.require_writable()
-        assert f"the certificate in {root}" not in loaded_ends_s()
+        assert str(root) not in loaded_ends_s()
         with opened(f"{url}&sslmode=verify-full") as database:
             database.require_writable()
     ends_s = loaded_ends_s()
-    assert ends_s[f"the certificate in {certificate}"] == pytest.approx(now_s + 2 * DAY_S, abs=1)
-    assert ends_s[f"the certificate in {root}"] > now_s + 365 * DAY_S
+    assert ends_s[str(certificate)] == pytest.approx(now_s + 2 * DAY_S, abs=1)
+    assert ends_s[str(root)] > now_s + 365 * DAY_S

@@ -89,7 +89,7 @@ def test_single_sign_on_accepts_a_private_ca_only_if_it_is_named(port, tmp_path,
             session.get(url, withhold_token=True)
         monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(tmp_path / "ca.pem"))
         assert session.get(url, withhold_token=True).status_code == 204
-    assert f"the certificate in {tmp_path / 'ca.pem'}" in loaded_ends_s()
+    assert str(tmp_path / "ca.pem") in loaded_ends_s()
 
 
 def test_no_client_of_the_market_uses_pythons_default_context():

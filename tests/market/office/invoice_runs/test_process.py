@@ -142,7 +142,7 @@ async def test_a_run_that_is_refused_and_then_stopped_is_finished_after_the_next
             await serve(market, DUE_S)
             await market.invoicing.ended()
         [failing] = failing_duties(town, market.records)
-        assert "try again when that has ended" in failing.reason
+        assert "try again when that has ended" in str(failing.reason)
 
         await serve(market, DUE_S + HOUR_S)
         assert failing_duties(town, market.records) == [failing]
