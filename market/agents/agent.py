@@ -383,7 +383,14 @@ class Agent:
 
     def _noted(self, error: Exception, known: Text) -> Text:
         """Return a fault's message, and log it only if it is new."""
-        reason = message_of(error) if isinstance(error, DeviceError) else reason_for(error)
-        if reason != known:
-            log.warning("devices stay in their normal mode", home=self.household.home, reason=str(reason))
-        return reason
+        if isinstance(error, DeviceError):
+            message, reason = message_of(error), str(error)
+        else:  # only the log quotes a library
+            message = Message(
+                "%(kind)s while the devices were read or steered; the agent's log has the details",
+                kind=type(error).__name__,
+            )
+            reason = reason_for(error)
+        if message != known:
+            log.warning("devices stay in their normal mode", home=self.household.home, reason=reason)
+        return message

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from market.at_home.clock import HomeClock
+from market.at_home.link import LedgerAway
 from market.at_home.utility import NotAdmitted
 from market.devices.advice import in_addon
 from market.holds.errors import HoldError, NodeSilent
@@ -94,7 +95,7 @@ def _message_of(job: str, error: Exception, *, is_foreseen: bool) -> Message:
             kind=type(error).__name__,
         )
     if isinstance(error, UNANSWERED):
-        return raised_message(error) or NO_ANSWER
+        return message_of(error) if isinstance(error, LedgerAway) else NO_ANSWER
     for kind, sentence in PRIVATE_FAULTS.items():
         if isinstance(error, kind):
             return raised_message(error) or sentence

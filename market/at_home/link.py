@@ -30,6 +30,10 @@ def utility_of(folder: HomeFolder, settings: HomeSettings, home: str = "") -> Po
     return PortalClient(settings.portal, folder.key, home=home, ca=ca)
 
 
+class LedgerAway(NotAnswered):
+    """None of the home's gateways answers; the message names them."""
+
+
 class MarketLink:
     """A home's connections to portal and ledger, with the facts cached on disk.
 
@@ -89,7 +93,7 @@ class MarketLink:
             found = await self.client.describe()
         except NotAnswered as error:
             message = Message("the ledger at %(gateways)s cannot be reached", gateways=gateways)
-            raise NotAnswered(message) from error
+            raise LedgerAway(message) from error
         if found.chain_id != self.facts.chain_id:
             raise HomeError(
                 Message(

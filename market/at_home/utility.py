@@ -2,7 +2,7 @@
 
 import time
 from http import HTTPStatus
-from http.client import HTTPException
+from http.client import HTTPException, responses
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -151,6 +151,8 @@ class PortalClient:
     def _refusal(self, status: int, problem: pairing.PortalProblem) -> WattloomError:
         # An earlier release sends no code, and a later one may send a new code.
         sentence = REFUSALS.get(problem.code) or "".join(filter(str.isprintable, problem.error[:500]))
+        if sentence == responses.get(status):  # the portal has no more to say than its status
+            sentence = Message("HTTP status %(status)s", status=status)
         if problem.now_s is not None:
             return WrongClock(problem.now_s)
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:

@@ -13,6 +13,7 @@ from market.office.homes.search import FoundHome, HomeState, find_homes
 from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.context import the_portal
+from market.portal.office.message_words import answer_text
 from market.portal.order_status import statuses_of
 from market.portal.paging import page_of
 from market.portal.people.access import guests_too, look_at, require_office, sees_customer
@@ -92,6 +93,7 @@ def homes() -> PageResponse[HomesPage]:
         search=asked.get("q", "")[:200],
         state=asked.get("state", type=HomeState),
         with_people=sees_customer(),
+        say=answer_text,
     )
     is_paged = "page" in asked or not request.path.endswith(".json")
     page = page_of(found.homes, size=PAGE_SIZE if is_paged else len(found.homes) + 1)
