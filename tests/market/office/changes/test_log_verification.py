@@ -30,6 +30,7 @@ UNSEAL = "".join(f"ALTER TABLE change_log DROP COLUMN {each};" for each in Seal.
 UNSEAL += "DROP TABLE appliance_runs; DROP TABLE reading_changes; DROP TABLE late_corrections; "
 UNSEAL += "ALTER TABLE journal DROP COLUMN kind; ALTER TABLE journal DROP COLUMN detail; "
 UNSEAL += "ALTER TABLE journal DROP COLUMN message; DROP TABLE unread_files; "
+UNSEAL += "ALTER TABLE meter_findings DROP COLUMN message; "
 UNSEAL += "UPDATE alembic_version SET version_num = '0015'"
 
 

@@ -90,7 +90,7 @@ async def test_slots_and_the_session_go_on_while_invoices_are_written_and_only_b
         awaited = asyncio.create_task(invoicing.is_awaited.wait())
         await asyncio.wait([agenda, awaited], return_when=asyncio.FIRST_COMPLETED)
         assert [done.count(duty) for duty in Duty] == [24, 1, 0, 1]
-        assert journal_of(market) == (WAITS, UNDER_WAY)
+        assert journal_of(market) == (WAITS, str(UNDER_WAY))
         assert invoicing.runs == 1
         assert failing_duties(market.town, market.records) == []
 
@@ -113,7 +113,7 @@ async def test_a_run_whose_entry_an_outage_has_cost_is_still_in_the_journal(tmp_
             outage.setattr(type(market.records), "note", away)
             invoicing.gate.set()
             await invoicing.ended()
-        assert journal_of(market) == (WAITS, UNDER_WAY)
+        assert journal_of(market) == (WAITS, str(UNDER_WAY))
         await run(market, until_s=DUE_S + HOUR_S)
         await invoicing.ended()
         assert journal_of(market) == ("done", WRITTEN)
