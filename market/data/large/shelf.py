@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, prefixed, system_reason
 
 
 class NoTemporarySpace(WattloomError):
@@ -21,10 +22,12 @@ def writing_temporary(file: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise NoTemporarySpace(
-            f"{file}: cannot be written: {error.strerror or error}; "
-            "set TMPDIR to a folder that has about as much free space as the unpacked meter files take"
-        ) from error
+        problem = Message(
+            "cannot be written: %(reason)s; set TMPDIR to a folder that has about as much free space "
+            "as the unpacked meter files take",
+            reason=system_reason(error),
+        )
+        raise NoTemporarySpace(prefixed(file, problem)) from error
 
 
 @dataclass(frozen=True, slots=True)

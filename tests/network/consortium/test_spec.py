@@ -120,7 +120,7 @@ def test_a_mistake_is_reported_with_its_field_and_the_remedy(text, field, word):
     with pytest.raises(FieldError) as refusal:
         parse_spec(text)
     assert refusal.value.field == field
-    assert word in refusal.value.what
+    assert word in str(refusal.value.what)
 
 
 def test_a_missing_file_and_one_that_is_no_text_are_reported(tmp_path):
