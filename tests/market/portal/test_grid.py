@@ -131,8 +131,8 @@ def test_staff_test_the_reserve_from_the_next_slot(console):
     ("changes", "status", "words"),
     [
         ({"start": "<b>soon"}, 422, "&lt;b&gt;soon&#39; is no time"),
-        ({"minutes": "0"}, 422, "duration_s"),
-        ({"programme": "../x"}, 422, "lower-case letters"),
+        ({"minutes": "0"}, 422, "does not accept one of these values"),
+        ({"programme": "../x"}, 422, "does not accept one of these values"),
         ({"start": "2024-06-07T17:00"}, 409, "240 minutes of notice"),
     ],
 )
