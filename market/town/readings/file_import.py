@@ -54,7 +54,7 @@ from market.town.records import Records
 from market.town.records.changes import Owner
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Remedy, Text, join_messages, joined, message_of, prefixed
+from wattloom.messages import SEPARATOR, Message, Remedy, Text, join_messages, joined, message_of, prefixed
 from wattloom.processes import check_stop
 
 LAYOUTS: Final = "layouts"
@@ -337,16 +337,15 @@ def _report_unused_meters(town: Town, read: _ReadFile, imported: ImportedFile) -
     imported.unknown_meters = awaited
 
 
-def _unknown_meters(read: _ReadFile, meters: Sequence[str]) -> Text:
+def _unknown_meters(read: _ReadFile, meters: Sequence[str]) -> Message:
     """Return the message about a file's unknown meters, with its remedies."""
     if read.uploaded_by:
         problem = Message("%(home)s has no meter %(meters)s", home=read.uploaded_by, meters=_named(meters))
     else:
         problem = Message("no home has the meter %(meters)s", meters=_named(meters))
     if meters == [read.path.name.split(".")[0]]:
-        return join_messages(
-            [problem, Message("the file names none: call it as the meter of its home, such as AT0010001.csv")]
-        )
+        rename = Message("the file names none: call it as the meter of its home, such as AT0010001.csv")
+        problem = joined([problem, rename], SEPARATOR)
     problem.remedy = Remedy(
         "add its home",
         command=["wattloom", "market", "add-home", "TOWN", "NAME", "--meter", "METER"],
