@@ -91,7 +91,7 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
 
     customers = checks.get("market.customers")
     release = checks.get("market.release")
-    runs = RUNS_TOO_OLD if release is not None and release.state is State.FAILING else "runs"
+    runs = str(RUNS_TOO_OLD) if release is not None and release.state is State.FAILING else "runs"
     facts: dict[str, Any] = {
         "organisation": town.settings.organisation,
         "service": runs if town.is_served() else f"stopped; start it: {_start(town)}",
