@@ -68,7 +68,8 @@ def list_invoices(query: InvoiceQuery) -> Response:
     if query.home:
         found = [number for number in found if read_head(folder, number).home == query.home]
     listed = read_invoices(folder, found[: query.limit])
-    books = open_books(folder, including=[invoice.claim_number for invoice in listed])
+    claims = [invoice.claim_number for invoice in listed]
+    books = open_books(folder, including=claims, homes={invoice.home for invoice in listed})
     shown = [_record_of(invoice, books) for invoice in listed]
     return as_json(
         InvoiceList(invoices=shown, next_after=shown[-1].number if len(found) > len(shown) else None)

@@ -3,12 +3,13 @@
 import threading
 from collections.abc import Iterable, Sequence
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
 
 import msgspec
 from flask import Blueprint, Response, url_for
 from msgspec import UNSET, Meta, UnsetType
 
+from market.billing.customers import Customer
 from market.households.household import Household
 from market.office.cells import CellProblem
 from market.office.customers.customer_cells import cells_of
@@ -16,6 +17,7 @@ from market.office.customers.home_cells import home_cells
 from market.office.customers.home_table import HomeTable
 from market.office.customers.lookup import customer_of, homes_customers
 from market.office.customers.member_cells import CHOICES, MEMBER_COLUMNS
+from market.office.customers.search import customers_version
 from market.office.customers.second_person import waiting_for_approval
 from market.office.customers.tariff_cells import EARLIER_TARIFFS, TARIFF_COLUMNS
 from market.office.homes.importing import (
@@ -99,19 +101,23 @@ class CustomerList(msgspec.Struct, frozen=True, kw_only=True):
     next_after: str | None
 
 
+class _Directory(NamedTuple):
+    """All homes in the order of their names, and their customers and metering points by home."""
+
+    homes: list[Household]
+    customers: dict[str, Customer]
+    points: dict[str, list[MeteringPoint]]
+
+
 @operation(bp, "GET", "/customers", CustomerList)
 def list_customers(query: CustomerQuery) -> Response:
     """List the customers in the order of their homes' names."""
-    homes = sorted(
-        (e for e in the_portal().records.households() if e.home > query.after), key=lambda e: e.home
-    )
-    portal = the_portal()
+    all_homes, customers, points = _directory()
+    homes = [home for home in all_homes if home.home > query.after]
     if query.customer_number:
-        customers = homes_customers(portal.town, portal.records)
         names = {name for name, customer in customers.items() if customer.number == query.customer_number}
         homes = [home for home in homes if home.home in names]
     if query.meter:
-        points = portal.records.points()
         homes = [home for home in homes if _has_meter(home, points.get(home.home, ()), query.meter)]
     shown = _records_of(homes[: query.limit])
     return as_json(
@@ -177,6 +183,18 @@ def change_customer(home: str, body: CustomerChange) -> Response:
     return _answer(home, _checked(import_table(table, apply=True)).warnings)
 
 
+def _directory() -> _Directory:
+    """Return all customers. A program asks for them one by one, so they are kept until one changes."""
+    portal = the_portal()
+    records = portal.records
+
+    def read() -> _Directory:
+        homes = sorted(records.households(), key=lambda home: home.home)
+        return _Directory(homes, homes_customers(portal.town, records), records.points())
+
+    return portal.by_size.until_changed("customers", customers_version(portal.town, records), read)
+
+
 def _has_meter(home: Household, points: Sequence[MeteringPoint], sought: str) -> bool:
     meters = [home.meter, home.feed_in_meter, *(former.meter for former in home.former_meters)]
     meters += [point.point for point in points]
@@ -218,8 +236,7 @@ def _answer(home: str, warnings: Iterable[Remark] = (), status: int = HTTPStatus
 def _records_of(homes: Sequence[Household]) -> list[CustomerRecord]:
     """Return the records of some homes, which see this as a visit."""
     portal = the_portal()
-    customers = homes_customers(portal.town, portal.records)
-    points = portal.records.points()
+    _, customers, points = _directory()
     unapproved = {each.home for each in waiting_for_approval(portal.records, customers)}
     note_visits((each.home for each in homes), CUSTOMER)
     return [

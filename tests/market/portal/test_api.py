@@ -1,6 +1,5 @@
 """The HTTP API, used with nothing but a token."""
 
-import re
 import subprocess
 import sys
 import time
@@ -17,6 +16,7 @@ from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
 from market.portal.people.throttle import Throttle
 from tests.market.billing.bank.office import CUSTOMERS
+from tests.market.portal.api_client import caller, make_token
 from tests.market.portal.bank_office import COLLECTED, confirmed, open_office
 from tests.market.portal.bank_office import upload as statement
 from tests.market.portal.browsers import running_portal
@@ -37,18 +37,6 @@ def office(tmp_path, monkeypatch):
         made = open_office(stack, tmp_path, monkeypatch)
         made.boss = signed_in(made.app, made.portal, Role.STAFF, name="boss")
         yield made
-
-
-def make_token(browser, *permissions, label="crm"):
-    form = {"label": label, "days": "30", "permission": list(permissions), "password": PASSWORD}
-    return re.search(r'id="secret">([^<]+)', browser.post("/office/tokens", data=form).text)[1]
-
-
-def caller(office, token):
-    client, headers = office.app.test_client(), {"Authorization": f"Bearer {token}"}
-    return lambda path, method="GET", **more: client.open(
-        f"/api/v1{path}", method=method, headers=headers, **more
-    )
 
 
 def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invoice(office, tmp_path):

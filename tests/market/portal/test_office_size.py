@@ -17,6 +17,7 @@ from market.office.invoice_runs.report import RunReport, keep_run
 from market.portal.office import invoices
 from market.portal.people.accounts import Role
 from tests.market.billing.bank.office import issue
+from tests.market.portal.api_client import caller, make_token
 from tests.market.portal.bank_office import COLLECTED, confirmed, open_office, signed_in, upload
 from tests.market.service.town import FIRST
 
@@ -81,6 +82,19 @@ def test_further_pages_of_invoices_read_only_the_documents_of_their_homes(office
     assert "debits-1-2.xml" in page
     assert [call.args[1] for call in documents.call_args_list] == [27, 28]
     assert listings.call_count == 0
+
+
+def test_further_requests_of_the_api_read_only_the_documents_and_customers_asked_for(office, monkeypatch):
+    api = caller(office, make_token(signed_in(office, Role.STAFF), "billing", "customers"))
+    api("/invoices?limit=1")
+    api("/customers?limit=1")
+    documents = count_calls(monkeypatch, open_books, "read_head")
+    customers = count_calls(monkeypatch, office.portal.records, "customers")
+    [invoice] = api("/invoices?after=6&limit=1").json["invoices"]
+    assert invoice["payment"]["due_cents"] == 500
+    assert [call.args[1] for call in documents.call_args_list] == [7]
+    assert api("/customers/home7").json["fields"]["name"] == "Eva"
+    assert customers.call_count == 0
 
 
 def test_a_payment_a_new_name_and_a_new_invoice_show_at_once(office):
