@@ -67,7 +67,7 @@ def parquet_blocks(file: Path, content: Opener, block_rows: int | None = None) -
                 rows = CodedRows([_as_text(column) for column in batch.columns])
                 yield Block(range(before + 1, before + 1 + len(rows)), rows)
                 before += len(rows)
-    except pa.ArrowException as failure:
+    except (pa.ArrowException, OSError) as failure:  # a wrong checksum is an `OSError`
         remedy = Message("check that it is a whole Parquet file")
         problem = Message("cannot be read: %(reason)s", reason=failure)  # no page reads Parquet
         raise DataError(file=file, problem=problem, remedy=remedy) from failure
