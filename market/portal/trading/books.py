@@ -195,7 +195,7 @@ def open_books(portal: Portal, household: Household, *, with_prices: bool = True
     try:
         with reader_of("auditor") as client:  # the home's key may be in a browser
             starts = order_slots(portal, household, ledger_now_s(portal, client))
-            misfit = find_misfit(client, portal.town.settings, starts[0]) if starts else ""
+            misfit = str(find_misfit(client, portal.town.settings, starts[0])) if starts else ""
             sharing = sharing_estimates(portal, starts, household) if with_prices else {}
             books = [
                 _open_book(portal, client, party_id, each, by_people, sharing.get(each))

@@ -109,7 +109,7 @@ def _filled(
     party_id = portal.town.party(household.home)
     now_s = ledger_now_s(portal, client)
     starts = open_slots(portal, household, now_s + board.offers_s)
-    misfit = find_misfit(client, settings, starts[0]) if starts else ""
+    misfit = str(find_misfit(client, settings, starts[0])) if starts else ""
     present_s = settings.calendar.start_of(now_s)
     past = range(present_s - SHOWN_S, present_s, settings.slot_s)
     traded = _traded_starts(portal, party_id, past) if with_past else []
