@@ -18,8 +18,8 @@ from msgspec.structs import asdict, replace
 from chaincode.metering.billing import NO_TRADE, Billing, HomeEnergy, sums_of
 from chaincode.metering.joint_sharing import NetPosition, joint_sums, match, rest_wh, totals_of
 from chaincode.metering.records import Period
-from market.billing.bills.inputs import alone
 from market.billing.bills.key import SharingKey, make_period
+from market.communities.billed_energy import alone
 from market.communities.measurements import MeasuredDays, read_homes
 from market.local_time import day_start_s
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff

@@ -139,7 +139,7 @@ class Probe:
         if seen is None or not hasattr(agent.devices, "link"):
             return
         if seen.left_out:
-            self._left_out[agent] = seen.notes
+            self._left_out[agent] = tuple(map(str, seen.notes))
         if targets is not None and _applies(targets, seen):
             now_s = time.time()
             self._longest_gap_s = max(self._longest_gap_s, now_s - self._steered_s.get(agent, now_s))

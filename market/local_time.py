@@ -1,6 +1,6 @@
 """Local time: a community follows its time zone, so its days have 23, 24 or 25 hours."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import lru_cache
@@ -11,6 +11,7 @@ import numpy as np
 import numpy.typing as npt
 
 from wattloom.errors import WattloomError
+from wattloom.messages import Message, joined
 
 Ints = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]
@@ -97,8 +98,16 @@ def local_hours(starts_s: Sequence[int], zone: tzinfo) -> Ints:
     return np.array([local_time(start_s, zone).hour for start_s in starts_s], dtype=np.int64)
 
 
-def name_days(days: Sequence[date]) -> list[str]:
-    """Return each run of consecutive days as text, such as 2026-03-04 to 2026-03-06."""
+def named_days(days: Iterable[date]) -> list[Message]:
+    """Return each run of consecutive days, such as 2026-03-04 to 2026-03-06."""
     groups = groupby(enumerate(days), lambda at: at[1].toordinal() - at[0])
     runs = ([day for _, day in run] for _, run in groups)
-    return [str(run[0]) if len(run) == 1 else f"{run[0]} to {run[-1]}" for run in runs]
+    return [
+        Message("%(first)s to %(last)s", first=run[0], last=run[-1]) if len(run) > 1 else joined(run)
+        for run in runs
+    ]
+
+
+def name_days(days: Iterable[date]) -> list[str]:
+    """Return `named_days` in English, for a terminal or JSON."""
+    return [str(run) for run in named_days(days)]

@@ -2,7 +2,7 @@
 
 import shutil
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -176,14 +176,6 @@ def first_line(error: BaseException) -> Message:
     """Return what a database's driver says, without the statement and its values."""
     line = str(error).strip().partition("\n")[0]
     return raised_message(error) or Message(line)
-
-
-def messages_in(text: Text) -> Iterator[Message]:
-    """Yield a message, and all messages that are values of it, at any depth."""
-    if isinstance(text, Message):
-        yield text
-        for part in text.parts.values():
-            yield from messages_in(part)
 
 
 def check_disks(part: Part, folders: Iterable[Path]) -> Check:

@@ -8,7 +8,7 @@ a link. A message can be pickled and encoded as JSON, so it can be stored or sen
 import errno
 import shlex
 import socket
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -178,6 +178,14 @@ def join_messages(texts: Iterable[Text]) -> Text:
 def prefixed(subject: object, text: Text | BaseException) -> Message:
     """Put what a text is about, such as a day or a file, before it."""
     return Message("%(subject)s: %(text)s", subject=subject, text=text)
+
+
+def messages_in(text: Text) -> Iterator[Message]:
+    """Yield a message, and all messages that are values of it, at any depth."""
+    if isinstance(text, Message):
+        yield text
+        for part in text.parts.values():
+            yield from messages_in(part)
 
 
 def with_values(message: Message, change: Callable[[str], str]) -> Message:

@@ -18,7 +18,7 @@ from market.data.meter_file import NAME_REGISTERS, NETTED
 from market.data.meter_table.words import fold
 from market.local_time import local_time
 from market.tariffs.cautions import Caution, cannot_pay, coarse_peak_caution, sharing_cautions
-from market.tariffs.mistakes import doubt_parts, spot_unit_doubts
+from market.tariffs.mistakes import Doubt, doubt_parts, spot_unit_doubts
 from market.tariffs.tariff import Tariff
 
 GENERATED_HOMES: Final = Caution("the homes are generated", "name your own meter file to assess real ones")
@@ -49,8 +49,7 @@ def tariff_cautions(tariff: Tariff, name: str, readings: Readings) -> Iterator[C
     summary = readings.summary
     days = readings.selection.days
     yield from sharing_cautions(tariff, name, days[0], days[-1])
-    for doubt in doubt_parts(tariff):
-        yield Caution(str(doubt.finding), str(doubt.advice))
+    yield from map(_caution_of, doubt_parts(tariff))
     if tariff.bill_both_registers and summary.has_unclear_columns:
         yield Caution(f"the tariff bills both registers, but a meter's {NETTED}", str(NAME_REGISTERS))
     if coarse := coarse_peak_caution(tariff, max(summary.steps_s), days[0], days[-1]):
@@ -72,7 +71,7 @@ def price_cautions(tariff: Tariff, today: Sequence[Outcome], known: Sequence[Cau
     """Yield the cautions that only the prices of the assessed slots show, beyond the `known` ones."""
     calendar = tariff.calendar(np.concatenate([month.slots for month in today]))
     if calendar.spot is not None:
-        yield from map(_divided, spot_unit_doubts(tariff, calendar.spot))
+        yield from map(_caution_of, spot_unit_doubts(tariff, calendar.spot))
     prices = tariff.prices_at(calendar)
     energy_wh = shareable_wh(today)
     unpaid_wh = energy_wh[prices.utility <= prices.neighbours + prices.feed_in].sum()
@@ -86,7 +85,7 @@ def reading_cautions(readings: Readings, customers: CustomerList | None) -> Iter
     homes = readings.meters
     if skipped := readings.summary.skipped_files:
         names = [reason.file.name for reason in skipped]
-        yield Caution(f"files without readings: {_counted(names)}", skipped[0].within_file())
+        yield Caution(f"files without readings: {_counted(names)}", str(skipped[0].within_file()))
     if disputed := [home for home in homes if home.dispute]:
         names = [home.meter for home in disputed]
         yield Caution(
@@ -170,10 +169,8 @@ def _counted(names: Sequence[str]) -> str:
     return ", ".join(names) if len(names) <= NAMED_ITEMS else f"{len(names):,}, such as {names[0]}"
 
 
-def _divided(warning: str) -> Caution:
-    """Divide a warning that ends with a semicolon and its remedy."""
-    finding, _, remedy = warning.rpartition("; ")
-    return Caution(finding, remedy) if finding else Caution(warning)
+def _caution_of(doubt: Doubt) -> Caution:
+    return Caution(str(doubt.finding), str(doubt.advice))
 
 
 def lacks_tariffs(names: Sequence[str]) -> Caution:

@@ -227,11 +227,7 @@ def _area_key(name: str) -> str:
 def _as_error(
     problem: CellProblem, file: Path, line: int | None = None, column: str | None = None
 ) -> DataError:
-    sentence = str(problem).removeprefix(f"{problem.column}: ")
-    finding, _, remedy = sentence.partition("; ")
-    return DataError(
-        file=file, line=line, column=column, problem=finding, remedy=remedy or "correct the list"
-    )
+    return DataError(file=file, line=line, column=column, problem=problem.message, remedy="correct the list")
 
 
 def pair_meters(

@@ -2,6 +2,7 @@
 
 import json
 from calendar import monthrange
+from collections.abc import Sequence
 from contextlib import closing
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -13,10 +14,11 @@ import numpy as np
 import typer
 from msgspec.structs import replace
 
-from market.billing.bills.inputs import alone, two_way_wh, warn_of_netting
 from market.commands import meter_file_options as options
-from market.communities.measurements import read_homes
+from market.communities.billed_energy import alone, two_way_wh
+from market.communities.measurements import MeasuredHome, read_homes
 from market.data.curves.plausibility import parse_connections
+from market.data.meter_file import NO_REGISTERS
 from market.local_time import day_after, day_start_s, local_time
 from market.tariffs.cautions import coarse_peak_caution, current_cautions
 from market.tariffs.charges import CENT_PER_KWH
@@ -179,7 +181,8 @@ def _check_source(tariff: Tariff, source: PriceSource) -> tuple[str, list[str]]:
     gaps = [day for day in days if not all(at_s in series for at_s in quarters_of(day, tariff.zone))]
     lowest, highest = (f"{pick(series.values()) / CENT_PER_KWH:.2f}" for pick in (min, max))
     summary = f"{source.name}, {first} to {last}, from {lowest} to {highest} cents per kWh"
-    warnings = [*spot_unit_doubts(tariff, series.values()), *map(str, passed_over)]
+    unit_doubts = [doubt.message() for doubt in spot_unit_doubts(tariff, series.values())]
+    warnings = [str(warning) for warning in (*unit_doubts, *passed_over)]
     if gaps:
         warnings.append(f"spot prices are not complete on {len(gaps)} of these days, first on {gaps[0]}")
     return summary, warnings
@@ -341,6 +344,13 @@ def bill(
         show_table(("home", "charges", "VAT", "income", "to pay"), rows)
     else:
         show_table(LINE_COLUMNS, lines_of(invoices[home]))
+
+
+def warn_of_netting(tariff: Tariff, homes: Sequence[MeasuredHome]) -> None:
+    """Warn of the homes that are netted only because their columns do not say where they were measured."""
+    for home in homes:
+        if tariff.bill_both_registers and home.has_unclear_columns:
+            warn(f"{home.home_id}: {NO_REGISTERS}")
 
 
 def warn_of_end(name_or_file: str, day: date) -> None:

@@ -110,9 +110,7 @@ def _shortfalls(rows: Sequence[SlotFigures], slot_s: int, zone: tzinfo) -> Itera
             if is_over:
                 starts_s = [row.start_s for row, _ in run]
                 first, end = (local_time(at_s, zone) for at_s in (starts_s[0], starts_s[-1] + slot_s))
-                spans.append(
-                    Message("%(first)s to %(last)s", first=f"{first:%H:%M}", last=f"{end:%H:%M}")
-                )
+                spans.append(Message("%(first)s to %(last)s", first=f"{first:%H:%M}", last=f"{end:%H:%M}"))
         if spans:
             times = (
                 Message("%(times)s and later", times=joined(spans[:3])) if len(spans) > 3 else joined(spans)

@@ -17,7 +17,7 @@ from market.tariffs.charges import CENT_PER_KWH, Charge, EnergyFrom
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import EXAMPLES, TimeWindow, Validity, first_time
 from wattloom.form import WrongField
-from wattloom.messages import SEPARATOR, Message, joined, prefixed
+from wattloom.messages import SEPARATOR, Message, joined, message_of, prefixed
 
 USUAL_SPOT_CENTS = dict.fromkeys(("EUR", "GBP", "CHF", "USD", "CAD", "AUD", "NZD"), 10.0)
 """Typical spot price, cents per kWh. For other currencies the tariff's fallback price is used."""
@@ -143,7 +143,7 @@ def _free_energy(tariff: Tariff) -> list[Doubt]:
     return [Doubt(prefixed(tariff.name, finding), advice)]
 
 
-def spot_unit_doubts(tariff: Tariff, nano_per_wh: Iterable[int]) -> list[str]:
+def spot_unit_doubts(tariff: Tariff, nano_per_wh: Iterable[int]) -> list[Doubt]:
     """Return a warning if the median spot price looks like one in another unit; spikes do not count."""
     fallback = float(tariff.spot.fallback_cents_per_kwh) if tariff.spot else 0.0
     usual = USUAL_SPOT_CENTS.get(tariff.currency, fallback)
@@ -152,11 +152,13 @@ def spot_unit_doubts(tariff: Tariff, nano_per_wh: Iterable[int]) -> list[str]:
         return []
     money = tariff.currency.lower()
     yardstick = "usual prices" if tariff.currency in USUAL_SPOT_CENTS else "the fallback price"
-    return [
-        f"the typical spot price is {typical:g} hundredths of {tariff.currency} per kWh, far "
-        f"{'above' if typical > usual else 'below'} {yardstick} of about {usual:g}; check the unit in the "
-        f"file's header: {money}_per_mwh, {money}_per_kwh or cents_per_kwh"
-    ]
+    direction = "above" if typical > usual else "below"
+    finding = (
+        f"the typical spot price is {typical:g} hundredths of {tariff.currency} per kWh, "
+        f"far {direction} {yardstick} of about {usual:g}"
+    )
+    advice = f"check the unit in the file's header: {money}_per_mwh, {money}_per_kwh or cents_per_kwh"
+    return [Doubt(message_of(finding), message_of(advice))]
 
 
 def _refuse_open_ranges(tariff: Tariff) -> None:

@@ -9,8 +9,7 @@ from typing import Final, Literal
 from market.local_time import day_start_s, local_time
 from market.town.settings import MarketSettings, since_midnight
 from wattloom import DAY_S
-from wattloom.health import messages_in
-from wattloom.messages import Message, Text, join_messages
+from wattloom.messages import Message, Text, join_messages, messages_in
 
 
 class Duty(IntEnum):

@@ -6,8 +6,7 @@ from importlib.metadata import version
 from typing import Final
 
 from chaincode.api.versions import NEWEST_RULES
-from wattloom.health import messages_in
-from wattloom.messages import Message, Remedy, Text
+from wattloom.messages import Message, Remedy, Text, messages_in
 
 UPGRADE_REMEDY: Final = Remedy("install the newest release of Wattloom, and restart")
 UPGRADE: Final = UPGRADE_REMEDY.sentence

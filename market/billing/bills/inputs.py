@@ -1,18 +1,11 @@
 """The inputs of bills: readings, private trades, and the grid operator's split of shared energy."""
 
 from collections.abc import Container, Iterable, Sequence
-from dataclasses import replace
 
 import numpy as np
 
-from market.communities.measurements import MeasuredDays, MeasuredHome
-from market.data.meter_file import NO_REGISTERS
 from market.holds.declarations import PrivateTrade
 from market.local_time import Ints
-from market.tariffs.invoice_lines import Delivered
-from market.tariffs.tariff import Tariff
-from market.units import WH_PER_KWH
-from wattloom.terminal import warn
 
 
 def per_slot(trades: Iterable[PrivateTrade], homes: Sequence[str], slots: range) -> Ints:
@@ -60,24 +53,3 @@ def paid_per_slot(trades: Iterable[PrivateTrade], slots: range) -> dict[str, Int
             before = paid_nano.setdefault(trade.party_id, np.zeros_like(bought_wh))
             before += bought_wh * (trade.price_nano_per_wh or 0)
     return {home: row for home, row in paid_nano.items() if home not in unknown}
-
-
-def alone(measured: MeasuredDays, home: MeasuredHome) -> Delivered:
-    """Return a home's energy as if nothing were shared, rounded to Wh so that the total is preserved."""
-    counted_wh = np.rint(1000 * np.cumsum(home.load_kwh - home.pv_kwh)).astype(np.int64)
-    delivered = Delivered.alone(measured.slot_start_s, measured.slot_s, np.diff(counted_wh, prepend=0))
-    return replace(delivered, reading_s=home.reading_s)
-
-
-def two_way_wh(home: MeasuredHome) -> Ints:
-    """Return the smaller of a meter's import and export in each slot, (T,); zeros without both registers."""
-    smaller_kwh = np.minimum(home.load_kwh, home.pv_kwh).clip(min=0) * home.has_registers
-    counted_wh = np.rint(WH_PER_KWH * np.cumsum(smaller_kwh)).astype(np.int64)
-    return np.asarray(np.diff(counted_wh, prepend=0))
-
-
-def warn_of_netting(tariff: Tariff, homes: Sequence[MeasuredHome]) -> None:
-    """Warn of the homes that are netted only because their columns do not say where they were measured."""
-    for home in homes:
-        if tariff.bill_both_registers and home.has_unclear_columns:
-            warn(f"{home.home_id}: {NO_REGISTERS}")

@@ -16,13 +16,11 @@ from market.billing.invoicing.late_amounts import LateMonth
 from market.billing.invoicing.late_prices import with_late_prices
 from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days
-from market.local_time import local_time
-from market.local_time import name_days as name_days  # the other parts of invoicing import it from here
+from market.local_time import local_time, named_days
 from market.tariffs.tariff import NoPrice, Tariff
 from wattloom.messages import (
     Message,
     Text,
-    joined,
     message_of,
     prefixed,
 )
@@ -243,16 +241,6 @@ def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
         first = max(month.day(from_s - 1) + DAY, month.day(billed.period.slot_start_s))
         days.update(first + more * DAY for more in range((month.day(end_s) - first).days))
     return days
-
-
-def named_days(days: Iterable[date]) -> list[Message]:
-    """Return each run of consecutive days, as `name_days` does, for a page."""
-    groups = groupby(enumerate(days), lambda at: at[1].toordinal() - at[0])
-    runs = ([day for _, day in run] for _, run in groups)
-    return [
-        Message("%(first)s to %(last)s", first=run[0], last=run[-1]) if run[1:] else joined(run)
-        for run in runs
-    ]
 
 
 def on_days(days: Iterable[date], reason: Text) -> list[Text]:

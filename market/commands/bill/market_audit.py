@@ -10,8 +10,8 @@ import typer
 
 from chaincode.metering.matching import OFFER_WITHIN_S
 from market.billing.bills.statement import LACKS_MATCH, audit
-from market.billing.invoicing.months import name_days
 from market.commands.tariff import days_of
+from market.local_time import name_days
 from market.town.folder import Town
 from network.ledger_options import LedgerOptions
 from wattloom import DAY_S

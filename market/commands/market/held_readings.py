@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from market.billing.invoicing.months import name_days
+from market.local_time import name_days
 from market.office.changes.change_log import command_user
 from market.office.homes import held_readings as held
 from market.town.folder import Town

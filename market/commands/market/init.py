@@ -28,6 +28,7 @@ from market.town.settings import MarketKind
 from market.town.settings_template import ServerParameters
 from network.client import ClientError
 from network.consortium.spec import check_host
+from wattloom.messages import Text
 from wattloom.terminal import fail, warn
 
 SECOND_MARKET: Final = (
@@ -245,7 +246,7 @@ def _check_tariff(name: str, time_zone: str, profile: CountryProfile | None, *, 
         fail(f"--tariff {name}: name one in {profile.currency} without spot prices")
     require_cents(stated, name)
     # From now on, the remedy is a line in the market's copy, even for a published tariff.
-    doubts = [] if official_split else [*no_prices(stated), *current_cautions(stated)]
+    doubts: list[Text] = [] if official_split else [*no_prices(stated), *current_cautions(stated)]
     for doubt in (*doubts, *ends_soon(stated, datetime.now(stated.zone).date())):
         warn(doubt)
 

@@ -10,7 +10,8 @@ from typing import Annotated
 import typer
 
 from market.billing.invoicing.late_amounts import LateCorrection
-from market.billing.invoicing.months import days_of, name_days
+from market.billing.invoicing.months import days_of
+from market.local_time import name_days
 from market.office.today import market_today
 from market.town.folder import Town
 from market.town.ledger import endpoint_of

@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from market.billing.invoicing.months import name_days
+from market.local_time import name_days
 from market.office.changes.change_log import command_user, log_statement
 from market.office.partners.shared_energy import SharedEnergy, SharedEntry
 from market.office.partners.shared_energy_tables import reconciliation, shared_csv

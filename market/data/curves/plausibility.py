@@ -82,12 +82,14 @@ def check_power(
     place = int(np.nanargmax(series.values))
     line = int(series.lines[place]) or None
     peak_kw = series.values[place] * 3600 / series.step_s
-    peak = {"kwh": f"{series.values[place]:g}", "minutes": series.step_s // 60}
+    peak_kwh = f"{series.values[place]:g}"
+    minutes = series.step_s // 60
     if pv_kw is not None and peak_kw > pv_kw * PV_OVER_RATING:
         problem = Message(
             "%(kwh)s kWh in %(minutes)s minutes is more than %(kw)s kW gives",
             kw=f"{pv_kw * PV_OVER_RATING:g}",
-            **peak,
+            kwh=peak_kwh,
+            minutes=minutes,
         )
         remedy = Message("name the column by its unit, such as load_wh or load_kw")
         raise recording.fail(line, column, problem, remedy)
@@ -95,7 +97,8 @@ def check_power(
         "%(home)s has %(kwh)s kWh in %(minutes)s minutes, which is %(kw)s kW",
         home=home,
         kw=f"{peak_kw:.4g}",
-        **peak,
+        kwh=peak_kwh,
+        minutes=minutes,
     )
     if peak_kw > IMPOSSIBLE_KW:
         problem = Message("%(peak)s: more than any connection carries", peak=has)

@@ -83,10 +83,10 @@ def _cells(recording: Recording, home: str, kind: Resource, block: Resource) -> 
         problem = Message("has no start and duration in seconds between 1990 and 2100")
         raise recording.fail(int(cells[wrong.argmax(), 4]), "timePeriod", problem, AGAIN)
     if span_s - length_s.sum() >= max(length_s.min(), 60):
-        text = Message(
+        warning = Message(
             "%(home)s: the readings of some blocks cover less time than the blocks state", home=home
         )
-        recording.findings.warn(text, home=home)
+        recording.findings.warn(warning, home=home)
     return cells
 
 

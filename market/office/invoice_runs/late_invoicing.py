@@ -22,10 +22,11 @@ from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.key import BillingError, damaged_file
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.late_amounts import LateAmounts, LateCorrection, LateMonth, LateState
-from market.billing.invoicing.months import name_days, on_days
+from market.billing.invoicing.months import on_days
 from market.billing.invoicing.numbering import require_resumed
 from market.billing.invoicing.off_ledger_days import TariffDay
 from market.households.readings import Reading
+from market.local_time import name_days
 from market.office.approval_requests.actions import ConfirmedCorrections, LateDecision, SettledCorrections
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.changes.change_log import log_action

@@ -24,12 +24,13 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer, MonthOfInvoices, NewInvoice
 from market.billing.invoicing.late_amounts import NOT_INVOICED, LateCorrection, LateState
 from market.billing.invoicing.meter_weights import read_weights, weights_in
-from market.billing.invoicing.months import days_of, months_later, named_days
+from market.billing.invoicing.months import days_of, months_later
 from market.billing.invoicing.numbering import LOST, last_lost
 from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.pdf.logo import logo_warnings
 from market.billing.pdf.particulars import missing_particulars
+from market.local_time import named_days
 from market.office.invoice_runs import after_restore
 from market.office.invoice_runs.erased_homes import billed_to_erased
 from market.office.invoice_runs.former_homes import report_former_homes

@@ -28,13 +28,13 @@ from market.billing.bills.split_statement import MILLI_WH_PER_KWH, PointStatemen
 from market.billing.choices import chosen
 from market.billing.customers import Customers
 from market.billing.invoicing.home_month import HomeMonth
-from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of, named_days
+from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of
 from market.billing.invoicing.split_invoice import bill_split_month, with_discounts
 from market.billing.vat import charged_percent
 from market.data.curves.plausibility import OVER_CONNECTION, SPIKE_KW
 from market.data.curves.quality import Quality
 from market.data.splits.points import STEP_S, PointDirection
-from market.local_time import Ints
+from market.local_time import Ints, named_days
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from market.town.folder import Town

@@ -15,13 +15,13 @@ from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
 from market.billing.invoicing.documents import invoices_of
 from market.billing.invoicing.earlier_rounding import rounded_as_invoiced
-from market.billing.invoicing.months import Month, name_days
+from market.billing.invoicing.months import Month
 from market.billing.invoicing.self_billing import self_billed
 from market.billing.invoicing.shared_fees import FeeShares
 from market.data.curves.quality import Quality
 from market.data.splits.points import PointDirection
 from market.households.household import Household
-from market.local_time import Ints, SlotCalendar
+from market.local_time import Ints, SlotCalendar, name_days
 from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.split_bills import SplitPricing, kept_tariff
 from market.portal.context import Portal

@@ -13,8 +13,7 @@ from market.town.agenda import Duty, DutyResult, Event
 from market.town.readings.inbox import import_inbox
 from market.town.readings.incomplete_days import completed_days, load_incomplete_days, save_incomplete_days
 from market.town.records.journal import Entry
-from wattloom.health import messages_in
-from wattloom.messages import Message, Text, message_of
+from wattloom.messages import Message, Text, message_of, messages_in
 
 
 async def bill_completed_days(market: Market) -> None:

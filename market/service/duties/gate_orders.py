@@ -28,9 +28,9 @@ from market.town.agenda import INCOMPLETE, DutyResult
 from market.town.clock import LedgerClock, LiveClock
 from market.town.order_books import ask_misfit
 from wattloom.errors import WattloomError
-from wattloom.health import Part, is_foreseen, messages_in, reason_of
+from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, message_of, messages_in
 from wattloom.processes import check_stop
 from wattloom.supervision import Task
 

@@ -9,8 +9,8 @@ from typing import Final
 
 from chaincode.metering.records import Missed, PeriodRef
 from market.billing.bills.correction_deadline import CORRECT_S
-from market.billing.invoicing.months import named_days
 from market.holds.declarations import PrivateTrade
+from market.local_time import named_days
 from market.office.invoice_runs.late_invoicing import add_late_correction, mark_outdated, unmark
 from market.office.invoice_runs.report import note_change
 from market.service.duties.archive import archive_days

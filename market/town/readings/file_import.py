@@ -14,7 +14,6 @@ from typing import Final
 import numpy as np
 
 from identity import files
-from market.billing.invoicing.months import named_days
 from market.data.curves.coverage import missing_intervals
 from market.data.curves.quality import Quality
 from market.data.curves.series import MAX_BRIDGED_S
@@ -27,7 +26,7 @@ from market.data.splits.deliveries import require_past
 from market.data.tables.table import DataError, Unclear
 from market.households.household import Household
 from market.households.readings import Reading, Source
-from market.local_time import Ints
+from market.local_time import Ints, named_days
 from market.tariffs.errors import TariffError
 from market.town.folder import SETTINGS, Town
 from market.town.late_marking import importing

@@ -10,12 +10,12 @@ import msgspec
 import numpy as np
 
 from market.billing.customers import Customer
-from market.billing.invoicing.months import days_of, months_later, name_days
+from market.billing.invoicing.months import days_of, months_later
 from market.data.curves.quality import Quality
 from market.data.splits.points import STEP_S, PointDirection
 from market.data.tables.zones import Bools
 from market.households.household import Household
-from market.local_time import Ints, SlotCalendar
+from market.local_time import Ints, SlotCalendar, name_days
 from market.town.folder import Town
 from market.town.modes import split_months
 from market.town.records import Records

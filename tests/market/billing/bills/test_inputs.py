@@ -1,7 +1,4 @@
-import numpy as np
-
-from market.billing.bills.inputs import per_slot, two_way_wh
-from market.communities.measurements import MeasuredHome
+from market.billing.bills.inputs import per_slot
 from market.holds.declarations import PrivateTrade
 
 SLOTS = range(0, 3_600, 900)
@@ -29,8 +26,3 @@ def test_what_flows_outside_the_period_belongs_to_another():
     told = [trade("n.a", 1_000, 2_700, 4_500)]
     assert per_slot(told, ["n.a"], SLOTS).tolist() == [[0, 0, 0, 500]]
     assert per_slot(told, ["n.a"], range(3_600, 7_200, 900)).tolist() == [[500, 0, 0, 0]]
-
-
-def test_the_energy_that_both_registers_count_is_the_smaller_of_import_and_export():
-    home = MeasuredHome("ann", load_kwh=np.array([0.3, 0.1]), pv_kwh=np.array([0.2, 0.5]), has_registers=True)
-    assert two_way_wh(home).tolist() == [200, 100]
