@@ -26,11 +26,11 @@ from market.agents.ledger import StandaloneLedger
 from market.agents.ports import SetPoints
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
-from market.at_home.alone.tariff import OwnTariff
-from market.communities.measurements import read_homes
+from market.home_app.alone.tariff import OwnTariff
 from market.households.devices import DeviceState
 from market.households.household import HomeBattery, Household
 from market.local_time import Ints, SlotCalendar, time_zone
+from market.simulation.sample_homes.measurements import read_homes
 from market.tariffs.sources import PriceSource
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH, to_wh

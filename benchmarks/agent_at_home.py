@@ -31,7 +31,7 @@ POLL_S: Final = 10
 
 def run() -> list[dict[str, Any]]:
     """Measure a quarter hour in real time, while somebody looks at the page."""
-    harness, rigs = map(import_module, ("tests.market.at_home.harness", "tests.market.devices.rig"))
+    harness, rigs = map(import_module, ("tests.market.home_app.harness", "tests.market.devices.rig"))
     with (
         tempfile.TemporaryDirectory() as folder,
         rigs.running_rig(Path(folder), packaged=tuple(DEVICES)) as rig,

@@ -22,7 +22,7 @@ from chaincode.metering.records import PeriodRef
 from market.billing.bills.settlement import make_statements
 from market.households.household import Household
 from market.households.readings import Reading, Source
-from market.town.folder import Town
+from market.storage.folder import Town
 from network.solo.sequencer import SteppedEngine
 
 DAYS, BLOCKS, INVOICE_BYTES = 90, 10_000, 30_000

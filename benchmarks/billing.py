@@ -23,19 +23,19 @@ import typer
 from chaincode.accounts.records import Account, CreditLimit, Party
 from chaincode.metering import keys
 from chaincode.registry.records import Home
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import Ints, day_start_s, time_zone
+from market.meter_files.curves.quality import Quality
 from market.service.duties.archive import archive_days
 from market.service.duties.bills import bill_day
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from market.town.ledger import running_ledger
-from market.town.settings import TEMPLATE
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
+from market.storage.ledger import running_ledger
+from market.storage.settings import TEMPLATE
 from wattloom import DAY_S
 
 OPENS = date(2024, 6, 1)

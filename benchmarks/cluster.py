@@ -18,10 +18,10 @@ import typer
 from prometheus_client import CollectorRegistry
 
 from benchmarks import town
-from market.replay.run import simulating
 from market.service.duties.savings import estimate_savings
 from market.service.hosting import SilentHouses
-from market.town.folder import SETTINGS, Town
+from market.simulation.replay.run import simulating
+from market.storage.folder import SETTINGS, Town
 from tests.market.service.computing.dask_cluster import DaskCluster
 
 app = typer.Typer(help=__doc__, add_completion=False)

@@ -22,13 +22,13 @@ from market.agents.ports import SetPoints
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.simulated_house import TwoMassHouse
 from market.agents.store import MemoryStore
-from market.communities.measurements import read_homes, read_weather
 from market.homes.checks import FloatArray
 from market.households.cooling import Comfort, Cooling
 from market.households.devices import HeatPump
 from market.households.household import Household
 from market.local_time import SlotCalendar
-from market.replay.town import EXAMPLE_TARIFF
+from market.simulation.replay.town import EXAMPLE_TARIFF
+from market.simulation.sample_homes.measurements import read_homes, read_weather
 from market.tariffs.files import read_tariff
 from market.units import WH_PER_KWH, to_wh
 from wattloom.terminal import show_table

@@ -23,12 +23,12 @@ from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
 from market.households.devices import DeviceState
 from market.households.household import Household
-from market.replay.in_memory import SharingInMemory
-from market.replay.own_agents import FOLDER
-from market.replay.town import Replayed
-from market.town.records import Records
+from market.simulation.replay.in_memory import SharingInMemory
+from market.simulation.replay.own_agents import FOLDER
+from market.simulation.replay.town import Replayed
+from market.storage.records import Records
 from market.units import Array, from_pico
-from tests.street_ledger import HOST, Street
+from tests.chaincode.street_ledger import HOST, Street
 from wattloom import DAY_S
 from wattloom.terminal import show_table
 

@@ -27,7 +27,7 @@ from identity.existence.receipts import Receipt, Tree, derive_scalar, modulus
 from identity.existence.signers import OpenSslSigner, PortableSigner
 from identity.existence.witness_keys import WitnessKey
 from identity.verify import verify_receipt, verify_voucher
-from market.meter.meter import Meter
+from market.smart_meter.meter import Meter
 
 CHAIN, T0 = "test", 1_700_000_000
 SUBJECT = sha256(b"a commitment").digest()

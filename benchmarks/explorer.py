@@ -27,8 +27,8 @@ from market.read_model.indexer import Indexer
 from market.read_model.search import position_of
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from network.client import Event, LedgerBlock, TransactionResult
 from network.transactions import SignedTransaction
 from network.wire import cometbft_pb2

@@ -25,7 +25,7 @@ from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.home import Home
 from market.households.devices import DeviceState
 from market.households.readings import Source
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.units import NANO
 
 

@@ -33,7 +33,7 @@ from market.transactive.participant import DayPlan, Participant
 from market.transactive.sessions import circle_seats
 from market.transactive.waiting import ENDED, read_masked
 from network.client import AsyncClient
-from tests.street_ledger import HOST, Kept, MemoryClient, Street, example_tariff
+from tests.chaincode.street_ledger import HOST, Kept, MemoryClient, Street, example_tariff
 from wattloom import DAY_S
 
 SLOTS = range(1_700_006_400, 1_700_006_400 + DAY_S, 3_600)

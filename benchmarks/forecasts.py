@@ -12,9 +12,9 @@ from pathlib import Path
 import numpy as np
 
 from market.agents.forecast.forecasts import HISTORY_DAYS, profile_of
-from market.communities.measurements import read_homes
 from market.homes.checks import FloatArray
 from market.local_time import day_start_s
+from market.simulation.sample_homes.measurements import read_homes
 
 
 def errors_of(file: Path, days: int) -> dict[tuple[str, str], float]:

@@ -22,8 +22,8 @@ from market.agents.ledger import tariffs_of
 from market.homes.checks import FloatArray
 from market.homes.flows import FlowSolver, SharedLimit
 from market.households.devices import DeviceState, Outlook
-from market.replay.result import TownResult
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.replay.result import TownResult
+from market.simulation.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 
 KEPT_WITHIN_KW: Final = 0.01
 """Each meter rounds to whole watt-hours."""

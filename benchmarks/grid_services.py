@@ -28,14 +28,14 @@ from market.grid.operator import list_events, list_promises
 from market.homes.checks import FloatArray
 from market.households.household import Household
 from market.households.readings import Source
-from market.replay.grid import GridScript, HomeOptIn, ScriptStep
-from market.replay.result import TownResult
-from market.replay.run import replay
-from market.replay.town import BATTERY, EXAMPLE_TARIFF, Replayed, open_town
 from market.service.market import Market
-from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, Town
-from market.town.ledger import running_ledger
+from market.simulation.replay.grid import GridScript, HomeOptIn, ScriptStep
+from market.simulation.replay.result import TownResult
+from market.simulation.replay.run import replay
+from market.simulation.replay.town import BATTERY, EXAMPLE_TARIFF, Replayed, open_town
+from market.storage.clock import ReplayClock
+from market.storage.folder import SETTINGS, Town
+from market.storage.ledger import running_ledger
 from market.units import NANO, WH_PER_KWH
 from wattloom import DAY_S
 

@@ -13,7 +13,7 @@ from benchmarks.cooling import compare
 from market.households.cooling import Comfort
 from market.households.devices import HeatPump
 from market.local_time import SlotCalendar
-from market.replay.town import EXAMPLE_TARIFF
+from market.simulation.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 from tests.market.agents.random_weather import surroundings
 from wattloom import DAY_S

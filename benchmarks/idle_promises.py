@@ -19,10 +19,10 @@ import typer
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.services import delivery
 from chaincode.services.records import HOUR_S, Baselines, GridEvent, Promise, Service, Terms
-from market.communities.measurements import read_homes
 from market.grid.baselines import OLDEST_DAYS, Baseline, make_baseline
 from market.grid.proofs import make_proof
 from market.local_time import day_start_s
+from market.simulation.sample_homes.measurements import read_homes
 from market.units import NANO, to_wh
 from wattloom import DAY_S
 

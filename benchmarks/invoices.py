@@ -21,20 +21,20 @@ import typer
 from benchmarks.billing import MOST_OFF_NANO, SLOTS, TARIFF, expected_nano, made_up_wh, register
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.months import days_of, months_later
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import Ints, day_start_s, time_zone
+from market.meter_files.curves.quality import Quality
 from market.office.invoice_runs.process import Invoicing
 from market.service.duties.bills import bill_day
 from market.service.duties.opening import open_days, prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.town.clock import ReplayClock
-from market.town.folder import SIMULATED, Town
-from market.town.heartbeat import Heartbeat, file_of, write_note
-from market.town.ledger import running_ledger
-from market.town.settings import TEMPLATE
+from market.storage.clock import ReplayClock
+from market.storage.folder import SIMULATED, Town
+from market.storage.heartbeat import Heartbeat, file_of, write_note
+from market.storage.ledger import running_ledger
+from market.storage.settings import TEMPLATE
 
 FIRST = date(2024, 6, 1)
 LOOK_S = 0.25

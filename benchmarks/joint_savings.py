@@ -35,13 +35,13 @@ from market.agents.ledger import StandaloneLedger
 from market.agents.saving import wear_nano
 from market.homes.many_homes import ManyHomes
 from market.households.readings import Source
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.service.duties.masked_session import start_prices
-from market.town.agenda import moment_s
+from market.simulation.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.storage.agenda import moment_s
 from market.transactive.hosted_plan import begin_joint
 from market.transactive.terms import masked_terms
 from market.units import NANO
-from tests.joint_ledger import JointLedger, charter_of, officer
+from tests.chaincode.joint_ledger import JointLedger, charter_of, officer
 
 NAMES: Final = ("north", "east")
 

@@ -19,11 +19,11 @@ import typer
 
 from benchmarks.large_session import SLOT_S, cpu_s
 from market.homes.community_solver import compile_solvers
-from market.replay.generated import FIRST, write_generated
-from market.replay.network import running_network
-from market.replay.town import BATTERY, Replayed
-from market.replay.utilities import NETWORK, found_community, open_utilities, replaying_together
-from market.town.agenda import Duty, moment_s
+from market.simulation.replay.generated import FIRST, write_generated
+from market.simulation.replay.network import running_network
+from market.simulation.replay.town import BATTERY, Replayed
+from market.simulation.replay.utilities import NETWORK, found_community, open_utilities, replaying_together
+from market.storage.agenda import Duty, moment_s
 from market.transactive.waiting import read_masked
 from wattloom.processes import end_children_with_this_process
 

@@ -19,10 +19,10 @@ from chaincode.metering.billing import NO_TRADE, Billing, HomeEnergy, sums_of
 from chaincode.metering.joint_sharing import NetPosition, joint_sums, match, rest_wh, totals_of
 from chaincode.metering.records import Period
 from market.billing.bills.key import SharingKey, make_period
-from market.communities.billed_energy import alone
-from market.communities.measurements import MeasuredDays, read_homes
 from market.local_time import day_start_s
-from market.replay.town import EXAMPLE_TARIFF, assume_tariff
+from market.simulation.replay.town import EXAMPLE_TARIFF, assume_tariff
+from market.simulation.sample_homes.billed_energy import alone
+from market.simulation.sample_homes.measurements import MeasuredDays, read_homes
 from market.tariffs.files import read_tariff
 from market.tariffs.tariff import Tariff
 from market.units import NANO

@@ -27,7 +27,6 @@ from chaincode.transactive.grid_records import Window
 from chaincode.transactive.masked_records import OpenMasked
 from identity.certificates import BACKDATE_S, Authority
 from market.agents.home_problem import build_home_problem
-from market.communities.measurements import read_homes
 from market.endpoint import Endpoint
 from market.grid.limits import read_limits, set_group, state_limits
 from market.homes.checks import FloatArray
@@ -36,10 +35,11 @@ from market.homes.home import Home, SlotTariff
 from market.homes.many_homes import ManyHomes, load_and_sun_kwh
 from market.households.devices import DeviceState, Outlook
 from market.households.household import Household
-from market.replay.generated import FIRST, write_generated
-from market.replay.town import BATTERY
 from market.service.duties.masked_session import WITHIN_S
 from market.service.market import in_turns
+from market.simulation.replay.generated import FIRST, write_generated
+from market.simulation.replay.town import BATTERY
+from market.simulation.sample_homes.measurements import read_homes
 from market.studies.day.ledgers import EngineName, create_day_ledger
 from market.studies.day.trading import ORGANISATION
 from market.transactive.hosted_plan import Beginning, begin

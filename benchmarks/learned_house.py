@@ -26,7 +26,7 @@ from market.households.house import HouseFit, HouseModel
 from market.households.household import Household
 from market.households.readings import Source
 from market.local_time import SlotCalendar
-from market.replay.town import EXAMPLE_TARIFF
+from market.simulation.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 from tests.market.agents.random_weather import surroundings
 from wattloom import DAY_S

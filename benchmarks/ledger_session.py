@@ -11,9 +11,9 @@ from typing import Any
 from benchmarks.outcome import require_no_failed_timers
 from chaincode.transactive.messages import SessionView
 from chaincode.transactive.records import Phase
-from market.communities.synthetic import synthetic_community
 from market.homes.checks import FloatArray
 from market.homes.solver import HomeSolver
+from market.simulation.sample_homes.synthetic import synthetic_community
 from market.studies.day.ledgers import EngineName, create_day_ledger
 from market.studies.day.run import tomorrow_s, trade_on
 from market.transactive.terms import offered_terms

@@ -7,8 +7,8 @@ from chaincode.auction.batch_records import BatchRef
 from chaincode.auction.messages import BookSettled, SlotRef
 from chaincode.auction.records import Slot
 from market.agents.orders.placing import order_time_s
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 
 START_S = 120
 """Orders that are due so soon after the service's start do not count, because the homes have no plans yet."""

@@ -10,9 +10,9 @@ import msgspec
 from paho.mqtt.client import Client, MQTTMessage
 from paho.mqtt.enums import CallbackAPIVersion
 
-from market.communities.synthetic import LOAD_KWH, SUN_KWH
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
+from market.simulation.sample_homes.synthetic import LOAD_KWH, SUN_KWH
 from wattloom.ports import LOOPBACK
 
 PUBLISH_EVERY_S: Final = 10

@@ -23,7 +23,7 @@ from market.agents.control.set_points import _applies
 from market.devices.mqtt import MqttDevices
 from market.service import run as service
 from market.service.hosting import Hosting
-from market.town.agenda import Duty
+from market.storage.agenda import Duty
 from wattloom.cli import main
 
 FIGURES: Final = "figures.json"

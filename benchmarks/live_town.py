@@ -34,16 +34,16 @@ from benchmarks import mixed_town
 from benchmarks.live_devices import Bridge, House
 from benchmarks.live_probe import FIGURES, HEARD, STOP
 from benchmarks.processes import HERE, call, calling, end_of, running, usage_of
-from market.data.curves.quality import Quality
 from market.homes.community_solver import compile_solvers
 from market.households.household import Household
 from market.households.readings import Reading, Source
-from market.replay.run import simulating
+from market.meter_files.curves.quality import Quality
 from market.service.duties.opening import prepare
 from market.service.duties.spot_prices import set_prices
 from market.service.hosting import SilentHouses
-from market.town.folder import SETTINGS, Town
-from market.town.settings import TEMPLATE
+from market.simulation.replay.run import simulating
+from market.storage.folder import SETTINGS, Town
+from market.storage.settings import TEMPLATE
 from market.units import to_wh
 from wattloom import DAY_S
 from wattloom.ports import LOOPBACK, free_address, free_ports

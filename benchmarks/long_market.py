@@ -34,7 +34,6 @@ from market.billing.customers import Customer, Mandate
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.months import days_of, months_later
 from market.households.household import Household
-from market.meter.running import RunningMeter
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.bank.service import BankService
 from market.office.customers.lookup import CUSTOMERS, customers_of
@@ -44,16 +43,17 @@ from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.plan import price_late_corrections
 from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
-from market.replay.practice import bank
-from market.replay.practice.customers import UTILITY, iban_of
-from market.replay.run import Simulation, simulating
-from market.replay.simulated_meters import certify_homes
 from market.service.hosting import SilentHouses
 from market.service.meters.simulated import simulated_folder
-from market.town.agenda import DONE, Duty, Event, moment_s
-from market.town.folder import SIMULATED, Town
-from market.town.meter_enrolment import MarketIdentityFolder
-from market.town.settings import TEMPLATE
+from market.simulation.replay.practice import bank
+from market.simulation.replay.practice.customers import UTILITY, iban_of
+from market.simulation.replay.run import Simulation, simulating
+from market.simulation.replay.simulated_meters import certify_homes
+from market.smart_meter.running import RunningMeter
+from market.storage.agenda import DONE, Duty, Event, moment_s
+from market.storage.folder import SIMULATED, Town
+from market.storage.meter_enrolment import MarketIdentityFolder
+from market.storage.settings import TEMPLATE
 from wattloom.logs import configure
 from wattloom.rpc.server import ANY_PORT
 

@@ -25,8 +25,8 @@ from market.agents.forecast.history import expected_of
 from market.agents.forecast.outlook import forecast_homes
 from market.agents.home_problem import build_home_problem
 from market.homes.checks import FloatArray
-from market.replay.result import TownResult
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.replay.result import TownResult
+from market.simulation.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.transactive.hosted_plan import plan_hosted
 from market.transactive.terms import masked_terms
 from market.units import to_wh

@@ -21,15 +21,15 @@ from chaincode.transactive.circle_records import MAX_CIRCLE_AGENTS
 from chaincode.transactive.grid_records import MAX_GROUPS
 from chaincode.transactive.masked_records import MAX_AGENTS, MIN_AGENTS
 from market.agents.home_problem import build_home_problem
-from market.communities.measurements import MeasuredDays, read_homes
 from market.homes.community_solver import compile_solvers
 from market.homes.home import Home
 from market.households.devices import DeviceState, Outlook
 from market.households.household import Household
-from market.replay.generated import FIRST, write_generated
-from market.replay.town import BATTERY
+from market.simulation.replay.generated import FIRST, write_generated
+from market.simulation.replay.town import BATTERY
+from market.simulation.sample_homes.measurements import MeasuredDays, read_homes
 from market.studies.day.ledgers import EngineName
-from tests.street_ledger import FEE, FEED_IN, Street, example_tariff, lost_and_possible
+from tests.chaincode.street_ledger import FEE, FEED_IN, Street, example_tariff, lost_and_possible
 from wattloom import DAY_S
 
 DAYS = 7

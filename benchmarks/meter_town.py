@@ -30,17 +30,17 @@ from benchmarks.processes import usage_of
 from chaincode.metering.records import HomeBill
 from market.agents.forecast.forecasts import LOAD_DAYS
 from market.agents.forecast.history import in_chunks
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import local_time
-from market.replay.generated import FIRST
-from market.replay.run import simulating
+from market.meter_files.curves.quality import Quality
 from market.service.hosting import SilentHouses
 from market.service.serving import collect_garbage_rarely
-from market.town.agenda import Duty, Event, events_of
-from market.town.folder import Town
-from market.town.settings import TEMPLATE, MarketKind
+from market.simulation.replay.generated import FIRST
+from market.simulation.replay.run import simulating
+from market.storage.agenda import Duty, Event, events_of
+from market.storage.folder import Town
+from market.storage.settings import TEMPLATE, MarketKind
 from market.units import to_wh
 from network.client import AsyncClient
 from wattloom import logs

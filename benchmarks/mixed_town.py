@@ -12,11 +12,11 @@ from typing import Any, Final
 import numpy as np
 import yaml
 
-from market.communities.synthetic import LOAD_KWH, SUN_KWH
 from market.homes.checks import FloatArray
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery
-from market.replay.generated import FIRST
+from market.simulation.replay.generated import FIRST
+from market.simulation.sample_homes.synthetic import LOAD_KWH, SUN_KWH
 
 STREET_HOMES: Final = 20
 """The mix repeats after this number of homes. The following sets are places in such a street."""
@@ -61,7 +61,7 @@ def devices_of(number: int) -> dict[str, Any]:
 def load_and_sun_kwh(
     homes: int, *, days: int, slot_minutes: int = 15, has_sun: Callable[[int], bool] = has_battery
 ) -> tuple[FloatArray, FloatArray]:
-    """Return each home's use and generation in each slot, (N, T), after `market.communities.synthetic`."""
+    """Return each home's use and generation in each slot, (N, T), after `sample_homes.synthetic`."""
     per_hour = 60 // slot_minutes
     chance = np.random.default_rng(1)
     hours = np.arange(days * 24 * per_hour) // per_hour

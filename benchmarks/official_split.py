@@ -25,7 +25,7 @@ import typer
 
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.months import months_later
-from tests.market.data.splits.samples import community, write_workbook
+from tests.market.meter_files.splits.samples import community, write_workbook
 from wattloom.ports import LOOPBACK, free_ports
 
 LOOK_S = 0.2

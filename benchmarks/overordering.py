@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from benchmarks.peer_to_peer import TradingTown
 from chaincode.auction.records import OrderTerms
 from chaincode.metering.prices import Prices
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.units import NANO
 
 FACTORS: Final = (1.5, 2, 3)

@@ -22,14 +22,14 @@ from msgspec.structs import replace
 from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.saving import day_of
 from market.agents.simulated import Surroundings
-from market.communities.measurements import MeasuredDays, read_homes
 from market.households.devices import DeviceState, HomeCar
 from market.households.household import Household
 from market.households.readings import Source
 from market.local_time import Ints, day_start_s
-from market.replay.baselines import HomeScenario, at_tariff, by_inverter, by_one_planner
-from market.replay.in_memory import SharingInMemory
-from market.replay.town import DAYS_BEFORE, EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.replay.baselines import HomeScenario, at_tariff, by_inverter, by_one_planner
+from market.simulation.replay.in_memory import SharingInMemory
+from market.simulation.replay.town import DAYS_BEFORE, EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.sample_homes.measurements import MeasuredDays, read_homes
 from market.tariffs.charges import Peak
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH

@@ -39,8 +39,8 @@ from market.billing.bills.itemised import ItemisedBills, itemised_bills
 from market.commands.market.demo import PAST_DAYS
 from market.commands.market.example import open_example
 from market.households.readings import Reading, Source
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
-from market.town.agenda import moment_s
+from market.simulation.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.storage.agenda import moment_s
 from market.units import NANO, WH_PER_KWH
 from wattloom import DAY_S
 

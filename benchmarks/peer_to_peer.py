@@ -22,8 +22,8 @@ from chaincode.metering.sharing import NANO_KWH_PER_WH
 from market.billing.bills.billed import BilledPeriod
 from market.homes.checks import FloatArray
 from market.local_time import Ints
-from market.replay.in_memory_trading import TradingInMemory
-from market.replay.town import BATTERY, EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.replay.in_memory_trading import TradingInMemory
+from market.simulation.replay.town import BATTERY, EXAMPLE_TARIFF, Replayed, open_town
 from market.units import NANO, WH_PER_KWH
 
 

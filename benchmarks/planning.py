@@ -25,7 +25,7 @@ from market.agents.alone import relive_alone
 from market.agents.batch import begin_slot
 from market.agents.forecast.forecasts import LOAD_DAYS
 from market.homes.community_solver import compile_solvers
-from market.replay.town import EXAMPLE_TARIFF, open_town
+from market.simulation.replay.town import EXAMPLE_TARIFF, open_town
 
 
 def measure(file: Path, homes: int) -> dict[str, float]:

@@ -25,9 +25,9 @@ from benchmarks.portal_town import large_town, traded_town
 from loadtest.testbed.town import sign_in_all
 from market.read_model.database import bills
 from market.service.views import open_views
-from market.town import records
-from market.town.folder import Town
-from market.town.records import tables as record_tables
+from market.storage import records
+from market.storage.folder import Town
+from market.storage.records import tables as record_tables
 from wattloom import DAY_S
 from wattloom.databases import Database
 from wattloom.ports import free_address

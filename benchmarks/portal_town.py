@@ -11,13 +11,13 @@ from sqlalchemy import Column, ColumnElement, Connection, MetaData, String, Tabl
 
 from market.agents.forecast.forecasts import LOAD_DAYS
 from market.read_model import database as views
-from market.replay.generated import FIRST, write_generated
-from market.replay.run import replay
-from market.replay.town import EXAMPLE_TARIFF, open_town
-from market.town import records
-from market.town.agenda import Event
-from market.town.folder import SETTINGS, Town
-from market.town.records import tables as record_tables
+from market.simulation.replay.generated import FIRST, write_generated
+from market.simulation.replay.run import replay
+from market.simulation.replay.town import EXAMPLE_TARIFF, open_town
+from market.storage import records
+from market.storage.agenda import Event
+from market.storage.folder import SETTINGS, Town
+from market.storage.records import tables as record_tables
 from wattloom import DAY_S
 from wattloom.databases import Database
 

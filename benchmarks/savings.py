@@ -1,6 +1,7 @@
 """What measured homes save, month by month: `python -m benchmarks.savings HOMES.csv --days 357`.
 
-The market is that of `market.replay.in_memory`, and the baselines are those of `wattloom market replay`.
+The market is that of `market.simulation.replay.in_memory`, and the baselines are those of
+`wattloom market replay`.
 """
 
 import json
@@ -32,10 +33,10 @@ from market.households.consent import WITH_BALANCE
 from market.households.household import Household
 from market.households.readings import Source
 from market.local_time import Ints
-from market.replay.in_memory import SharingInMemory
-from market.replay.result import TownResult, by_month, month_result
-from market.replay.town import BATTERY as HOME_BATTERY
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.replay.in_memory import SharingInMemory
+from market.simulation.replay.result import TownResult, by_month, month_result
+from market.simulation.replay.town import BATTERY as HOME_BATTERY
+from market.simulation.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.units import WH_PER_KWH, to_wh
 from wattloom import DAY_S
 

@@ -15,10 +15,10 @@ from rich.console import Console
 from rich.progress import track
 
 from benchmarks.convergence import USABLE, Figures, Instance, generated, measured
-from market.coordination.homes import Homes, run_in_process
-from market.coordination.questions import DEFAULT_SETTINGS
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
+from market.second_order.homes import Homes, run_in_process
+from market.second_order.questions import DEFAULT_SETTINGS
 from market.studies.admm import NobodyCanBalance, repair, surplus_lost
 from market.studies.benchmark import CentralProgram
 from market.studies.papers.models import MODELS

@@ -50,9 +50,9 @@ def _figure(town: Path) -> dict[str, Any]:
 
 def _replay(out: Path, words: list[str]) -> None:
     """Run the command, and write the CPU time of the whole process during each part of the meters' work."""
-    from market.replay import town
     from market.service.duties import bills, morning
     from market.service.meters.simulated import SimulatedMeters
+    from market.simulation.replay import town
     from wattloom.cli import app
 
     cpu_s = Counter[str]()

@@ -15,7 +15,7 @@ from scipy.ndimage import uniform_filter1d
 from scipy.signal import lfilter
 
 from market.agents.forecast.area_sun import HOUR_S, AreaSun
-from market.communities.measurements import MeasuredDays
+from market.simulation.sample_homes.measurements import MeasuredDays
 
 PEAK_W_PER_M2: Final = 1_000
 SEASON_DAYS: Final = 29

@@ -28,7 +28,7 @@ from benchmarks import mixed_town
 from benchmarks.outcome import require_no_failed_timers
 from benchmarks.processes import HERE, call, calling, end_of, usage_of
 from market.agents.forecast.forecasts import LOAD_DAYS
-from market.town.settings import MarketKind
+from market.storage.settings import MarketKind
 from network.solo.folder import LedgerFolder
 
 WARM_UP: Final = "market.homes.community_solver.compile_solvers"

@@ -23,13 +23,13 @@ from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed
 from market.homes.community_solver import compile_solvers
 from market.households.readings import Reading, Source
-from market.replay.run import replaying
-from market.replay.town import Replayed, open_town
 from market.service import run as service
 from market.service.market import Market
 from market.service.serving import collect_garbage_rarely
-from market.town.folder import SETTINGS, Town
-from market.town.records import Records
+from market.simulation.replay.run import replaying
+from market.simulation.replay.town import Replayed, open_town
+from market.storage.folder import SETTINGS, Town
+from market.storage.records import Records
 from market.units import NANO
 from wattloom import logs
 

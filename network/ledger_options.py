@@ -212,7 +212,7 @@ class LedgerOptions:
 
 
 class _Heartbeat(msgspec.Struct, frozen=True):
-    """What this module reads of `market.town.heartbeat.Heartbeat`."""
+    """What this module reads of `market.storage.heartbeat.Heartbeat`."""
 
     at_s: int = 0
     has_ended: bool = False

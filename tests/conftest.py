@@ -10,10 +10,10 @@ import pytest
 import structlog
 
 from network.engine_binary import EngineMissing, find_engine
-from tests.needs import missing
+from tests.support.needs import missing
 from wattloom.processes import end_children_with_this_process
 
-pytest_plugins = ["tests.cpu_time", "tests.selection"]
+pytest_plugins = ["tests.support.cpu_time", "tests.support.selection"]
 
 end_children_with_this_process()  # a test run that is killed leaves no node running
 

@@ -63,7 +63,7 @@ class Results:
         self._lock = Lock()
 
     def add(self, message: Mapping[str, Any]) -> None:
-        """Record a message of `tests/live_results.py`. A skip without a reason is a failure."""
+        """Record a message of `tests/support/live_results.py`. A skip without a reason is a failure."""
         with self._lock:
             if self.journal and "test" in message:
                 print(json.dumps(message), file=self.journal, flush=True)
@@ -102,7 +102,7 @@ class Results:
         print(f"{minutes:3}:{seconds:02}  {progress}{failures}", flush=True)
 
     def print_cpu_times(self) -> None:
-        """Print the most expensive tests, as `tests/cpu_time.py` has recorded them, and then each lane."""
+        """Print the most expensive tests, as the plug-in `cpu_time` has recorded them, and then each lane."""
         print("CPU seconds of the most expensive tests, with their fixtures and child processes:")
         for test, cpu_s in self.cpu_s_by_test.most_common(MOST_EXPENSIVE):
             print(f"{cpu_s:8.1f}  {test}")
@@ -165,7 +165,7 @@ def run_group(
     plan = folder / f"{group.name}.json"
     plan.write_text(json.dumps({"files": group.files, "done": [*results.cpu_s_by_test], "until": deadline_s}))
     reader, writer = os.pipe()
-    command = [sys.executable, "-m", "pytest", "-p", "tests.live_results", f"--results-fd={writer}"]
+    command = [sys.executable, "-m", "pytest", "-p", "tests.support.live_results", f"--results-fd={writer}"]
     command += [
         f"--plan={plan}",
         f"--junitxml={folder / group.name}.xml",

@@ -16,7 +16,7 @@ from loadtest.report.records import QUIET_CORES, Run
 from loadtest.runs.matrix import make_report
 from loadtest.runs.scenario import run_scenario, setup_of
 from loadtest.runs.trades import TRADES, compare_trades
-from market.data.tables.table import NotMeasured
+from market.meter_files.tables.table import NotMeasured
 from market.studies.auction.commands import auction
 from market.studies.auction.inputs import load_profiles
 from market.studies.auction.simulation import RunResult

@@ -85,8 +85,8 @@ def check_rate(per_s: float) -> None:
 
 def _measured_day(file: Path) -> list[float]:
     """Return the homes' summed absolute net energy for each slot of a file's first whole day, Wh."""
-    from market.data.meter_days import days_of
-    from market.data.meter_file import read_meter_file
+    from market.meter_files.meter_days import days_of
+    from market.meter_files.meter_file import read_meter_file
 
     read = read_meter_file(file)
     days = [

@@ -23,7 +23,7 @@ from loadtest.testbed.speed import verification_us
 from loadtest.testbed.town import NoonTown, make_town, start_portal
 from loadtest.testbed.usage import UsageMeter
 from market.homes.community_solver import compile_solvers
-from market.town.agenda import Duty
+from market.storage.agenda import Duty
 from market.transactive.participant import Standing
 from market.transactive.waiting import await_session
 from market.units import NANO

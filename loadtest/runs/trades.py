@@ -21,7 +21,7 @@ from market.holds.home import PurseOwner
 from market.holds.ordering import fill_purses, order_purses
 from market.holds.payee import check_payment
 from market.holds.wallet import Wallet
-from market.meter.meter import Meter
+from market.smart_meter.meter import Meter
 from wattloom import DAY_S
 
 TRADES = 100

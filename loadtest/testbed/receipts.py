@@ -13,9 +13,9 @@ from identity.digests import enrolment_statement
 from identity.existence.witness_keys import WitnessKey
 from loadtest.testbed.community import wait_for_time
 from loadtest.testbed.servers import CHAIN_ID, Servers
-from market.meter.meter import Meter
-from market.meter.outbox import queue_tree
-from market.meter.relay import Relay
+from market.smart_meter.meter import Meter
+from market.smart_meter.outbox import queue_tree
+from market.smart_meter.relay import Relay
 from network.client import Client
 
 RULES = ExistenceRules(request_s=10, publish_s=2, witnesses=3, needed=3, trees_per_meter=1_000)

@@ -20,19 +20,19 @@ from loadtest.generator.traffic import SLOT_S, Traffic
 from loadtest.report.records import Kind
 from loadtest.testbed.servers import CHAIN_ID, HOMES_OF, Servers
 from market.agents.forecast.forecasts import LOAD_DAYS
-from market.communities.synthetic import LOAD_KWH, SUN_KWH
 from market.homes.checks import FloatArray
 from market.households.consent import WITH_BALANCE
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.portal.database import MIGRATIONS, accounts
-from market.replay.town import BATTERY, EXAMPLE_TARIFF, assume_tariff
+from market.simulation.replay.town import BATTERY, EXAMPLE_TARIFF, assume_tariff
+from market.simulation.sample_homes.synthetic import LOAD_KWH, SUN_KWH
+from market.storage.agenda import Duty, events_of
+from market.storage.folder import Town
+from market.storage.membership import Membership
+from market.storage.own_prices import UTILITY_EXAMPLE_CENTS
+from market.storage.settings import TEMPLATE
 from market.tariffs.unit_slips import listed_cents
-from market.town.agenda import Duty, events_of
-from market.town.folder import Town
-from market.town.membership import Membership
-from market.town.own_prices import UTILITY_EXAMPLE_CENTS
-from market.town.settings import TEMPLATE
 from market.units import to_wh
 from wattloom import DAY_S
 from wattloom.databases import Database

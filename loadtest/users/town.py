@@ -19,7 +19,7 @@ from loadtest.generator.process import Residents
 from loadtest.generator.traffic import Activity
 from market.agents import pairing
 from market.agents.control.balance import BalanceAnswer, BalanceReport
-from market.at_home.utility import PortalClient
+from market.home_app.utility import PortalClient
 
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)
 

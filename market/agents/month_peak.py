@@ -12,10 +12,10 @@ import msgspec
 import numpy as np
 
 from market.agents.store import Store
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source, metered
 from market.local_time import SlotCalendar
+from market.meter_files.curves.quality import Quality
 from market.tariffs.charges import exempts_neighbours
 from market.tariffs.invoice_lines import peak_charge
 from market.tariffs.tariff import Tariff

@@ -10,12 +10,12 @@ import numpy as np
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import Period
 from market.assessment.months import Month
-from market.communities.measurements import MeasuredDays, MeasuredHome
 from market.local_time import Ints
-from market.replay.in_memory import SharingInMemory
-from market.replay.in_memory_trading import TradingInMemory
-from market.replay.town import DAYS_BEFORE, open_town
-from market.town.settings import MarketKind
+from market.simulation.replay.in_memory import SharingInMemory
+from market.simulation.replay.in_memory_trading import TradingInMemory
+from market.simulation.replay.town import DAYS_BEFORE, open_town
+from market.simulation.sample_homes.measurements import MeasuredDays, MeasuredHome
+from market.storage.settings import MarketKind
 from market.units import WH_PER_KWH
 
 

@@ -16,7 +16,7 @@ from market.assessment.months import StoredMonth
 from market.assessment.simulation import KINDS, Simulation
 from market.assessment.workers import Task, Workers, in_words
 from market.billing.home_tariffs import TariffChoices
-from market.data.large.parsing import Progress
+from market.meter_files.large.parsing import Progress
 
 FEW_HOME_DAYS: Final = 20_000
 """With fewer days of homes and no batteries, starting worker processes takes longer than the work itself."""

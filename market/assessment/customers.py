@@ -13,10 +13,10 @@ from msgspec import structs
 
 from market.assessment.readings import MeterReadings, PairedSlots
 from market.billing.home_tariffs import MAIN_TARIFF, TariffChoices
-from market.data.large.parsing import MAX_HOMES
-from market.data.meter_ids import ungrouped
-from market.data.tables.numbers import GAPS
-from market.data.tables.table import DataError
+from market.meter_files.large.parsing import MAX_HOMES
+from market.meter_files.meter_ids import ungrouped
+from market.meter_files.tables.numbers import GAPS
+from market.meter_files.tables.table import DataError
 from market.office.cells import SCIENTIFIC, CellProblem, read_id, read_text, rounded
 from market.office.customers.home_cells import read_connection_kw
 from market.office.customers.home_table import HomeTable, NoHomeTable, Row, read_home_table

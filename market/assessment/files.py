@@ -12,16 +12,16 @@ from market.assessment.customers import CustomerList, Pairing, pair_meters
 from market.assessment.readings import MeterReadings, store_readings
 from market.assessment.selection import FEWEST_HOMES, Selection, select_months
 from market.assessment.workers import Workers
-from market.data.curves.recording import Answers
-from market.data.findings import WarningKind
-from market.data.large.checking import Reader, Summary, buckets_for
-from market.data.large.folders import Files, first_clock_s, group_into_tables
-from market.data.large.parsing import MAX_DAYS, MAX_HOMES, TOO_MANY_DAYS, TOO_MANY_HOMES, ReadingScope
-from market.data.large.shelf import Shelf
-from market.data.meter_file import NO_ANSWERS
-from market.data.meter_ids import ByMeter, ungrouped
-from market.data.tables.table import DataError
 from market.local_time import local_time
+from market.meter_files.curves.recording import Answers
+from market.meter_files.findings import WarningKind
+from market.meter_files.large.checking import Reader, Summary, buckets_for
+from market.meter_files.large.folders import Files, first_clock_s, group_into_tables
+from market.meter_files.large.parsing import MAX_DAYS, MAX_HOMES, TOO_MANY_DAYS, TOO_MANY_HOMES, ReadingScope
+from market.meter_files.large.shelf import Shelf
+from market.meter_files.meter_file import NO_ANSWERS
+from market.meter_files.meter_ids import ByMeter, ungrouped
+from market.meter_files.tables.table import DataError
 from wattloom import DAY_S
 
 FEW_BYTES: Final = 20_000_000

@@ -20,12 +20,12 @@ from market.assessment.months import Month
 from market.homes.checks import FloatArray
 from market.households.household import Household
 from market.local_time import Ints, day_start_s
-from market.replay.town import START_HOUR, connection_kw_for
 from market.service.duties.registration import usual_mandate
+from market.simulation.replay.town import START_HOUR, connection_kw_for
+from market.storage.agenda import moment_s
+from market.storage.settings import MarketSettings
 from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import Tariff
-from market.town.agenda import moment_s
-from market.town.settings import MarketSettings
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
 

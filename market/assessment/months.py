@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 
 from market.assessment.areas import Areas
 from market.local_time import Ints, SlotCalendar
-from market.replay.town import DAYS_BEFORE
+from market.simulation.replay.town import DAYS_BEFORE
 
 ENERGY_ARRAYS: Final = ("history_wh", "net_wh", "two_way_wh")
 

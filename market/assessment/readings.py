@@ -11,15 +11,15 @@ import numpy as np
 from numpy.typing import NDArray
 
 from market.assessment.workers import Workers
-from market.data.curves.quality import Quality
-from market.data.curves.series import shortest_slot_s
-from market.data.large.checking import Summary
-from market.data.large.joining import JoinedHome, join_pieces, pieces_by_meter
-from market.data.large.parsing import Progress
-from market.data.large.shelf import Shelf, writing_temporary
-from market.data.meter_days import slots_of
-from market.data.tables.table import DataError
 from market.local_time import Ints, SlotCalendar, day_start_s
+from market.meter_files.curves.quality import Quality
+from market.meter_files.curves.series import shortest_slot_s
+from market.meter_files.large.checking import Summary
+from market.meter_files.large.joining import JoinedHome, join_pieces, pieces_by_meter
+from market.meter_files.large.parsing import Progress
+from market.meter_files.large.shelf import Shelf, writing_temporary
+from market.meter_files.meter_days import slots_of
+from market.meter_files.tables.table import DataError
 
 SLOT_BYTES: Final = 8
 """A slot on the disk has two integers of 32 bits: its net energy and its two-way energy, in Wh."""

@@ -41,11 +41,11 @@ from market.assessment.simulation import BATTERIES_ALONE, TODAY
 from market.assessment.tariff_groups import tariff_name_of
 from market.assessment.workers import Workers
 from market.billing.home_tariffs import TariffChoices, stays_outside
-from market.data.findings import FileWarning
-from market.data.large.checking import MAX_WARNINGS
+from market.meter_files.findings import FileWarning
+from market.meter_files.large.checking import MAX_WARNINGS
 from market.office.customers.home_table import write_table
 from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
-from market.replay.town import replay_settings, replay_tariff
+from market.simulation.replay.town import replay_settings, replay_tariff
 from market.tariffs.cautions import Caution
 from market.tariffs.files import read_tariff
 from market.tariffs.tariff import Tariff

@@ -16,11 +16,11 @@ from market.assessment.areas import ONE_POOL
 from market.assessment.months import Mask, StoredMonth
 from market.assessment.readings import MeterReadings, PairedSlots, Period, StoredSlots
 from market.assessment.workers import Workers
-from market.data.large.parsing import Progress
-from market.data.large.shelf import writing_temporary
-from market.data.tables.table import DataError
-from market.replay.result import by_month
-from market.replay.town import DAYS_BEFORE
+from market.meter_files.large.parsing import Progress
+from market.meter_files.large.shelf import writing_temporary
+from market.meter_files.tables.table import DataError
+from market.simulation.replay.result import by_month
+from market.simulation.replay.town import DAYS_BEFORE
 
 FEWEST_HOMES: Final = 2
 LARGE_AREA: Final = MAX_BATCHED_ORDERS // 3

@@ -21,9 +21,9 @@ from market.billing.bills.exact_array import Operand
 from market.billing.bills.itemised import itemise_homes
 from market.billing.home_tariffs import TariffChoices
 from market.local_time import Ints
-from market.replay.periods import planned_period
-from market.replay.town import replay_settings, replay_tariff
-from market.town.settings import MarketKind
+from market.simulation.replay.periods import planned_period
+from market.simulation.replay.town import replay_settings, replay_tariff
+from market.storage.settings import MarketKind
 
 TODAY: Final = "today"
 BATTERIES_ALONE: Final = "batteries without a market"

@@ -10,7 +10,7 @@ import numpy as np
 from market.assessment.months import Month
 from market.billing.home_tariffs import TariffChoices, highest_own_feed_in, own_tariff, stays_outside
 from market.local_time import Ints
-from market.replay.town import DAYS_BEFORE
+from market.simulation.replay.town import DAYS_BEFORE
 from market.tariffs.tariff import Tariff
 
 Rows = slice | Ints

@@ -12,8 +12,8 @@ from typing import Final, TypeVar
 import loky
 import numpy as np
 
-from market.data.large.parsing import Progress
-from market.data.tables.table import DataError
+from market.meter_files.large.parsing import Progress
+from market.meter_files.tables.table import DataError
 from market.service.computing.processes import new_pool
 from wattloom.errors import WattloomError
 

@@ -42,13 +42,13 @@ from market.office.homes.moves import Move, move
 from market.service.duties.archive import copy_again
 from market.service.issuing_authority import NewKeys, recertify
 from market.service.renewal import KeyRenewal, RenewalResult, homes_with_keys, officers_of
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.refusals import ChangeRefused
 from market.tariffs.sealed import digest_of, seal
 from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.refusals import ChangeRefused
 from network.client import AsyncClient, Description, Refused, list_all_async, whole
 
 REFERENCE: Final = re.compile(r"invoices?(?:-\d+)?-(\d+)")

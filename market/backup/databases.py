@@ -17,8 +17,8 @@ from sqlalchemy.exc import SQLAlchemyError
 
 from market.portal import database as accounts
 from market.read_model import database as views
-from market.town import records
-from market.town.folder import Town
+from market.storage import records
+from market.storage.folder import Town
 from wattloom.databases import Database, DatabaseUnusable
 
 MIGRATIONS: Final = {

@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from market.backup.taking import back_up
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.errors import WattloomError
 from wattloom.logs import configure_on_first_line
 from wattloom.messages import Message, message_of

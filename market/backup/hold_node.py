@@ -17,8 +17,8 @@ from market.backup.archive import BackupError, MarketDescription
 from market.holds.errors import HoldError
 from market.holds.folder import KEY_FILE, SERIES, SETTINGS_FILE, HoldFolder
 from market.holds.tls import certificate_of
-from market.town.folder import Town
-from market.town.own_servers import hold_node_path, make_new_node
+from market.storage.folder import Town
+from market.storage.own_servers import hold_node_path, make_new_node
 from wattloom.errors import WattloomError
 
 DATABASE: Final = "hold.db"

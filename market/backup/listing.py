@@ -15,11 +15,11 @@ from identity import files
 from identity.backups.recovery_code import KEY_FILE
 from market.backup import databases
 from market.billing.index import INDEX
-from market.data.tables.table import MAX_BYTES
-from market.town.folder import PAIRING
-from market.town.last_backup import LAST_BACKUP
-from market.town.own_servers import HOLD_NODE
-from market.town.readings.inbox import UNFINISHED
+from market.meter_files.tables.table import MAX_BYTES
+from market.storage.folder import PAIRING
+from market.storage.last_backup import LAST_BACKUP
+from market.storage.own_servers import HOLD_NODE
+from market.storage.readings.inbox import UNFINISHED
 
 LEFT_OUT: Final = re.compile(
     rf"(run|health-[^/]*|ledger/data|meters/[^/]*\.counter|{re.escape(LAST_BACKUP)}|lost\+found)"

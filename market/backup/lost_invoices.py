@@ -32,9 +32,9 @@ from market.office.homes.lost_homes import misnamed_homes
 from market.office.invoice_runs import late_decision_backup
 from market.office.invoice_runs.after_restore import end_credit_requests, of_lost_homes
 from market.office.invoice_runs.report import last_run
-from market.town.agenda import INCOMPLETE, WAITS, Duty, agenda
-from market.town.folder import Town
-from market.town.modes import MONTHS
+from market.storage.agenda import INCOMPLETE, WAITS, Duty, agenda
+from market.storage.folder import Town
+from market.storage.modes import MONTHS
 
 
 class Resumed(NamedTuple):

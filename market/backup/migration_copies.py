@@ -10,7 +10,7 @@ from sqlalchemy.schema import DropSchema
 
 from market.backup import databases
 from market.backup.part_store import Tell
-from market.town.folder import SETTINGS, Town
+from market.storage.folder import SETTINGS, Town
 from wattloom import DAY_S
 from wattloom.databases import Database
 from wattloom.health import reason_of

@@ -10,7 +10,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import issued_numbers, read_gap
 from market.billing.invoicing.ranges import NumberRanges, last_serials, read_printed
 from market.office.customers.lookup import customers_in_file
-from market.town.folder import Town
+from market.storage.folder import Town
 
 
 def count_lost(town: Town, last_printed: Sequence[str], copied: Sequence[IssuedInvoice] = ()) -> int:

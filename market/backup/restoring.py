@@ -29,9 +29,9 @@ from market.office.cells import spelled_out
 from market.office.changes.change_log import log_restore
 from market.portal.people.accounts import Accounts, Role
 from market.service.duties.erasure import ask_for_erasure, erase_due
-from market.town.folder import PAIRING, SETTINGS, Town
-from market.town.last_backup import note_backup
-from market.town.ledger import endpoint_of
+from market.storage.folder import PAIRING, SETTINGS, Town
+from market.storage.last_backup import note_backup
+from market.storage.ledger import endpoint_of
 from network.client import Client, Clock
 from wattloom.errors import WattloomError
 

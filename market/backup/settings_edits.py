@@ -6,7 +6,7 @@ from pathlib import Path
 import tomlkit
 
 from identity import files
-from market.town.settings import DatabaseSettings, parse_settings
+from market.storage.settings import DatabaseSettings, parse_settings
 from wattloom.form import as_text
 
 

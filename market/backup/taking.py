@@ -30,8 +30,8 @@ from market.backup.parts import MonthlyParts, outgrows_one_file
 from market.backup.verifying import height_of, problems_of
 from market.billing.invoicing.numbering import last_number
 from market.service import contents
-from market.town.folder import Town
-from market.town.last_backup import note_backup
+from market.storage.folder import Town
+from market.storage.last_backup import note_backup
 from network.private.files import PayloadFiles
 from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.moved import has_moved

@@ -14,7 +14,7 @@ from market.billing.bank.journal import read_journal
 from market.billing.invoicing.numbering import last_number, require_whole
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.service.contents import all_faults, pdf_faults
-from market.town.folder import OFFICERS, Town
+from market.storage.folder import OFFICERS, Town
 from network.solo.folder import LedgerFolder
 from network.solo.moved import PUT_BACK, has_moved
 from network.solo.verify import verify_ledger

@@ -5,9 +5,9 @@ from typing import Annotated
 
 import typer
 
-from market.data.columns import Clock, FlowDirection, Label, Unit
-from market.data.curves.recording import Answers
-from market.data.tables.moments import DateOrder
+from market.meter_files.columns import Clock, FlowDirection, Label, Unit
+from market.meter_files.curves.recording import Answers
+from market.meter_files.tables.moments import DateOrder
 
 PANEL = "Format of meter files"
 

@@ -27,16 +27,16 @@ from market.commands.meter_file_options import (
     UnitOption,
     answers_of,
 )
-from market.data.curves.coverage import Coverage, coverage_of, coverage_warnings
-from market.data.curves.plausibility import MAX_IN_WHOLE_KWH, parse_connections
-from market.data.curves.registers import in_steps
-from market.data.findings import FileFindings, Treatment
-from market.data.large.joining import netted
-from market.data.large.survey import survey
-from market.data.meter_file import BEHIND_METER, MeteredHome, MeterFile, read_meter_file
-from market.data.meter_table.layouts import OPEN, draft_text
-from market.data.tables.table import Unclear
 from market.local_time import local_time
+from market.meter_files.curves.coverage import Coverage, coverage_of, coverage_warnings
+from market.meter_files.curves.plausibility import MAX_IN_WHOLE_KWH, parse_connections
+from market.meter_files.curves.registers import in_steps
+from market.meter_files.findings import FileFindings, Treatment
+from market.meter_files.large.joining import netted
+from market.meter_files.large.survey import survey
+from market.meter_files.meter_file import BEHIND_METER, MeteredHome, MeterFile, read_meter_file
+from market.meter_files.meter_table.layouts import OPEN, draft_text
+from market.meter_files.tables.table import Unclear
 from wattloom.terminal import AsJson, Commands, fail, require_file, show_facts, show_table, tell, warn
 
 app = Commands(help="Check meter files, and convert them.")

@@ -15,11 +15,11 @@ import typer
 from msgspec.structs import replace
 
 from market.commands import meter_file_options as options
-from market.communities.billed_energy import alone, two_way_wh
-from market.communities.measurements import MeasuredHome, read_homes
-from market.data.curves.plausibility import parse_connections
-from market.data.meter_file import NO_REGISTERS
 from market.local_time import day_after, day_start_s, local_time
+from market.meter_files.curves.plausibility import parse_connections
+from market.meter_files.meter_file import NO_REGISTERS
+from market.simulation.sample_homes.billed_energy import alone, two_way_wh
+from market.simulation.sample_homes.measurements import MeasuredHome, read_homes
 from market.tariffs.cautions import coarse_peak_caution, current_cautions
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.files import published_name, published_names, read_tariff
@@ -115,7 +115,7 @@ def check(
             narrowing_in,
             require_openable,
         )
-        from market.town.folder import Town
+        from market.storage.folder import Town
 
         market = Town(town)
         require_openable(market, found, today=datetime.now(found.zone).date())

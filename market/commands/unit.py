@@ -127,7 +127,7 @@ def _further_folders(kind: str, folder: Path, options: dict[str, Any]) -> Iterat
         yield folder.parent  # the rollback counter is replaced there
     if not kind.startswith("market"):
         return
-    from market.town.settings import read_settings
+    from market.storage.settings import read_settings
 
     if hold_node := read_settings(folder / "market.toml").trading.hold_node:
         yield _existing(folder / hold_node)  # a reader of SQLite writes beside the database, too

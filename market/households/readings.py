@@ -7,8 +7,8 @@ from operator import add, mul, sub
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from market.data.curves.quality import Quality
 from market.households.household import Household
+from market.meter_files.curves.quality import Quality
 
 
 class Source(StrEnum):

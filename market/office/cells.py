@@ -12,9 +12,9 @@ from datetime import date, timedelta
 from decimal import Decimal
 from typing import Final
 
-from market.data.meter_table.words import fold
-from market.data.tables.moments import DateOrder, NotAMoment, UnknownOrder, is_day_number, read_moment
-from market.data.tables.numbers import GAPS
+from market.meter_files.meter_table.words import fold
+from market.meter_files.tables.moments import DateOrder, NotAMoment, UnknownOrder, is_day_number, read_moment
+from market.meter_files.tables.numbers import GAPS
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.messages import (

@@ -12,9 +12,9 @@ from market.billing.letters.outbox import MailState
 from market.office.documents.dispatch import Dispatch
 from market.office.invoice_runs.changed_months import changed_months
 from market.office.invoice_runs.report import last_run
-from market.town.folder import Town
-from market.town.last_backup import last_backup
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.last_backup import last_backup
+from market.storage.records import Records
 from wattloom.errors import WattloomError
 
 

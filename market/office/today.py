@@ -4,8 +4,8 @@ from collections.abc import Callable
 from datetime import date
 
 from market.local_time import local_time
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 
 
 def market_today(town: Town, records: Records) -> date:

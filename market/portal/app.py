@@ -51,8 +51,8 @@ from market.portal.today import wording
 from market.portal.trading import book_page, desk_pages, orders, private_page, requests, trades_page
 from market.portal.trading import page as trading
 from market.portal.waiting import waiting
-from market.town.book_gate import follow_book_gate
-from market.town.folder import Town
+from market.storage.book_gate import follow_book_gate
+from market.storage.folder import Town
 from wattloom.errors import WattloomError
 
 PAGES: Final = (

@@ -22,13 +22,13 @@ from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
 from market.read_model.views import Views
 from market.service.health.checks import Health
+from market.storage.folder import Town
+from market.storage.read_model_lag import lag_of
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeWay
+from market.storage.size_cache import SizeCache
 from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import SlotPrices, Tariff
-from market.town.folder import Town
-from market.town.read_model_lag import lag_of
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeWay
-from market.town.size_cache import SizeCache
 from network.client.shared import SharedQueries
 from wattloom.supervision import Supervisor
 

@@ -16,7 +16,7 @@ from market.portal.context import Portal, the_portal
 from market.portal.people.access import public, sees_customer
 from market.portal.people.accounts import OFFICE
 from market.service.health.checks import START_DATABASE
-from market.town.key_faults import key_fault, note_key_fault
+from market.storage.key_faults import key_fault, note_key_fault
 from wattloom.clock_guard import ClockLeapt
 from wattloom.health import Check, Part, State, reason_of, worst
 from wattloom.logs import log

@@ -15,7 +15,7 @@ from chaincode.metering.records import Period, is_peer_to_peer
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.language import LACKS_SHARING, gettext
 from market.read_model.records import ViewPosition
-from market.town.agenda import AHEAD
+from market.storage.agenda import AHEAD
 
 
 class KindChange(NamedTuple):

@@ -14,8 +14,8 @@ from market.service.health.moment import some_of
 from market.service.hold_node import LOOK_S, NotReady, needs_vote
 from market.service.market import Market
 from market.service.private_trading import trading_facts
-from market.town import own_servers
-from market.town.meter_enrolment import MarketIdentityFolder
+from market.storage import own_servers
+from market.storage.meter_enrolment import MarketIdentityFolder
 from network.client import list_all_async
 from wattloom.health import Part, State
 from wattloom.messages import Message, Remedy

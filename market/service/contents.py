@@ -32,13 +32,13 @@ from market.billing.letters.reminders import read_reminder
 from market.office.invoice_runs.late_decision_backup import read_decisions
 from market.office.invoice_runs.late_invoicing import read_late_corrections
 from market.office.invoice_runs.report import last_run
+from market.storage.folder import Town
+from market.storage.heartbeat import file_of, read_note, write_note
+from market.storage.meter_enrolment import require_register
+from market.storage.on_demand import read_rounds
+from market.storage.price_corrections import read_corrections
+from market.storage.size_cache import SizeCache
 from market.tariffs.stored_prices import Stage, StoredPrices
-from market.town.folder import Town
-from market.town.heartbeat import file_of, read_note, write_note
-from market.town.meter_enrolment import require_register
-from market.town.on_demand import read_rounds
-from market.town.price_corrections import read_corrections
-from market.town.size_cache import SizeCache
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, message_of
 

@@ -16,7 +16,7 @@ from market.holds.server import HoldServer
 from market.holds.tls import certificate_of
 from market.service.health.moment import some_of
 from market.service.market import Market
-from market.town.own_servers import HOLD_NODE, offers_private_trades, prepare_hold_node, runs_hold_node
+from market.storage.own_servers import HOLD_NODE, offers_private_trades, prepare_hold_node, runs_hold_node
 from network.client import Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State

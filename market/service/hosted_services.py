@@ -10,8 +10,8 @@ from market.endpoint import LedgerClient
 from market.grid.baselines import Baseline, own_baseline
 from market.grid.operator import list_promises, read_board
 from market.households.household import Household
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 
 
 @dataclass(frozen=True, slots=True)

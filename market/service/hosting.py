@@ -17,19 +17,19 @@ from market.agents.forecast.history import in_chunks, recent_days, state_before
 from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices
 from market.agents.store import Plan
-from market.data.curves.quality import Quality
 from market.executor import INLINE, Executor
 from market.households.consent import Purpose
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.service.health.moment import some_of
 from market.service.live_balance import LiveBalance
 from market.service.pace import TICK_S, TickWatch
 from market.service.planner import PLANS_WITHIN_S, BesideTicks, Planner
 from market.service.steered_homes import SteeringWatch
-from market.town.clock import Clock
-from market.town.records import Records
+from market.storage.clock import Clock
+from market.storage.records import Records
 from wattloom.errors import WattloomError
 from wattloom.health import CheckDefinition, Part
 from wattloom.logs import log

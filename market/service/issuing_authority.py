@@ -46,9 +46,9 @@ from market.service.renewal import (
     officers_of,
     require_root,
 )
-from market.town.folder import KEY_DAYS, METER_ADMIN, PAIRING, Town
-from market.town.key_faults import NEXT, NEXT_OWN
-from market.town.meter_enrolment import SIMULATED_METERS
+from market.storage.folder import KEY_DAYS, METER_ADMIN, PAIRING, Town
+from market.storage.key_faults import NEXT, NEXT_OWN
+from market.storage.meter_enrolment import SIMULATED_METERS
 from network.client import AsyncClient
 from wattloom import DAY_S
 

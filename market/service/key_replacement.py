@@ -31,10 +31,10 @@ from market.service.renewal import (
     bring_agents,
     homes_with_keys,
 )
-from market.town.folder import GRID_OPERATOR, METER_ADMIN, METER_RELAY, OFFICERS, PAIRING, Town
-from market.town.key_faults import NEXT, NEXT_OWN
-from market.town.records import Records
-from market.town.records.change_log import ChangeSubject
+from market.storage.folder import GRID_OPERATOR, METER_ADMIN, METER_RELAY, OFFICERS, PAIRING, Town
+from market.storage.key_faults import NEXT, NEXT_OWN
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeSubject
 from network.client import AsyncClient, Refused
 
 

@@ -24,8 +24,8 @@ from market.agents.ports import DeviceError, Devices
 from market.households.household import Household
 from market.local_time import SlotCalendar
 from market.service.transformer_checks import TransformerChecks
-from market.town.records import Records
-from market.town.settings import MarketSettings
+from market.storage.records import Records
+from market.storage.settings import MarketSettings
 from wattloom.health import Part, State
 from wattloom.messages import Message
 from wattloom.supervision import Supervisor, Task

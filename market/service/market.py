@@ -40,12 +40,12 @@ from market.service.known_trades import KnownTrades
 from market.service.meters.registry import MarketParts
 from market.service.meters.service import MeterService
 from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
+from market.storage.agenda import DutyResult, Event
+from market.storage.clock import Clock
+from market.storage.folder import Town
+from market.storage.key_faults import noting_key_fault
+from market.storage.records import Records
 from market.tariffs.price_server import PriceServers
-from market.town.agenda import DutyResult, Event
-from market.town.clock import Clock
-from market.town.folder import Town
-from market.town.key_faults import noting_key_fault
-from market.town.records import Records
 from network.client import AsyncClient, ClientError, Refused, whole
 from wattloom.health import is_foreseen
 from wattloom.logs import log

@@ -9,8 +9,8 @@ from typing import Final
 from market.service.duties.erasure import erase_due
 from market.service.market import Market
 from market.service.payments import count_payments
-from market.town.ledger import extend_certificate
-from market.town.readings.inbox import import_inbox
+from market.storage.ledger import extend_certificate
+from market.storage.readings.inbox import import_inbox
 from wattloom.health import Part
 from wattloom.logs import log
 from wattloom.supervision import Task

@@ -18,9 +18,9 @@ from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.opening import open_own_account
 from market.service.duties.registration import gather
 from market.service.market import Market
-from market.town.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
-from market.town.on_demand import ASKED, BillingRound, is_asked, keep_rounds, read_rounds
-from market.town.own_prices import require_own_prices
+from market.storage.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
+from market.storage.on_demand import ASKED, BillingRound, is_asked, keep_rounds, read_rounds
+from market.storage.own_prices import require_own_prices
 from network.client import ClientError, Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, reason_of

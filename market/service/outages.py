@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Final
 
 from market.service.market import Market
-from market.town.outages import note_outage
+from market.storage.outages import note_outage
 from network.client import ClientError
 
 LOOK_S: Final = 60

@@ -11,8 +11,8 @@ from identity.certificates import Authority
 from identity.parsing import parse
 from market.endpoint import Endpoint
 from market.service.renewal import PENDING, KeyRenewal, revive_authority
-from market.town.folder import METER_ADMIN, METER_RELAY, OFFICERS, Town
-from market.town.ledger import RENEW_WITHIN_S
+from market.storage.folder import METER_ADMIN, METER_RELAY, OFFICERS, Town
+from market.storage.ledger import RENEW_WITHIN_S
 from wattloom.errors import WattloomError
 from wattloom.health import reason_of
 from wattloom.logs import log

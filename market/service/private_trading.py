@@ -27,8 +27,8 @@ from market.negotiation.routing import Backbone
 from market.service.health.moment import some_of
 from market.service.market import Market
 from market.service.wallet_copies import copy_wallet, read_copies, restore_wallets
-from market.town.folder import Town
-from market.town.own_servers import backbone_file, hold_node_path, offers_private_trades, runs_backbone
+from market.storage.folder import Town
+from market.storage.own_servers import backbone_file, hold_node_path, offers_private_trades, runs_backbone
 from network.client import Refused
 from network.transactions import TransactionExpired
 from wattloom.errors import WattloomError

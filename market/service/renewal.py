@@ -46,12 +46,12 @@ from identity.tls import renew_tls_authority
 from market.endpoint import Endpoint
 from market.households.household import Household
 from market.service.market import submit_once
-from market.town.folder import KEY_DAYS, MEMBER_KEYS, PAIRING, Town
-from market.town.heartbeat import file_of
-from market.town.key_faults import key_fault
-from market.town.meter_enrolment import MarketIdentityFolder, has_identity_service
-from market.town.proofs import read_lineage
-from market.town.records import Records
+from market.storage.folder import KEY_DAYS, MEMBER_KEYS, PAIRING, Town
+from market.storage.heartbeat import file_of
+from market.storage.key_faults import key_fault
+from market.storage.meter_enrolment import MarketIdentityFolder, has_identity_service
+from market.storage.proofs import read_lineage
+from market.storage.records import Records
 from network.client import AsyncClient, Refused
 from wattloom import DAY_S
 from wattloom.errors import WattloomError

@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 from typing import Final
 
-from market.data.reader_process import ReaderAway
+from market.meter_files.reader_process import ReaderAway
 from market.service.duties.completed_days import bill_completed_days
 from market.service.duties.gate_orders import ORDERING, keep_ordering, order_before
 from market.service.duties.grid_limits import check_limits
@@ -21,12 +21,12 @@ from market.service.duties.slots import live_slot
 from market.service.duties.spot_prices import PricesAwaited, await_prices, set_prices
 from market.service.market import Market
 from market.service.payments import count_payments
-from market.town.agenda import WAITS, Duty, DutyResult, Event, NoteKind, agenda, events_of
-from market.town.clock import LiveClock
-from market.town.early_session import EarlySession, read_early_session, write_early_session
-from market.town.ledger import extend_certificate
-from market.town.outages import note_outage
-from market.town.readings.inbox import take_again
+from market.storage.agenda import WAITS, Duty, DutyResult, Event, NoteKind, agenda, events_of
+from market.storage.clock import LiveClock
+from market.storage.early_session import EarlySession, read_early_session, write_early_session
+from market.storage.ledger import extend_certificate
+from market.storage.outages import note_outage
+from market.storage.readings.inbox import take_again
 from market.transactive.sessions import SessionCoordinator
 from network.client import Refused
 from wattloom.errors import WattloomError

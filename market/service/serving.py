@@ -29,10 +29,10 @@ from market.service.outages import keep_looking_for_outages
 from market.service.own_renewal import renew_own_certificates
 from market.service.private_trading import keep_trading
 from market.service.views import keeping_views
-from market.town.clock import LedgerClock, LiveClock
-from market.town.folder import Town
-from market.town.heartbeat import beating
-from market.town.ledger import clock_of, running_ledger
+from market.storage.clock import LedgerClock, LiveClock
+from market.storage.folder import Town
+from market.storage.heartbeat import beating
+from market.storage.ledger import clock_of, running_ledger
 from network.gateway.server import YOUNG_OBJECTS
 from wattloom.health import Part, State
 from wattloom.monitoring import serving_metrics

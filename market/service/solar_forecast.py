@@ -13,12 +13,12 @@ import msgspec
 from msgspec import Meta
 
 from market.agents.forecast.area_sun import HOUR_S, PAST_DAYS, AreaSun
-from market.data.tables.table import DataError
 from market.devices.links import read_secret
+from market.meter_files.tables.table import DataError
 from market.service.market import Market
+from market.storage.area_sun import load_area_sun, save_area_sun
+from market.storage.settings import SolarForecastSettings
 from market.tariffs.price_server import download
-from market.town.area_sun import load_area_sun, save_area_sun
-from market.town.settings import SolarForecastSettings
 from wattloom import DAY_S
 from wattloom.health import Part, State
 from wattloom.logs import log

@@ -10,12 +10,12 @@ from typing import Final
 import numpy as np
 
 from market.agents.ports import DeviceError
-from market.data.curves.quality import Quality
 from market.homes.checks import FloatArray
 from market.households.household import Household
 from market.households.readings import Source, metered
 from market.local_time import SlotCalendar
-from market.town.records import Records
+from market.meter_files.curves.quality import Quality
+from market.storage.records import Records
 from wattloom import DAY_S
 from wattloom.messages import Message
 

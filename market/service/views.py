@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final
 
 from market.billing.bills.archive import WithArchive
 from market.read_model.database import ViewDatabase
-from market.town.folder import Town
-from market.town.ledger import earlier_ledger
-from market.town.proofs import keep_lineage
+from market.storage.folder import Town
+from market.storage.ledger import earlier_ledger
+from market.storage.proofs import keep_lineage
 from market.translation import later
 from wattloom.databases import DatabaseUnusable
 from wattloom.health import CheckDefinition, Part, State

@@ -14,7 +14,7 @@ from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.purses import add_wallet, wallet_secret
 from market.holds.database import wallets
 from market.office.homes.home_copies import hold_database
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.logs import log
 
 

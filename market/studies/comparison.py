@@ -10,14 +10,14 @@ import typer
 from matplotlib.axes import Axes
 from rich.table import Table
 
-from market.communities.equipment import Batteries, Equipment
-from market.communities.folder import read_community
-from market.communities.synthetic import synthetic_community
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import Renewable
 from market.homes.home import Community, Home, Schedule
 from market.pages import KNOWN, as_png, bars_by_home, draw_figure, grid_power, number_table, write_page
+from market.simulation.sample_homes.equipment import Batteries, Equipment
+from market.simulation.sample_homes.folder import read_community
+from market.simulation.sample_homes.synthetic import synthetic_community
 from market.studies import admm
 from market.studies.admm import Repaired, repair
 from market.studies.auction.in_memory import ClearedDay, clear_day

@@ -14,10 +14,10 @@ import typer
 from rich.table import Table
 
 from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES
-from market.coordination.homes import Homes, run_in_process
-from market.coordination.questions import QuestionKind, answer_fields, question_fields
 from market.homes.checks import FloatArray
 from market.pages import number_table
+from market.second_order.homes import Homes, run_in_process
+from market.second_order.questions import QuestionKind, answer_fields, question_fields
 from market.studies import admm
 from market.studies.admm import repair
 from market.studies.benchmark import (

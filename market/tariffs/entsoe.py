@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from market.data.tables.table import DataError
-from market.data.xml_documents import XmlRefused, parse_xml
+from market.meter_files.tables.table import DataError
+from market.meter_files.xml_documents import XmlRefused, parse_xml
 from market.tariffs.series import COUPLED, MAX_PRICES, PER_MWH, PriceSeries, put, to_nano
 from market.tariffs.spot import QUARTER_S
 from wattloom import DAY_S

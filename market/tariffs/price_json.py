@@ -8,7 +8,7 @@ from typing import Annotated, Final
 
 import msgspec
 
-from market.data.tables.table import DataError, NoReadings
+from market.meter_files.tables.table import DataError, NoReadings
 from market.tariffs.series import PriceRow, PriceSeries, Wanted, series_of, to_nano, unit_in
 from wattloom.messages import Message, message_of
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from market.data.tables.table import DataError
 from market.local_time import local_time
+from market.meter_files.tables.table import DataError
 from market.tariffs.spot import is_loopback, quarters_of
 from wattloom.messages import Message, message_of, raised_message, system_reason
 from wattloom.timely import HttpClient, reason_of

@@ -9,12 +9,13 @@ from typing import Final
 
 import numpy as np
 
-from market.data.columns import Label
-from market.data.meter_table.words import fold
-from market.data.tables.moments import Moment, NotAMoment, is_day_number, is_moment, is_unix_time
-from market.data.tables.numbers import GAPS, NotANumber, Notation, shown_mark
-from market.data.tables.table import HEADER_WITHIN_LINES, DataError, Line, NoReadings
-from market.data.tables.times import (
+from market.local_time import Ints, local_time, time_zone
+from market.meter_files.columns import Label
+from market.meter_files.meter_table.words import fold
+from market.meter_files.tables.moments import Moment, NotAMoment, is_day_number, is_moment, is_unix_time
+from market.meter_files.tables.numbers import GAPS, NotANumber, Notation, shown_mark
+from market.meter_files.tables.table import HEADER_WITHIN_LINES, DataError, Line, NoReadings
+from market.meter_files.tables.times import (
     NUMBERED,
     TIME,
     TimeCandidates,
@@ -24,8 +25,7 @@ from market.data.tables.times import (
     label_in,
     stated_zone,
 )
-from market.data.tables.zones import ZONE_KEY, civil_times, seasons, zone_in, zone_titles
-from market.local_time import Ints, local_time, time_zone
+from market.meter_files.tables.zones import ZONE_KEY, civil_times, seasons, zone_in, zone_titles
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.series import (
     COUPLED,

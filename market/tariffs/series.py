@@ -11,8 +11,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from market.data.tables.table import DataError
 from market.local_time import local_time
+from market.meter_files.tables.table import DataError
 from market.tariffs.charges import CENT_PER_KWH, HIGHEST_CENTS
 from market.tariffs.spot import QUARTER_S
 from wattloom.messages import Message, day_and_time, message_of

@@ -12,10 +12,18 @@ from urllib.parse import urlsplit
 
 import numpy as np
 
-from market.data.reader_process import ReaderAway, read_apart
-from market.data.tables.sources import FilePart, Intake, parts_of
-from market.data.tables.table import DataError, NoReadings, Opener, lines_of, read_text, reading, too_long
 from market.local_time import Ints, local_time
+from market.meter_files.reader_process import ReaderAway, read_apart
+from market.meter_files.tables.sources import FilePart, Intake, parts_of
+from market.meter_files.tables.table import (
+    DataError,
+    NoReadings,
+    Opener,
+    lines_of,
+    read_text,
+    reading,
+    too_long,
+)
 from market.tariffs.bidding_zones import bidding_zone_in
 from market.tariffs.entsoe import read_entsoe
 from market.tariffs.errors import NoPrice, SourceUnavailable

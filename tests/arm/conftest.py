@@ -10,8 +10,8 @@ from shlex import quote
 
 import pytest
 
-from tests.needs import missing
-from tests.pythons import python_for_releases
+from tests.support.needs import missing
+from tests.support.pythons import python_for_releases
 from tools.install_packages import (
     ROOT,
     direct_dependencies,

@@ -11,11 +11,11 @@ from unittest.mock import patch
 import numpy as np
 
 from market.agents.home_problem import build_home_problem
-from market.at_home.checks.keys import prove_keys
-from market.at_home.clock import HomeClock
-from market.at_home.folder import HomeFolder
-from market.at_home.link import MarketLink
-from market.at_home.sessions import OwnSessions
+from market.home_app.checks.keys import prove_keys
+from market.home_app.clock import HomeClock
+from market.home_app.folder import HomeFolder
+from market.home_app.link import MarketLink
+from market.home_app.sessions import OwnSessions
 from market.homes.home import SlotTariff
 from market.homes.many_homes import ManyHomes
 from market.households.devices import DeviceState, Outlook

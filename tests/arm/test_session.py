@@ -11,9 +11,9 @@ import pytest
 from market.households.household import Household
 from market.service.duties import masked_session
 from market.service.run import run
-from market.town.clock import ReplayClock
+from market.storage.clock import ReplayClock
 from tests.arm import planning
-from tests.market.at_home.checks.rig import running
+from tests.market.home_app.checks.rig import running
 from tests.market.service.duties.support import NOON_S
 from tests.market.service.town import FIRST, make_town, start_s
 

@@ -1,4 +1,4 @@
-"""Homes of south trade in north's market; all money is checked against `tests/two_utilities.py`."""
+"""Homes of south trade in north's market; all money is checked against `two_utilities.py`."""
 
 from fractions import Fraction
 
@@ -27,10 +27,10 @@ from chaincode.metering.records import GainCap, HomePeriod, Missed, PeriodRef, S
 from chaincode.registry.records import Home
 from chaincode.testing import caller
 from chaincode.transactive.messages import OpenSession
-from tests import two_utilities as by_hand
+from tests.calculations import two_utilities as by_hand
+from tests.calculations.two_utilities import Deal, Prices, cents
 from tests.chaincode.metering.world import DELIVERY_S, World, key
 from tests.chaincode.transactive.community import terms as session_terms
-from tests.two_utilities import Deal, Prices, cents
 
 PRICES = {"north": Prices(30, 7, 3), "south": Prices(20, 6, "4.5"), "west": Prices(25, 5, 1)}
 WHERE = {"market_id": "north", "slot_start_s": DELIVERY_S}

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from tests.deploy.containers import CACHE
-from tests.needs import missing
+from tests.support.needs import missing
 
 
 @pytest.fixture(scope="session")

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from identity.tls import TlsAuthority
 from tests.docs.pages import ROOT
 from tests.market.devices.rig import eventually
-from tests.needs import missing
+from tests.support.needs import missing
 from wattloom.ports import LOOPBACK
 from wattloom.processes import tied_to_this_thread
 

@@ -10,8 +10,8 @@ import typer
 import yaml
 from prometheus_client import CollectorRegistry
 
+from tests.distribution.sources import SOURCES
 from tests.docs.pages import ROOT
-from tests.sources import SOURCES
 from wattloom.cli import app
 from wattloom.health import CheckDefinition, Part
 from wattloom.healthcheck import faults

@@ -11,7 +11,7 @@ import yaml
 from tests.deploy.containers import PAIRING_CODE, THREE_SERVICES, run, until
 from tests.deploy.images import Images, Service
 from tests.docs.pages import ROOT
-from tests.market.at_home.addon.supervisor import ADDON_TOKEN, PREFIX
+from tests.market.home_app.addon.supervisor import ADDON_TOKEN, PREFIX
 
 pytestmark = pytest.mark.soak  # the short forms are in `test_containers.py`
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from market.town.settings import TEMPLATE
+from market.storage.settings import TEMPLATE
 from tests.deploy import confined
 from tests.deploy.confined import settings_of
 from tests.deploy.containers import THREE_SERVICES

@@ -15,7 +15,7 @@ from pathlib import Path
 from playwright.sync_api import expect
 from typer.testing import CliRunner
 
-from tests.billing_install import install_billing, started
+from tests.distribution.billing_install import install_billing, started
 from wattloom.cli import app
 from wattloom.ports import free_ports
 

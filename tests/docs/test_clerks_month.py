@@ -9,8 +9,8 @@ import pytest
 
 from chaincode.accounts.records import Account, Party
 from market.office.invoice_runs.report import last_run
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from network.client import Client
 from tests.docs import recount
 from tests.docs.clerk import Clerk

@@ -22,15 +22,15 @@ from market.billing.invoicing.months import months_later
 from market.billing.wording import Wording
 from market.local_time import SlotCalendar
 from market.portal.language import catalogue
-from market.replay.practice import samples
 from market.service.health.checks import town_checks
-from market.town.folder import Town
+from market.simulation.replay.practice import samples
+from market.storage.folder import Town
 from tests.docs import recount
 from tests.docs.clerk import GERMAN, PART, WORD, Clerk
 from tests.docs.pages import ROOT
-from tests.fixed_dates import FixedDay
 from tests.market.portal.browsers import DESKTOP, running_chromium
-from tests.needs import poppler
+from tests.support.fixed_dates import FixedDay
+from tests.support.needs import poppler
 
 HOMES = [f"home000{number}" for number in (1, 2, 3, 4)]
 

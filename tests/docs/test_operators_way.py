@@ -22,20 +22,20 @@ from chaincode.api.records import decode
 from chaincode.metering.records import HomeBill
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.agenda import WAITS, Duty
-from market.town.folder import Town
+from market.storage.agenda import WAITS, Duty
+from market.storage.folder import Town
 from market.units import NANO
 from network.consortium import processes
 from network.consortium.governance import administrator_client
 from network.consortium.layout import NetworkFolder
 from network.state.store import STATE, Store
 from tests.docs.pages import ROOT, Page
-from tests.fixed_dates import FixedDay
 from tests.market.commands.market.support import FakeClock
 from tests.network import packages
 from tests.network.clock import move_clock
 from tests.network.waiting import wait_for
 from tests.releases.shell import ask, attempt, run
+from tests.support.fixed_dates import FixedDay
 from wattloom.ports import free_address, reserve_hundred
 
 GUIDE = Page(ROOT / "docs/how-to/utility/move-to-network.md")

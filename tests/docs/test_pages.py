@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from chaincode.testing import MemoryLedger, caller
 from tests.docs.pages import ROOT, Page, pages
-from tests.needs import missing
+from tests.support.needs import missing
 from wattloom.cli import LazyCommand, app
 
 PAGES = pages()

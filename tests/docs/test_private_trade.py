@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(2_400)]
 TUTORIAL = Page(ROOT / "docs" / "tutorials" / "private-trade.md")
 
 EVENING = datetime(2026, 6, 10, 21, 0, tzinfo=UTC)
-"""The first half starts at 23:00 in Vienna, on a past day, as `tests/fixed_dates.py` requires."""
+"""The first half starts at 23:00 in Vienna, on a past day, as `tests/support/fixed_dates.py` requires."""
 
 CLOCK_FILE = "clock"
 DELIVERY_S = 900
@@ -37,7 +37,7 @@ import sys, threading, time
 
 time.sleep = threading.Event().wait
 if sys.orig_argv[2:4] == ["meter", "run"]:
-    from market.at_home import meter_process
+    from market.home_app import meter_process
 
     meter_process.ROUND_S = meter_process.REPORTS_EVERY_S = 4
 """

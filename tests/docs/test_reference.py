@@ -7,7 +7,7 @@ import pytest
 
 from chaincode.installed import CONTRACTS
 from chaincode.registry.errors import MembershipRefusal
-from market.town.settings import MarketSettings, TradingSettings
+from market.storage.settings import MarketSettings, TradingSettings
 from network.transactions import LedgerRefusal
 from network.wire import gateway_pb2
 from tests.docs.pages import ROOT

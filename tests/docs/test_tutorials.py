@@ -3,8 +3,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from market.at_home.folder import HomeFolder
-from market.at_home.status import status_of
+from market.home_app.folder import HomeFolder
+from market.home_app.status import status_of
 from market.units import NANO
 from tests.docs.pages import ROOT
 from tests.docs.walkthrough import LIMIT_S, run_as_written

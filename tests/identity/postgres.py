@@ -15,7 +15,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from tests.needs import missing
+from tests.support.needs import missing
 from wattloom.ports import free_ports
 
 _numbers = itertools.count(1)

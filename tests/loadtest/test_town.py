@@ -129,8 +129,8 @@ def test_the_calculator_warns_if_it_cannot_tell_how_memory_grows(tmp_path, measu
 
 @pytest.mark.long
 def test_the_pauses_are_those_of_an_agent_at_home_and_of_the_service():
-    from market.at_home import run
-    from market.at_home.settings import HomeSettings
+    from market.home_app import run
+    from market.home_app.settings import HomeSettings
     from market.service.duties.masked_session import WITHIN_S
 
     [tick_s] = (each.default for each in msgspec.structs.fields(HomeSettings) if each.name == "tick_s")

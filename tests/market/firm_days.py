@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 from market.homes.home import Community
 from market.homes.solver import HomeSolver
-from market.town.agenda import DutyResult
+from market.storage.agenda import DutyResult
 from market.transactive.agent import HomeAgent
 from market.transactive.sessions import SessionCoordinator
 from market.transactive.terms import offered_terms

@@ -7,7 +7,7 @@ from chaincode.genesis import GenesisState
 from identity.credentials import load_roots
 from identity.tls import TlsIdentity
 from market.endpoint import Endpoint
-from market.town.folder import SETTINGS, Town
+from market.storage.folder import SETTINGS, Town
 from network.consortium.from_solo import read_solo
 from network.gateway.server import GatewayThread
 from network.solo.moved import write_note

@@ -12,15 +12,15 @@ import pytest
 
 from identity.credentials import SigningKey
 from market.agents import pairing
-from market.at_home.utility import PortalClient
 from market.devices.evcc_link import Evcc
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.settings import EvccSettings
 from market.grid.openadr.server import VtnClient
+from market.home_app.utility import PortalClient
+from market.storage import mail
+from market.storage.settings import MailSettings
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import Spot
-from market.town import mail
-from market.town.settings import MailSettings
 from tests.market.tariffs.spot_samples import JUNE, VIENNA
 from wattloom.errors import WattloomError
 

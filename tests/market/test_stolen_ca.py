@@ -13,12 +13,12 @@ from identity.certificates import BACKDATE_S, Authority
 from identity.digests import succession_statement
 from market.billing.bills.key import WAIT_S
 from market.billing.bills.proof import check_proof
-from market.replay.network import JumpingClock
 from market.service.duties.opening import prepare
 from market.service.market import Market
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
-from market.town.proofs import prove_bills
+from market.simulation.replay.network import JumpingClock
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
+from market.storage.proofs import prove_bills
 from network.client import Refused
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
@@ -26,7 +26,6 @@ from network.consortium.create import create_network
 from network.consortium.governance import administrator, gateway_client
 from network.consortium.spec import ClockSpec, NetworkSpec, OrganisationSpec
 from tests.market.backup.towns import balance_nano
-from tests.market.replay.days import TARIFF
 from tests.market.service.town import (
     FIRST,
     HOMES,
@@ -37,6 +36,7 @@ from tests.market.service.town import (
     start_s,
     write_readings,
 )
+from tests.market.simulation.replay.days import TARIFF
 from tests.releases.shell import ask, attempt, run
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("engine_program")]

@@ -10,10 +10,10 @@ import pytest
 
 from chaincode.genesis import GenesisAccount
 from network.solo.start import create_ledger
-from tests.needs import missing
 from tests.network.community import Community
 from tests.network.packages import install
 from tests.releases.shell import attempt, serving
+from tests.support.needs import missing
 from wattloom.ports import free_address
 
 ROOT = Path(__file__).parents[2]

@@ -12,11 +12,11 @@ from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.forks import ForkServer
-from tests.market.at_home.harness import ROOT, Program, install_simulated_link
-from tests.needs import missing
-from tests.pythons import python_for_releases
+from tests.market.home_app.harness import ROOT, Program, install_simulated_link
 from tests.releases.shell import extract
+from tests.support.forks import ForkServer
+from tests.support.needs import missing
+from tests.support.pythons import python_for_releases
 
 RULES_OF_RELEASE = {
     "4b3a78b": 2,

@@ -11,7 +11,7 @@ from contextlib import closing
 from pathlib import Path
 
 from identity.service.database import Database
-from market.meter.store import METER_FORMAT
+from market.smart_meter.store import METER_FORMAT
 from wattloom import logs
 
 

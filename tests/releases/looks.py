@@ -12,18 +12,18 @@ from pathlib import Path
 
 import msgspec
 
-from market.at_home.alone.prices import HomePrices
-from market.at_home.folder import HomeFolder
 from market.billing.bank.items import open_items
 from market.billing.invoicing.documents import read_issued
+from market.home_app.alone.prices import HomePrices
+from market.home_app.folder import HomeFolder
 from market.households.readings import Source
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.clock import ReplayClock
-from market.town.folder import Town
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
 from tests.market.service.town import opened, start_s
 from tests.releases.shell import HERE, ask, attempt, run, serving
 

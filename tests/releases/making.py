@@ -14,15 +14,15 @@ from pathlib import Path
 from chaincode.genesis import GenesisAccount
 from identity.credentials import load_pem
 from market.portal.people.accounts import Accounts, Role
-from market.replay import town as replayed_town
-from market.replay.run import replay
+from market.simulation.replay import town as replayed_town
+from market.simulation.replay.run import replay
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.spec import NetworkSpec, Parameters
 from tests.identity.postgres import _programs
 from tests.market.negotiation.folders import make_offer
-from tests.market.replay.days import JUNE, TARIFF, write_days
 from tests.market.service.duties.invoiced_month import CUSTOMERS
+from tests.market.simulation.replay.days import JUNE, TARIFF, write_days
 from tests.network.waiting import wait_for
 from tests.releases.looks import PERSON, portal_of
 from tests.releases.shell import run, serving

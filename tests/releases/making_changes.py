@@ -14,19 +14,19 @@ from market.office.invoice_runs.late_invoicing import choose, decision_on, match
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.plan import price_late_corrections
 from market.office.invoice_runs.run import write_run
-from market.town.agenda import DONE, Duty, Event
-from market.town.folder import SETTINGS, Town
-from market.town.membership import membership
-from market.town.readings.file_import import take_file
-from market.town.settings_template import GATEWAY_CA
+from market.storage.agenda import DONE, Duty, Event
+from market.storage.folder import SETTINGS, Town
+from market.storage.membership import membership
+from market.storage.readings.file_import import take_file
+from market.storage.settings_template import GATEWAY_CA
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
 from network.consortium.layout import NetworkFolder
 from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
-from tests.market.replay.days import JUNE, write_days
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_registers
-from tests.market.town.editing import on_network
+from tests.market.simulation.replay.days import JUNE, write_days
+from tests.market.storage.editing import on_network
 from tests.network.waiting import wait_for
 from tests.releases import making
 from tests.releases.shell import run, serving

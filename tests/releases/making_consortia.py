@@ -13,8 +13,8 @@ from market.households.household import Household
 from market.portal.people.accounts import Accounts, Role
 from market.portal.people.permissions import Permission
 from market.service.views import keeping_views
-from market.town.folder import Town
-from market.town.proofs import prove_bills
+from market.storage.folder import Town
+from market.storage.proofs import prove_bills
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
 from tests.conformance import ledgers

@@ -18,22 +18,22 @@ from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from chaincode.metering.archive_records import ArchivePhase
 from identity.backups.recovery_code import RecoveryCode
-from market.at_home.checks.results import Outcome
-from market.at_home.settings import PageSettings
-from market.at_home.store import FAST_CLOCK
 from market.backup import archive, taking
 from market.devices.settings import DevicesSettings
+from market.home_app.checks.results import Outcome
+from market.home_app.settings import PageSettings
+from market.home_app.store import FAST_CLOCK
 from market.households.household import HomeBattery
 from market.service.duties.archive import archive_days
 from market.service.views import keeping_views
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from tests.market.at_home.alone.price_source import running_price_source
-from tests.market.at_home.harness import AgentProgram, fast_town, install_simulated_link
-from tests.market.replay.days import JUNE, TARIFF
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
+from tests.market.home_app.alone.price_source import running_price_source
+from tests.market.home_app.harness import AgentProgram, fast_town, install_simulated_link
 from tests.market.service.duties.support import wait_for
 from tests.market.service.town import morning_after, opened, start_s, write_registers
-from tests.market.town.support import prove
+from tests.market.simulation.replay.days import JUNE, TARIFF
+from tests.market.storage.support import prove
 from tests.releases import making
 from tests.releases.looks import PEER_SLOTS, TWO_WAY_DAY, documents, raw_answer
 from tests.releases.shell import run, serving

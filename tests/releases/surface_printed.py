@@ -22,7 +22,7 @@ import structlog
 from typer.testing import CliRunner
 
 from tests.market.negotiation.folders import make_offer
-from tests.market.replay.days import write_days
+from tests.market.simulation.replay.days import write_days
 from tests.releases.surface_interfaces import Facts
 from tests.releases.surface_printed_operators import founding, practice, upkeep
 from wattloom.cli import app

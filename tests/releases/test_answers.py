@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.market.at_home.harness import ROOT
+from tests.market.home_app.harness import ROOT
 from tests.releases.installations import Installation, SharedClock
 from tests.releases.surface import breaks
 

@@ -17,8 +17,8 @@ from identity.tls import TlsFolder
 from market.billing.bills.proof import BillProof, check_proof
 from market.endpoint import Endpoint
 from market.service.duties.archive import copy_again
-from market.town.folder import Town
-from market.town.proofs import prove_bills
+from market.storage.folder import Town
+from market.storage.proofs import prove_bills
 from network import failpoints
 from network.application import backfill
 from network.block_records import read_record

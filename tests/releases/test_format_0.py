@@ -17,8 +17,8 @@ from chaincode.metering.records import HomeBill
 from chaincode.transactive.records import Bill
 from identity.service.database import metadata
 from identity.service.folder import ServiceFolder
-from market.meter.errors import AlreadyReceipted
-from market.meter.store import MeterStore, RollbackCounter
+from market.smart_meter.errors import AlreadyReceipted
+from market.smart_meter.store import MeterStore, RollbackCounter
 from network.solo.folder import LedgerFolder
 from network.solo.sequencer import SteppedEngine
 from network.state.store import STATE

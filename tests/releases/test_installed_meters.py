@@ -12,16 +12,16 @@ from paho.mqtt import publish
 
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.existence.records import EpochRef, MeterRef, Tally
-from market.meter.reports import Readiness, ReceiptState
-from market.meter.vouching import newest_epoch
 from market.service.health.moment import CheckMoment
 from market.service.health.receipt_checks import check_receipts
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.smart_meter.reports import Readiness, ReceiptState
+from market.smart_meter.vouching import newest_epoch
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from network.client import Client, Refused
-from tests.market.at_home.harness import ROOT
 from tests.market.devices.rig import Mosquitto, eventually
 from tests.market.devices.support import TARIFF
+from tests.market.home_app.harness import ROOT
 from tests.releases.installations import Installation, SharedClock
 from wattloom import DAY_S
 from wattloom.ports import free_address
@@ -31,7 +31,8 @@ pytestmark = pytest.mark.long
 QUICK = (
     "import {} as module; module.ROUND_S = module.REPORTS_EVERY_S = 1; from wattloom.cli import main; main()"
 )
-METER, SERVICE = "market.at_home.meter_process", "market.service.meters.service"
+METER, SERVICE = "market.home_app.meter_process", "market.service.meters.service"
+OLD_METER = "market.at_home.meter_process"
 
 
 def set_up(today, folder, mqtt_port):
@@ -65,7 +66,7 @@ def test_an_old_meter_signs_days_and_witnesses_and_the_operator_is_told_to_upgra
         mosquitto.start()
         for installation, module, line in (
             (today, SERVICE, "market serve town"),
-            (old, METER, "meter run meters/old"),
+            (old, OLD_METER, "meter run meters/old"),
             (today, METER, "meter run meters/ann"),
             (today, METER, "meter run meters/bob"),
         ):

@@ -26,13 +26,13 @@ from identity.certificates import BACKDATE_S, Authority
 from market.households.readings import Reading, Source
 from market.portal.people.accounts import Accounts
 from market.service.duties.opening import AHEAD
-from market.town.agenda import Duty
-from market.town.folder import Town
+from market.storage.agenda import Duty
+from market.storage.folder import Town
 from network.client import Client
 from network.solo.start import create_ledger
-from tests.market.at_home.harness import ROOT, pairing_code
-from tests.market.replay.days import JUNE, write_days
+from tests.market.home_app.harness import ROOT, pairing_code
 from tests.market.service.by_hand import Hour
+from tests.market.simulation.replay.days import JUNE, write_days
 from tests.releases.installations import (
     LAST_RELEASE,
     RULES_OF_RELEASE,
@@ -289,7 +289,11 @@ def by_hand_nano(seen, market):
 
 def test_the_old_programs_have_run_the_code_of_the_release(seen):
     """`loaded` has refused each file from elsewhere."""
-    assert {"market/service/serving.py", "market/at_home/run.py", "network/client/_sync.py"} <= seen.old_files
+    assert {
+        "market/service/serving.py",
+        "market/at_home/run.py",
+        "network/client/_sync.py",
+    } <= seen.old_files
 
 
 def test_the_old_client_reads_its_orders_from_before_and_after_the_vote(seen):

@@ -11,8 +11,8 @@ import pytest
 
 from market.billing.invoicing.documents import read_issued
 from market.office.invoice_runs.late_invoicing import mark_again
-from market.town.clock import ReplayClock
-from market.town.folder import Town
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
 from tests.market.office.invoice_runs.late_clerk import Clerk
 from tests.market.service.town import FIRST, opened, start_s
 from tests.releases.making_changes import LATE_DAY

@@ -27,8 +27,8 @@ from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
-from market.town.clock import ReplayClock
-from market.town.folder import Town
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.duties.support import changed
 from tests.market.service.town import make_town, morning_after, opened, start_s

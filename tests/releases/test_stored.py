@@ -17,14 +17,14 @@ from chaincode.api.versions import NEWEST_RULES
 from market.billing.bank.collection import Collection, record_received
 from market.billing.bank.items import open_items
 from market.holds.wallet import WALLET_FORMAT
-from market.meter.store import METER_FORMAT
-from market.meter.vouching import WITNESS_FORMAT
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.run import run as run_service
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from market.town.ledger import running_ledger
+from market.smart_meter.store import METER_FORMAT
+from market.smart_meter.vouching import WITNESS_FORMAT
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
+from market.storage.ledger import running_ledger
 from network.application.application import Application
 from network.cometbft.snapshot_folder import SnapshotFolder
 from network.cometbft.snapshots import OfferAnswer, Snapshots
@@ -154,7 +154,7 @@ def test_services_on_postgresql_are_migrated_and_keep_a_copy(opened, postgres):
 @pytest.mark.parametrize(
     ("part", "file", "module"),
     [
-        ("town", "town/records.db", "market.town.records"),
+        ("town", "town/records.db", "market.storage.records"),
         ("town", "town/views.db", "market.read_model.database"),
         ("town", "town/accounts.db", "market.portal.database"),
         ("valley", "node/hold.db", "market.holds.database"),

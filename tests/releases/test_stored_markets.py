@@ -8,7 +8,7 @@ import pytest
 
 from chaincode.api import Int64Array
 from chaincode.installed import RULES
-from market.at_home.store import HOME_STORE
+from market.home_app.store import HOME_STORE
 from network.application.rules import RuleBook
 from network.solo.folder import LedgerFolder
 from network.solo.verify import verify_ledger

@@ -10,12 +10,12 @@ from sqlalchemy import text
 
 from market.billing.invoicing.off_ledger_days import OUTSIDE
 from market.portal.office.price_words import PRICE_REMEDIES
-from market.town import records as package
-from market.town.agenda import Duty, Event, NoteKind
-from market.town.countries import EXAMPLE_SOURCE
-from market.town.issuing_limit import OWN_PROPOSAL
-from market.town.readings.file_import import UNKNOWN
-from market.town.records import Records
+from market.storage import records as package
+from market.storage.agenda import Duty, Event, NoteKind
+from market.storage.countries import EXAMPLE_SOURCE
+from market.storage.issuing_limit import OWN_PROPOSAL
+from market.storage.readings.file_import import UNKNOWN
+from market.storage.records import Records
 from tests.docs.pages import ROOT
 from wattloom.databases import Database
 

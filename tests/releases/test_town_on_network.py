@@ -12,17 +12,17 @@ from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from identity.certificates import Authority
-from market.town.agenda import DONE, WAITS, Duty
-from market.town.folder import SETTINGS, Town
-from market.town.membership import membership
-from market.town.settings_template import GATEWAY_CA
+from market.storage.agenda import DONE, WAITS, Duty
+from market.storage.folder import SETTINGS, Town
+from market.storage.membership import membership
+from market.storage.settings_template import GATEWAY_CA
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
 from network.consortium.layout import NetworkFolder
 from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
 from network.ledger_options import LedgerOptions
-from tests.market.replay.days import JUNE, write_days
-from tests.market.town.editing import on_network
+from tests.market.simulation.replay.days import JUNE, write_days
+from tests.market.storage.editing import on_network
 from tests.network.clock import move_clock
 from tests.network.waiting import wait_for
 from tests.releases.shell import ask, attempt, run, serving, unpack

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from market.communities.synthetic import synthetic_community
+from market.simulation.sample_homes.synthetic import synthetic_community
 from market.studies.day.run import run_day
 from network.block_records import read_record
 from network.chain.block import Block

@@ -4,11 +4,11 @@ from collections.abc import Iterator, Sequence
 from inspect import get_annotations
 from typing import NamedTuple
 
-from market.at_home.alone.tariff import OwnTariff
-from market.at_home.page.settings import PageSettings
-from market.at_home.settings import HomeSettings
 from market.devices import settings as devices
 from market.devices.home_assistant.profile import DeviceProfile, ProfileEntity
+from market.home_app.alone.tariff import OwnTariff
+from market.home_app.page.settings import PageSettings
+from market.home_app.settings import HomeSettings
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery
 from market.tariffs.charges import Charge, Fixed, Peak, Rate
@@ -117,7 +117,7 @@ PROFILE_SECTIONS = (
 
 def home_settings_page() -> str:
     """Return the page of `home.toml`; raise `ValueError` if a setting has no description."""
-    lines = header("Settings of an agent at home", HOME_INTRODUCTION, source="market/at_home/settings.py")
+    lines = header("Settings of an agent at home", HOME_INTRODUCTION, source="market/home_app/settings.py")
     return page([*lines, *_sections(HOME_SECTIONS)])
 
 

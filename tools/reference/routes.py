@@ -7,7 +7,7 @@ from typing import Final
 
 from flask import Blueprint, Flask
 
-from market.at_home.page import app as agent_page
+from market.home_app.page import app as agent_page
 from market.portal.app import PAGES
 from reference.markdown import code, header, page, table
 

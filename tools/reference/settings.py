@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from market.town.settings import MarketSettings
+from market.storage.settings import MarketSettings
 from network.describing import docstrings
 from network.describing.records import struct_of
 from reference.fields import default_text, meaning_of, record_in, type_text
@@ -28,7 +28,7 @@ COLUMNS = ("setting", "type", "default", "meaning")
 
 def settings_page() -> str:
     """Return the page; raise `ValueError` if a setting has no description."""
-    lines = header("Market settings", INTRODUCTION, source="market/town/settings.py")
+    lines = header("Market settings", INTRODUCTION, source="market/storage/settings.py")
     lines += ["## Top level", "", *table(COLUMNS, _rows(MarketSettings))]
     for field in struct_of(MarketSettings).fields:
         if (section := record_in(field)) is None:

@@ -4,10 +4,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
 from market.agents.ports import Telemetry
-from market.data.curves.quality import Quality
 from market.households.devices import DeviceState
 from market.households.kinds import LOADS, DeviceKind
 from market.households.readings import Reading
+from market.meter_files.curves.quality import Quality
 
 LEAST_HEARD: Final = 0.5
 """Minimum share of a slot that telemetry must cover. The rest is extrapolated; with less it is missing."""

@@ -7,10 +7,10 @@ from collections.abc import Collection, Mapping, Sequence
 from datetime import date, timedelta
 from typing import Final, Protocol, runtime_checkable
 
-from market.data.curves.quality import Quality
 from market.households.household import Household, MeterPeriod
 from market.households.readings import Reading, whole_day
 from market.local_time import SlotCalendar
+from market.meter_files.curves.quality import Quality
 
 EARLIER_WEEKS: Final = 7
 """How many weeks further back a missing day is looked for. Readings without a home are kept for 60 days."""

@@ -19,7 +19,6 @@ from market.agents.forecast.before_joining import history_for
 from market.agents.forecast.forecasts import HISTORY_DAYS, LOAD_DAYS, ForecastProfile, profile_of
 from market.agents.forecast.meter_only import use_and_sun, within_connection
 from market.agents.store import Store
-from market.data.curves.quality import Quality
 from market.homes.checks import FloatArray
 from market.homes.own_sun import own_sun_wh
 from market.households.consent import Purpose
@@ -27,6 +26,7 @@ from market.households.devices import DeviceState
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source, metered
 from market.local_time import SlotCalendar
+from market.meter_files.curves.quality import Quality
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
 from wattloom.processes import check_stop

@@ -7,9 +7,9 @@ from typing import TypeVar
 
 from chaincode.api import NotFound
 from chaincode.existence.records import Epoch, EpochRef, Spend
-from market.meter.errors import NoKeyLeft
-from market.meter.meter import Meter
-from market.meter.running import open_meter
+from market.smart_meter.errors import NoKeyLeft
+from market.smart_meter.meter import Meter
+from market.smart_meter.running import open_meter
 from network.client import AsyncClient, Refused
 
 T = TypeVar("T")

@@ -9,8 +9,8 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from market.billing.bills.key import BillingError
-from market.data.standards.other_formats import name_of_text_file, read_start
-from market.data.xml_documents import XmlRefused, parse_xml
+from market.meter_files.standards.other_formats import name_of_text_file, read_start
+from market.meter_files.xml_documents import XmlRefused, parse_xml
 from wattloom.messages import Message, Text, join_messages, prefixed, system_reason
 
 MAX_BYTES: Final = 128 << 20

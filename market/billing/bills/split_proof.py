@@ -16,7 +16,7 @@ from chaincode.metering import keys
 from chaincode.metering.split_records import OfficialSplit, SplitBill
 from market.billing.bills.proof import METERING, ProofInvalid
 from market.billing.bills.split_statement import SplitStatement
-from market.data.splits.points import PointDirection
+from market.meter_files.splits.points import PointDirection
 from network.chain.errors import ChainError
 from network.proofs import StateProof, verify_state
 from wattloom.messages import (

@@ -14,8 +14,8 @@ from chaincode.api import Int64Array, Record
 from chaincode.api.records import PartyId, TimeS, encode
 from chaincode.metering.official_split import MILLI
 from chaincode.metering.split_records import SplitAmount
-from market.data.splits.points import STEP_S, PointDirection
 from market.local_time import Ints
+from market.meter_files.splits.points import STEP_S, PointDirection
 
 MILLI_WH_PER_KWH: Final = 10**6
 

@@ -15,8 +15,8 @@ from market.billing.bills.split_statement import MILLI_WH_PER_KWH, PointStatemen
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, reconcile, with_changed_invoice
 from market.billing.invoicing.meter_section import Metered, MeterUse
 from market.billing.invoicing.off_ledger_days import no_days
-from market.data.splits.points import STEP_S
 from market.local_time import Ints, local_time
+from market.meter_files.splits.points import STEP_S
 from market.tariffs.charges import Discount, Fixed, Rate
 from market.tariffs.invoice_lines import InvoiceLine, fixed_lines, invoice_of, with_charges
 from market.tariffs.tariff import Tariff

@@ -12,7 +12,7 @@ from chaincode.metering.matching import OFFER_WITHIN_S
 from market.billing.bills.statement import LACKS_MATCH, audit
 from market.commands.tariff import days_of
 from market.local_time import name_days
-from market.town.folder import Town
+from market.storage.folder import Town
 from network.ledger_options import LedgerOptions
 from wattloom import DAY_S
 from wattloom.terminal import fail, warn

@@ -15,7 +15,7 @@ from market.grid import parsing
 from market.grid.operator import GridError
 from market.grid.refusals import explain
 from market.local_time import time_zone
-from market.town.folder import GRID_OPERATOR, SETTINGS
+from market.storage.folder import GRID_OPERATOR, SETTINGS
 from network.client import AsyncClient, NotAnswered, Refused
 from network.ledger_options import LedgerOptions
 from wattloom.terminal import fail

@@ -11,7 +11,7 @@ from market.commands.grid.desk import GridLedgerAccess, print_record
 from market.grid import limits, parsing
 from market.grid.figures import GroupFigures, figures_of
 from market.local_time import SlotCalendar, time_zone
-from market.town.folder import SETTINGS
+from market.storage.folder import SETTINGS
 from market.units import WH_PER_KWH
 from network.client import AsyncClient
 from network.ledger_options import LedgerOptions

@@ -14,7 +14,7 @@ from market.commands.grid.desk import GridLedgerAccess, ProgrammeName, Start, pr
 from market.grid import operator
 from market.grid.overview import SHOWN_DAYS, GridOverview, ProgrammeOffer, read_overview
 from market.service.duties.grid_services import audit_event
-from market.town.folder import Town
+from market.storage.folder import Town
 from market.units import NANO, WH_PER_KWH
 from network.client import AsyncClient
 from network.ledger_options import LedgerOptions

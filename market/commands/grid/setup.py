@@ -16,9 +16,9 @@ from identity import digests, files
 from identity.credentials import ClientIdentity
 from market.commands.grid.desk import GridLedgerAccess
 from market.grid import operator, parsing
-from market.town.folder import GRID_OPERATOR, SETTINGS, Town
-from market.town.ledger import endpoint_of
-from market.town.settings_template import GATEWAY_CA
+from market.storage.folder import GRID_OPERATOR, SETTINGS, Town
+from market.storage.ledger import endpoint_of
+from market.storage.settings_template import GATEWAY_CA
 from market.units import NANO
 from network.client import AsyncClient, ClientError
 from network.ledger_options import LedgerOptions
@@ -135,7 +135,7 @@ def _end_earlier_keys(town: Town, name: str, new: ClientIdentity) -> None:
 def _log_key(town: Town, name: str, certificate: bytes) -> None:
     # These load SQLAlchemy, which a grid operator's own commands should not wait for.
     from market.office.changes.change_log import command_user, log_action
-    from market.town.records.change_log import ChangeSubject
+    from market.storage.records.change_log import ChangeSubject
 
     texts = {"name": name, "certificate": digests.client_id(certificate)}
     with closing(town.records()) as records:
@@ -197,7 +197,7 @@ def _log_payment(folder: Path, payment: Amount, *, is_refund: bool) -> None:
     from sqlalchemy.exc import DBAPIError  # see `_log_key`
 
     from market.office.changes.change_log import command_user, log_action
-    from market.town.records.change_log import ChangeSubject
+    from market.storage.records.change_log import ChangeSubject
 
     if not (folder / SETTINGS).is_file() or not (folder / "keys" / "bank").is_dir():
         return

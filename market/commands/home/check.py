@@ -9,11 +9,11 @@ from typing import Final
 
 import typer
 
-from market.at_home.checking import REPORT_FILE, check_home
-from market.at_home.folder import HomeFolder
 from market.devices.check import CONSENT
 from market.devices.check_report import CheckReport
 from market.devices.links import device_label
+from market.home_app.checking import REPORT_FILE, check_home
+from market.home_app.folder import HomeFolder
 from wattloom.terminal import fail, show_progress, tell
 
 COLOURS: Final = {"passed": "green", "failed": "red", "skipped": "yellow"}

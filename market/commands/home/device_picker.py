@@ -10,7 +10,6 @@ from typing import Final
 import typer
 
 from market.agents.pairing import HomeEquipment
-from market.at_home.settings import HomeError
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.setup import (
     DEVICES,
@@ -22,6 +21,7 @@ from market.devices.home_assistant.setup import (
     normal_target_c,
 )
 from market.devices.settings import HomeAssistantSettings
+from market.home_app.settings import HomeError
 from wattloom.form import WrongField
 
 SHOWN: Final = 8

@@ -6,10 +6,10 @@ from typing import Final
 
 import typer
 
-from market.at_home.evcc import battery_of, linked_to_evcc, proposed_values
-from market.at_home.settings import HomeError, HomeSettings
 from market.devices.evcc_link import NO_CONTROL, Evcc, EvccBattery
 from market.devices.settings import EvccSettings
+from market.home_app.evcc import battery_of, linked_to_evcc, proposed_values
+from market.home_app.settings import HomeError, HomeSettings
 from market.households.household import HomeBattery
 from market.households.kinds import LOADS
 from wattloom.form import WrongField, field_name

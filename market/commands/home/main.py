@@ -19,8 +19,8 @@ from wattloom.systemd import Unit
 from wattloom.terminal import AsJson, Commands, fail, is_address, require_file, show_facts, tell, warn
 
 if TYPE_CHECKING:
-    from market.at_home.folder import HomeFolder
-    from market.at_home.settings import HomeSettings
+    from market.home_app.folder import HomeFolder
+    from market.home_app.settings import HomeSettings
 
 app = Commands("home", help="Run a home's own agent, which plans privately and steers its devices.")
 
@@ -133,9 +133,9 @@ def init(
     The key is made here, and never leaves. Once all is ready, the utility forgets the home's devices and
     plan, and its own key for the agent ends. If this fails before that, run it again with the same code.
     """
-    from market.at_home import joining
-    from market.at_home.folder import SETTINGS, HomeFolder
-    from market.at_home.settings import read_settings
+    from market.home_app import joining
+    from market.home_app.folder import SETTINGS, HomeFolder
+    from market.home_app.settings import read_settings
 
     may_ask = sys.stdin.isatty() if ask is None else ask
     given = _pairs(answers or [])
@@ -171,15 +171,15 @@ def run(
     or Home Assistant is away.
     """
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # one home's problem gains nothing by more
-    from market.at_home.folder import HomeFolder
-    from market.at_home.status import MOVED_BACK, status_of
+    from market.home_app.folder import HomeFolder
+    from market.home_app.status import MOVED_BACK, status_of
 
     home = HomeFolder(folder)
     if status_of(home).has_left:
         fail(MOVED_BACK)
     logs.configure("info")
     with home.lock():
-        from market.at_home.run import run_home
+        from market.home_app.run import run_home
 
         with stopping_within(STOP_S, asked=(asked := threading.Event())):
             asyncio.run(run_home(home, dry_run=dry_run, tell=tell, on_stop=asked.set))
@@ -198,8 +198,8 @@ def check(
     A device that is set up by a profile is steered only after it has passed. Stop the agent first, and plug
     in the car. The report in the folder, and with --json, holds no private data.
     """
-    from market.at_home.folder import HomeFolder
     from market.commands.home.check import run_check
+    from market.home_app.folder import HomeFolder
 
     home = HomeFolder(folder)
     with home.lock():
@@ -210,8 +210,8 @@ def check(
 @app.command()
 def status(folder: Folder, as_json: AsJson = False) -> None:
     """Show what the agent does, its last session and bill, and what is wrong; then the exit code is 1."""
-    from market.at_home.folder import HomeFolder
-    from market.at_home.status import in_words, status_of
+    from market.home_app.folder import HomeFolder
+    from market.home_app.status import in_words, status_of
 
     home = HomeFolder(folder)
     found = status_of(home)
@@ -226,8 +226,8 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
 @app.command()
 def leave(folder: Folder) -> None:
     """Move the agent back to the utility, which gets the model of the home's devices; this key ends."""
-    from market.at_home import joining
-    from market.at_home.folder import HomeFolder
+    from market.home_app import joining
+    from market.home_app.folder import HomeFolder
 
     home = HomeFolder(folder)
     with home.lock():
@@ -241,7 +241,7 @@ def leave(folder: Folder) -> None:
 @app.command()
 def unit(folder: Folder) -> None:
     """Print a systemd unit that runs the agent as this user, and starts it again after a failure."""
-    from market.at_home.folder import HomeFolder
+    from market.home_app.folder import HomeFolder
 
     HomeFolder(folder).settings()
     made = Unit(
@@ -283,7 +283,7 @@ def add_on(
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # as in `run`
     if not (token := os.environ.get("SUPERVISOR_TOKEN", "")):
         fail("SUPERVISOR_TOKEN is not set; outside of Home Assistant OS, use `wattloom home init` and `run`")
-    from market.at_home.addon.main import run_addon
+    from market.home_app.addon.main import run_addon
 
     logs.configure("info", as_sentences=True)  # families read it in the add-on's tab Log
     run_addon(folder, home_assistant, token, listen=page, supervisor=supervisor, tell=tell)
@@ -324,7 +324,7 @@ def _with_portal_or_tariff(
     may_ask: bool,
 ) -> "HomeSettings":
     """Return the folder's settings, or new ones, for a market's portal or for the family's own tariff."""
-    from market.at_home.folder import HomeFolder
+    from market.home_app.folder import HomeFolder
 
     portal = market.portal
     if not (market.alone or portal):
@@ -352,9 +352,9 @@ def _with_tariff(
     before: "HomeSettings | None", home: "HomeFolder", given: dict[str, str], *, may_ask: bool
 ) -> "HomeSettings":
     """Return the folder's settings, or new ones, with the family's own tariff and without a portal."""
-    from market.at_home import joining
-    from market.at_home.settings import HomeSettings
     from market.commands.home.tariff_setup import own_tariff
+    from market.home_app import joining
+    from market.home_app.settings import HomeSettings
 
     if before is not None and not before.is_alone and joining.is_in_market(home, before):
         fail(f"{home.path}: is paired with {before.portal}; run `wattloom home leave {home.path}` first")
@@ -368,7 +368,7 @@ def _with_portal(
     before: "HomeSettings | None", portal: str, gateways: list[str], portal_ca: Path | None
 ) -> "HomeSettings":
     """Return the folder's settings, or new ones, with what the options say; write nothing."""
-    from market.at_home.settings import HomeSettings, portal_problem
+    from market.home_app.settings import HomeSettings, portal_problem
 
     if problem := portal_problem(portal):
         fail(f"--portal: {problem}")
@@ -386,7 +386,7 @@ def _with_portal(
 
 def _with_page(settings: "HomeSettings", address: str) -> "HomeSettings":
     """Return settings with the address of the family's page, if one is given."""
-    from market.at_home.page.settings import PageSettings
+    from market.home_app.page.settings import PageSettings
 
     if not address:
         return settings
@@ -461,7 +461,7 @@ def _with_home_assistant(
 
 def _save(home: "HomeFolder", before: "HomeSettings | None", settings: "HomeSettings") -> None:
     """Write the settings if they have changed."""
-    from market.at_home import joining
+    from market.home_app import joining
 
     if settings == before:
         return
@@ -473,7 +473,7 @@ def _save(home: "HomeFolder", before: "HomeSettings | None", settings: "HomeSett
 
 def _join(home: "HomeFolder", before: "HomeSettings | None", settings: "HomeSettings") -> None:
     """Save the settings of a home that has just been paired, and take over its agent from the utility."""
-    from market.at_home import joining
+    from market.home_app import joining
 
     if before is None or not before.is_alone:
         _save(home, before, settings)

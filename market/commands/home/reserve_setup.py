@@ -5,8 +5,8 @@ from typing import Final
 import typer
 from msgspec.structs import replace
 
-from market.at_home.reserve import proposed_percent, reserve_share
-from market.at_home.settings import HomeSettings
+from market.home_app.reserve import proposed_percent, reserve_share
+from market.home_app.settings import HomeSettings
 from market.households.household import HomeBattery
 from wattloom.form import WrongField
 

@@ -8,9 +8,9 @@ from typing import Any, Final
 import msgspec
 import typer
 
-from market.at_home.alone.prices import keep_token
-from market.at_home.alone.tariff import SOURCES, TOKEN_FILE, OwnTariff, tariff_of
-from market.at_home.settings import HomeError
+from market.home_app.alone.prices import keep_token
+from market.home_app.alone.tariff import SOURCES, TOKEN_FILE, OwnTariff, tariff_of
+from market.home_app.settings import HomeError
 from wattloom.form import WrongField
 
 PREFIX: Final = "tariff."

@@ -23,7 +23,7 @@ from market.office.bank.accounts import join
 from market.office.bank.deposits import stored_deposits, with_deposits
 from market.office.changes.change_log import command_user
 from market.office.customers.lookup import homes_customers
-from market.town.folder import Town
+from market.storage.folder import Town
 from market.units import money
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 

@@ -9,8 +9,8 @@ import typer
 from market.office.cells import printable
 from market.office.changes.change_log import command_user
 from market.office.today import bank_today
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from market.units import money
 from network.client import ClientError
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn

@@ -11,8 +11,8 @@ import typer
 
 from market.commands import meter_file_options as formats
 from market.commands.market.replay import require_battery_size, spare_collector
-from market.data.curves.plausibility import parse_connections
-from market.data.tables.large_tables import INSTALL_PYARROW, has_pyarrow
+from market.meter_files.curves.plausibility import parse_connections
+from market.meter_files.tables.large_tables import INSTALL_PYARROW, has_pyarrow
 from wattloom.terminal import (
     AsJson,
     fail,
@@ -141,7 +141,7 @@ def assess(
         from market.assessment.customers import read_customers
         from market.assessment.files import MeterFiles, are_small
         from market.assessment.report import assess_files, write_report
-        from market.data.large.folders import list_files
+        from market.meter_files.large.folders import list_files
 
         if file:
             files = list_files(file, but=[*own_files, *lists])
@@ -182,7 +182,7 @@ def _in_words(paths: list[Path] | None) -> str:
 
 @contextmanager
 def _generated_homes() -> Iterator[Path]:
-    from market.replay.generated import generated_homes
+    from market.simulation.replay.generated import generated_homes
 
     with TemporaryDirectory(prefix="wattloom-") as scratch:
         yield generated_homes(Path(scratch, "generated"), homes=10, days=14, is_lopsided=True)

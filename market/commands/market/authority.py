@@ -13,7 +13,7 @@ from identity.parsing import describe
 from identity.passphrases import PassphraseFile, read_passphrase
 from market.commands.market.backup import Folder
 from market.commands.market.keys import keep_root_certificate, while_stopped
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.terminal import AsJson, fail, show_facts, show_progress, tell, warn
 
 Root = Annotated[
@@ -35,7 +35,7 @@ def remove_root_key(
     """
     from market.service import issuing_authority
     from market.service.renewal import RenewalResult
-    from market.town.ledger import endpoint_of
+    from market.storage.ledger import endpoint_of
 
     town, root = _open(folder, authority, passphrase_file)
     with while_stopped(town), show_progress() as shown:
@@ -62,7 +62,7 @@ def recertify(
     """
     from market.service import issuing_authority
     from market.service.issuing_authority import NewKeys
-    from market.town.ledger import endpoint_of
+    from market.storage.ledger import endpoint_of
 
     town, root = _open(folder, authority, passphrase_file)
     with while_stopped(town), show_progress() as shown:

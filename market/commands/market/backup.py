@@ -22,7 +22,7 @@ from identity.backups.terminal import (
     warn_of_unconfirmed_code,
 )
 from identity.certificates import Authority
-from market.town.folder import Town
+from market.storage.folder import Town
 from market.units import money
 from wattloom.terminal import AsJson, fail, is_address, show_facts, show_progress, tell, warn
 
@@ -319,7 +319,7 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
     """Say what a restore could not bring back, and what the operator has to do about it."""
     from market.billing.invoicing.numbering import Gap
     from market.office.homes.home_copies import read_copied_homes
-    from market.town.own_servers import hold_node_path
+    from market.storage.own_servers import hold_node_path
 
     yield from restored.notes
     if isinstance(restored.invoices, Gap):

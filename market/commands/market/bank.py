@@ -16,8 +16,8 @@ from market.billing.invoicing.ranges import find_numbers, name_invoices, with_pr
 from market.office.bank.bank_files import as_bank
 from market.office.bank.service import BankService, BookingResult, LaterOrders
 from market.office.today import bank_today
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from market.units import money
 from network.client import ClientError
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn

@@ -13,7 +13,7 @@ import typer
 from identity import files
 from market.endpoint import LedgerClient
 from market.office.today import bank_today, market_today
-from market.town.folder import Town
+from market.storage.folder import Town
 from market.units import money
 from network.client import ClientError, Refused
 from wattloom.terminal import AsJson, fail, require_folder, show_json, show_table, warn
@@ -66,7 +66,7 @@ def bank_files(
     from market.billing.invoicing.numbering import InvoicesHeld
     from market.billing.invoicing.ranges import find_numbers, name_invoices
     from market.office.bank import bank_files as office
-    from market.town.ledger import endpoint_of  # loads the service
+    from market.storage.ledger import endpoint_of  # loads the service
 
     if not_handed_in and renew is None:
         fail("--not-handed-in needs the file: add --renew FILE")
@@ -146,7 +146,7 @@ def bookkeeping(
     """
     from market.office.bank.bookkeeping import export_month, tables_of
     from market.office.documents.yearly_statements import yearly_statements
-    from market.town.ledger import endpoint_of  # as above
+    from market.storage.ledger import endpoint_of  # as above
 
     town = Town(folder)
     if to is not None and to.exists():

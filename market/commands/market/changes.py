@@ -16,9 +16,9 @@ from market.office.changes import change_notices, log_verification
 from market.office.changes.change_log import command_user
 from market.office.changes.changes_list import ChangesList, is_known, list_changes
 from market.office.customers import second_person
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
-from market.town.records.change_log import FieldChange
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
+from market.storage.records.change_log import FieldChange
 from network.client import ClientError
 from wattloom.terminal import AsJson, fail, show_json, show_table, warn
 

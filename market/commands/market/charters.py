@@ -13,9 +13,9 @@ from market.office.changes.change_log import command_user, log_charter
 from market.office.partners import charters as office
 from market.office.partners.charter_words import charter_words, state_in_words
 from market.office.partners.charters import DEFAULT_MOST_KW, SHORT_ID, CharterState, OwnCharter
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
+from market.storage.records import Records
 from network.client import Client, ClientError
 from wattloom.terminal import AsJson, fail, show_json, tell
 

@@ -22,8 +22,8 @@ from market.office.homes import importing
 from market.office.homes.importing import ImportResult, Remark
 from market.office.homes.search import HomeState, find_homes
 from market.office.today import market_now_s, market_today
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]

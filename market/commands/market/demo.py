@@ -32,9 +32,9 @@ if TYPE_CHECKING:
     from market.commands.market import showing
     from market.endpoint import Endpoint
     from market.portal.tour.page import DemoState
-    from market.replay.past_cache import PastCache
-    from market.replay.town import Replayed
-    from market.town.settings import MarketKind
+    from market.simulation.replay.past_cache import PastCache
+    from market.simulation.replay.town import Replayed
+    from market.storage.settings import MarketKind
 
 MEMORY: Final = Path("/dev/shm")  # noqa: S108 - `tempfile` makes the folder there
 ROOM_BYTES: Final = 2**30
@@ -139,8 +139,8 @@ def demo(
 
         collect_garbage_rarely()
         from market.homes.community_solver import compile_solvers
-        from market.replay.past_cache import PastCache
-        from market.replay.utilities import NETWORK
+        from market.simulation.replay.past_cache import PastCache
+        from market.simulation.replay.utilities import NETWORK
 
         folder = Path(scratch) / "demo"
         past = PastCache.open(options) if _may_cache(options) else None
@@ -278,9 +278,9 @@ def _run(
     """Start the portals, the network and the markets, and run them until the last day is billed."""
     from market.commands.market import example, showing
     from market.portal.tour.page import Phase
-    from market.replay.network import running_network
-    from market.replay.simulated_meters import admit_manufacturers
-    from market.replay.utilities import found_community
+    from market.simulation.replay.network import running_network
+    from market.simulation.replay.simulated_meters import admit_manufacturers
+    from market.simulation.replay.utilities import found_community
 
     ledgers: list[Future[Endpoint]] = [Future() for _ in examples]
 

@@ -13,27 +13,27 @@ from market.commands.market import example
 from market.office.invoice_runs.report import last_run
 from market.portal.tour.page import NEIGHBOUR_NAME, DemoState
 from market.portal.tour.steps import Milestone
-from market.replay.families import (
+from market.service.duties.monthly_invoices import write_invoices
+from market.service.market import Market
+from market.service.private_trading import desk_of, keep_trading
+from market.simulation.replay.families import (
     AHEAD_S,
     OrderingFamilies,
     scripted_homes,
     trade_by_orders,
 )
-from market.replay.holds import FUNDS_NANO, give_money, play_neighbour
-from market.replay.prepared_trades import (
+from market.simulation.replay.holds import FUNDS_NANO, give_money, play_neighbour
+from market.simulation.replay.prepared_trades import (
     SALE_ID,
     Family,
     agree_on_sale,
     deliver_sale,
     request_from_neighbours,
 )
-from market.replay.town import Replayed
-from market.replay.utilities import Together, serving_hold_nodes
-from market.service.duties.monthly_invoices import write_invoices
-from market.service.market import Market
-from market.service.private_trading import desk_of, keep_trading
-from market.town.agenda import WAITS, Duty, Event, moment_s
-from market.town.own_servers import offers_private_trades
+from market.simulation.replay.town import Replayed
+from market.simulation.replay.utilities import Together, serving_hold_nodes
+from market.storage.agenda import WAITS, Duty, Event, moment_s
+from market.storage.own_servers import offers_private_trades
 from wattloom import DAY_S
 from wattloom.supervision import running
 from wattloom.terminal import tell

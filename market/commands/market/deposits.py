@@ -12,10 +12,10 @@ from market.endpoint import LedgerClient
 from market.office.bank.bank_files import as_bank
 from market.office.bank.deposits import PAID_BACK, PAID_IN
 from market.office.changes.change_log import command_user, log_action
+from market.storage import ledger
+from market.storage.folder import Town
+from market.storage.records.change_log import ChangeSubject
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
-from market.town import ledger
-from market.town.folder import Town
-from market.town.records.change_log import ChangeSubject
 from market.units import money
 from network.client import Refused
 from wattloom.errors import WattloomError

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from market.billing.invoicing.ranges import find_number
-from market.town.folder import Town
+from market.storage.folder import Town
 from market.units import money
 from wattloom.terminal import AsJson, show_json, show_table, warn
 

@@ -18,30 +18,30 @@ from chaincode.services.records import HOUR_S, EventRef, Service, Terms
 from chaincode.transactive.masked_records import MIN_AGENTS
 from identity import files
 from market.agents.forecast.forecasts import LOAD_DAYS
-from market.communities.folder import find_pairs
-from market.data.curves.quality import Quality
-from market.data.tables.table import NotMeasured
 from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind
 from market.households.cooling import Cooling
 from market.households.devices import HeatPump, HomeCar
 from market.households.readings import Reading, Source
 from market.local_time import day_start_s
+from market.meter_files.curves.quality import Quality
+from market.meter_files.tables.table import NotMeasured
 from market.portal.people.accounts import Accounts, Role
-from market.replay.clerk import write_customers
-from market.replay.cooling import cool_before_market
-from market.replay.generated import LARGE_ROOF, SLOT_S, generated_homes
-from market.replay.grid import GridScript, HomeOptIn, ScriptStep
-from market.replay.holds import prepare_private_trades
-from market.replay.network import fitting_speed
-from market.replay.own_agents import move_home
-from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
-from market.replay.utilities import HOST, certify_meters, open_utilities
-from market.town.agenda import moment_s
-from market.town.folder import SETTINGS, Town
-from market.town.heartbeat import read_note
-from market.town.meter_enrolment import has_identity_service
-from market.town.records import Records
-from market.town.settings import MarketKind, SettingsError
+from market.simulation.replay.clerk import write_customers
+from market.simulation.replay.cooling import cool_before_market
+from market.simulation.replay.generated import LARGE_ROOF, SLOT_S, generated_homes
+from market.simulation.replay.grid import GridScript, HomeOptIn, ScriptStep
+from market.simulation.replay.holds import prepare_private_trades
+from market.simulation.replay.network import fitting_speed
+from market.simulation.replay.own_agents import move_home
+from market.simulation.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.simulation.replay.utilities import HOST, certify_meters, open_utilities
+from market.simulation.sample_homes.folder import find_pairs
+from market.storage.agenda import moment_s
+from market.storage.folder import SETTINGS, Town
+from market.storage.heartbeat import read_note
+from market.storage.meter_enrolment import has_identity_service
+from market.storage.records import Records
+from market.storage.settings import MarketKind, SettingsError
 from market.units import NANO
 from network.engine_binary import find_engine
 from wattloom.terminal import warn

@@ -10,9 +10,9 @@ import typer
 from market.local_time import name_days
 from market.office.changes.change_log import command_user
 from market.office.homes import held_readings as held
-from market.town.folder import Town
-from market.town.readings.inbox import take_again
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.readings.inbox import take_again
+from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell
 
 

@@ -11,22 +11,22 @@ import typer
 
 from market.agents.bounds import BOUNDS
 from market.commands.market.split import show_months
-from market.data.curves.plausibility import LARGEST_CONNECTION_KW
-from market.data.curves.quality import Quality
-from market.data.meter_table.layouts import described_in
-from market.data.tables.table import DataError
 from market.households.household import HomeBattery, Household
 from market.local_time import local_time
+from market.meter_files.curves.plausibility import LARGEST_CONNECTION_KW
+from market.meter_files.curves.quality import Quality
+from market.meter_files.meter_table.layouts import described_in
+from market.meter_files.tables.table import DataError
 from market.office.changes.change_log import command_user, log_home, log_readings
 from market.office.homes.moves import require_invoiced
 from market.office.today import market_now_s, market_today
-from market.town.folder import Town
-from market.town.readings.day_readings import readings_of
-from market.town.readings.file_import import held_warning, keep_layout, take_file
-from market.town.readings.held import release_held
-from market.town.readings.silent_meters import SilentMeter, silent_meters
-from market.town.readings.split_import import UnknownMeters
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.readings.day_readings import readings_of
+from market.storage.readings.file_import import held_warning, keep_layout, take_file
+from market.storage.readings.held import release_held
+from market.storage.readings.silent_meters import SilentMeter, silent_meters
+from market.storage.readings.split_import import UnknownMeters
+from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_table, warn
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]

@@ -11,7 +11,14 @@ from chaincode.api.versions import MARKET_CAS_LIMITED
 from identity.backups.recovery_code import RecoveryCode
 from identity.verify import is_market_authority
 from market.local_time import time_zone as zone_named
-from market.replay.town import EXAMPLE_TARIFF, assume_tariff
+from market.simulation.replay.town import EXAMPLE_TARIFF, assume_tariff
+from market.storage.countries import COUNTRIES, CountryProfile
+from market.storage.folder import Town
+from market.storage.membership import Membership, membership, remote_membership
+from market.storage.new_market import first_settings, write_example_prices
+from market.storage.own_servers import prepare_hold_node
+from market.storage.settings import MarketKind
+from market.storage.settings_template import ServerParameters
 from market.tariffs.cautions import current_cautions
 from market.tariffs.files import read_tariff, tariff_bytes
 from market.tariffs.history import require_clock
@@ -19,13 +26,6 @@ from market.tariffs.marketable import require_marketable, require_shared_only
 from market.tariffs.mistakes import ends_soon, no_prices
 from market.tariffs.tariff import Tariff
 from market.tariffs.unit_slips import require_cents
-from market.town.countries import COUNTRIES, CountryProfile
-from market.town.folder import Town
-from market.town.membership import Membership, membership, remote_membership
-from market.town.new_market import first_settings, write_example_prices
-from market.town.own_servers import prepare_hold_node
-from market.town.settings import MarketKind
-from market.town.settings_template import ServerParameters
 from network.client import ClientError
 from network.consortium.spec import check_host
 from wattloom.messages import Text

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from identity import files
-from market.town.folder import Town
+from market.storage.folder import Town
 from market.units import money
 from network.client import ClientError, Refused
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
@@ -64,7 +64,7 @@ def invoices(
     """
     from market.office.documents.invoice_list import find_invoices, read_listed
     from market.office.invoice_runs.run import clerks_run
-    from market.town.ledger import endpoint_of  # loads the service
+    from market.storage.ledger import endpoint_of  # loads the service
 
     if write and (is_list or search):
         fail("--write goes with neither --list nor --search; run them one after the other")

@@ -12,7 +12,7 @@ from identity.certificates import Authority
 from identity.credentials import load_pem, to_pem
 from identity.parsing import describe
 from market.commands.market.backup import Folder
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.file_locks import lock_file
 from wattloom.terminal import AsJson, fail, show_facts, show_progress, tell, warn
 
@@ -48,8 +48,8 @@ def renew_keys(
     """
     from market.office.changes.change_log import log_renewal
     from market.service import renewal
-    from market.town.key_faults import key_fault
-    from market.town.ledger import resting_clock, running_ledger
+    from market.storage.key_faults import key_fault
+    from market.storage.ledger import resting_clock, running_ledger
 
     town = Town(folder)
     issuer = None if authority is None else Authority.load(authority)
@@ -116,7 +116,7 @@ def replace_key(
     damaged. If it is interrupted, run it again.
     """
     from market.service import key_replacement
-    from market.town.ledger import resting_clock, running_ledger
+    from market.storage.ledger import resting_clock, running_ledger
 
     town = Town(folder)
 

@@ -13,8 +13,8 @@ from market.billing.invoicing.late_amounts import LateCorrection
 from market.billing.invoicing.months import days_of
 from market.local_time import name_days
 from market.office.today import market_today
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from market.units import money
 from network.client import ClientError
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell

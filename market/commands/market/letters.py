@@ -27,8 +27,8 @@ from market.office.bank.reminders import (
 from market.office.bank.service import BankService
 from market.office.invoice_runs.single_documents import cents_of
 from market.office.today import bank_today, market_now_s
-from market.town.folder import Town
-from market.town.mail import NoMailServer
+from market.storage.folder import Town
+from market.storage.mail import NoMailServer
 from market.units import money
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 

@@ -13,14 +13,14 @@ from identity import files
 from identity.credentials import ClientIdentity, load_pem, load_roots
 from identity.passphrases import PassphraseFile, read_passphrase
 from market.local_time import local_time
-from market.meter.register_filter import MAX_POWER_KW
 from market.office.changes.change_log import changing_manufacturers, command_user
 from market.office.homes.meter_administration import MeterRow, enrol_from_files, meter_rows, revoke_by_clerk
-from market.town import meter_enrolment as enrolment
-from market.town.folder import METER_ADMIN, Town
-from market.town.ledger import endpoint_of
-from market.town.manufacturer_vote import is_trusted, vote_for_manufacturer
-from market.town.settings import MarketSettings
+from market.smart_meter.register_filter import MAX_POWER_KW
+from market.storage import meter_enrolment as enrolment
+from market.storage.folder import METER_ADMIN, Town
+from market.storage.ledger import endpoint_of
+from market.storage.manufacturer_vote import is_trusted, vote_for_manufacturer
+from market.storage.settings import MarketSettings
 from network.client import NotAnswered
 from network.consortium import governance
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn

@@ -11,7 +11,7 @@ from market.local_time import local_time
 from market.office.homes import moves
 from market.office.homes.moves import ChangeResult, MeterChange, MeterTime, Move
 from market.office.today import market_today
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.terminal import AsJson, fail, show_json, warn
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]

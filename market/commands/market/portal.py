@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Final, Literal
 import typer
 
 from market.portal.people.permissions import ALL_PERMISSIONS, Permission
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.processes import check_interrupt, until_stopped
 from wattloom.terminal import fail, host_and_port, tell, warn
 
@@ -244,8 +244,8 @@ def _server(
     from market.read_model.views import Views
     from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
     from market.service.views import open_views
-    from market.town.heartbeat import beating
-    from market.town.ledger import endpoint_of
+    from market.storage.heartbeat import beating
+    from market.storage.ledger import endpoint_of
     from wattloom.monitoring import serving_metrics
     from wattloom.supervision import Supervisor
 

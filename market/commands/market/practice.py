@@ -9,8 +9,8 @@ from typing import Annotated, Final
 import typer
 
 from market.commands.market.portal import ADDRESS, Address, portal_beside
-from market.town.agenda import Duty, NoteKind
-from market.town.folder import SETTINGS, Town
+from market.storage.agenda import Duty, NoteKind
+from market.storage.folder import SETTINGS, Town
 from wattloom.processes import run_until_stopped, until_stopped
 from wattloom.terminal import show_progress, tell, warn
 
@@ -36,8 +36,8 @@ def practice(
     """
     from market.commands.market.example import PASSWORD
     from market.portal.people.accounts import Accounts, Role
-    from market.replay.practice.service import serve
-    from market.replay.practice.town import Practice
+    from market.simulation.replay.practice.service import serve
+    from market.simulation.replay.practice.town import Practice
 
     is_new = not (folder / SETTINGS).exists()
     found = Practice.create(folder, customers=customers or CUSTOMERS) if is_new else Practice.open(folder)
@@ -74,7 +74,7 @@ def advance(
     night, and the made-up bank carries out the files in FOLDER-desk/to-bank. No other market has a clock that
     can be moved.
     """
-    from market.replay.practice.town import Practice
+    from market.simulation.replay.practice.town import Practice
 
     found = Practice.open(folder)
     with show_progress() as shown:
@@ -100,7 +100,7 @@ def samples(
     They are a list of members, and the grid operator's values of the last quarter. Once these members have
     invoices, there is also the bank's statement in which all are paid. See docs/tutorials/austria.md.
     """
-    from market.replay.practice.samples import write_samples
+    from market.simulation.replay.practice.samples import write_samples
 
     town = Town(folder)
     for file in write_samples(town, town.settings.calendar.day(int(time.time()))):

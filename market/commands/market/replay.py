@@ -15,14 +15,14 @@ import typer
 
 from market.households.consent import Purpose
 from market.local_time import local_time
-from market.town.agenda import Duty, Event
-from market.town.settings import MarketKind
+from market.storage.agenda import Duty, Event
+from market.storage.settings import MarketKind
 from wattloom.processes import end_children_with_this_process
 from wattloom.terminal import AsJson, fail, show_facts, show_progress, show_table, tell, warn
 
 if TYPE_CHECKING:
     from market.households.household import Household
-    from market.replay.result import TownResult
+    from market.simulation.replay.result import TownResult
 
 NAMED_HOMES = 20
 """Most homes of a meter file whose new names the command prints."""
@@ -127,13 +127,13 @@ def replay(
     """
     spare_collector()
     from market.homes.community_solver import compile_solvers
-    from market.replay.generated import generated_homes
-    from market.replay.grid import standing_limit
-    from market.replay.network import network_of, running_network
-    from market.replay.run import replay as run_replay
-    from market.replay.simulated_meters import admit_manufacturers
-    from market.replay.town import EXAMPLE_TARIFF, open_town
     from market.service.run import SKIPPED
+    from market.simulation.replay.generated import generated_homes
+    from market.simulation.replay.grid import standing_limit
+    from market.simulation.replay.network import network_of, running_network
+    from market.simulation.replay.run import replay as run_replay
+    from market.simulation.replay.simulated_meters import admit_manufacturers
+    from market.simulation.replay.town import EXAMPLE_TARIFF, open_town
 
     if any(kw is not None and math.isnan(kw) for kw in (import_limit_kw, export_limit_kw)):
         fail("a limit must be a number of kW, such as 12")

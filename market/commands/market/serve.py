@@ -10,11 +10,11 @@ from typing import Annotated, Final
 import typer
 
 from market.commands.market import portal as portal_commands
-from market.replay.practice import PRACTICE
+from market.simulation.replay.practice import PRACTICE
+from market.storage.early_session import EarlySession, read_early_session, write_early_session
+from market.storage.folder import Town
 from market.tariffs.cautions import coarse_peak_caution, current_cautions
 from market.tariffs.errors import TariffError
-from market.town.early_session import EarlySession, read_early_session, write_early_session
-from market.town.folder import Town
 from wattloom import logs
 from wattloom.processes import run_until_stopped
 from wattloom.terminal import fail, show_progress, tell, warn

@@ -28,24 +28,24 @@ from market.office.partners.utilities import balance_cents, statement_days
 from market.portal.people.accounts import Accounts
 from market.portal.tour.page import DemoState, Phase
 from market.portal.tour.steps import CooledDay
-from market.replay.clerk import book_first_payment
-from market.replay.cooling import cooling_costs
-from market.replay.failures import FailureLimit
-from market.replay.families import (
-    LOOK_S,
-    let_agents_answer,
-)
-from market.replay.prepared_trades import Family
-from market.replay.public_offers import begin_standing_sales, keep_buying, keep_offering
-from market.replay.skipping import is_night, skip_slot, skip_to
-from market.replay.sure_partners import SurePartners
-from market.replay.town import Replayed
-from market.replay.utilities import replaying_together
 from market.service.duties.registration import gather
 from market.service.market import Market
 from market.service.private_trading import desk_of
-from market.town.clock import NOTICE_SKIP_S, ReplayClock
-from market.town.meter_enrolment import has_identity_service
+from market.simulation.replay.clerk import book_first_payment
+from market.simulation.replay.cooling import cooling_costs
+from market.simulation.replay.failures import FailureLimit
+from market.simulation.replay.families import (
+    LOOK_S,
+    let_agents_answer,
+)
+from market.simulation.replay.prepared_trades import Family
+from market.simulation.replay.public_offers import begin_standing_sales, keep_buying, keep_offering
+from market.simulation.replay.skipping import is_night, skip_slot, skip_to
+from market.simulation.replay.sure_partners import SurePartners
+from market.simulation.replay.town import Replayed
+from market.simulation.replay.utilities import replaying_together
+from market.storage.clock import NOTICE_SKIP_S, ReplayClock
+from market.storage.meter_enrolment import has_identity_service
 from market.units import money
 from network.client import list_all_async
 from wattloom import DAY_S

@@ -10,8 +10,8 @@ from typing import Annotated, Final
 import typer
 
 from market.commands.market.portal import last_url, portal_beside
-from market.town.folder import SETTINGS, Town
-from market.town.new_market import LEDGER_ADDRESS, finish_set_up, require_empty
+from market.storage.folder import SETTINGS, Town
+from market.storage.new_market import LEDGER_ADDRESS, finish_set_up, require_empty
 from wattloom import logs
 from wattloom.ports import LOOPBACK, free_address
 from wattloom.processes import run_until_stopped, until_stopped

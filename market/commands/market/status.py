@@ -15,10 +15,10 @@ import typer
 from identity.parsing import describe
 from market.local_time import day_start_s, local_time
 from market.read_model.records import TradesBySource
+from market.storage.agenda import Duty
+from market.storage.folder import Town
 from market.tariffs.stored_prices import Origin, Stage
 from market.tariffs.tariff import TariffError
-from market.town.agenda import Duty
-from market.town.folder import Town
 from market.units import NANO, WH_PER_KWH
 from wattloom.errors import WattloomError
 from wattloom.health import Check, State, worst
@@ -27,7 +27,7 @@ from wattloom.terminal import AsJson, fail, show_facts, show_table, warn
 if TYPE_CHECKING:
     from market.read_model.views import Views
     from market.service.health.mechanisms import Mechanism
-    from market.town.readings.inbox import FileNote
+    from market.storage.readings.inbox import FileNote
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
@@ -52,7 +52,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     The exit code is 1 while a check fails, and 0 if there are only warnings.
     """
     from market.service.health.checks import town_checks  # loads the service
-    from market.town.readings.inbox import file_notes
+    from market.storage.readings.inbox import file_notes
 
     town = Town(folder)
     checks = town_checks(town)
@@ -203,7 +203,7 @@ def _show_checks(town: Town, checks: Sequence[Check]) -> None:
 
 def _genesis_hash(town: Town) -> str | None:
     """Return the genesis hash for checking proofs of bills; on a network, None until the service has run."""
-    from market.town.proofs import stored_genesis_hash  # loads the billing
+    from market.storage.proofs import stored_genesis_hash  # loads the billing
 
     return stored_genesis_hash(town).hex() or None
 
@@ -289,7 +289,7 @@ def bills(
     """
     from market.read_model.views import Views
     from market.service.views import CATCH_UP, open_views  # as above
-    from market.town.read_model_lag import lag_of
+    from market.storage.read_model_lag import lag_of
 
     town = Town(folder)
     town.require_full_supply("see `wattloom market readings` and `wattloom market invoices`")

@@ -10,8 +10,8 @@ import typer
 from market.commands.market.customers import Apply, Folder
 from market.office.prices.tariff_preview import RecentBills, enter_tariff
 from market.office.today import bank_today
+from market.storage.folder import Town
 from market.tariffs.files import read_tariff, tariff_bytes
-from market.town.folder import Town
 from market.units import money
 from wattloom.terminal import AsJson, harmless, show_json, show_table, tell, warn
 

@@ -10,7 +10,7 @@ import typer
 
 from market.local_time import local_time
 from market.office.cells import spelled_out
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
 if TYPE_CHECKING:

@@ -21,8 +21,8 @@ from market.office.partners.utilities import (
     parse_month,
     read_itemised_month,
 )
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from market.units import WH_PER_KWH, money
 from network.client import ClientError
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn

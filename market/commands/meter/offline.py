@@ -11,9 +11,9 @@ import typer
 from chaincode.api.records import MAX_INT, encode
 from identity.digests import check_chain_id
 from identity.existence.signers import SIGNERS
-from market.meter.errors import MeterError
-from market.meter.meter import EXISTENCE, Meter
-from market.meter.outbox import queue_receipt
+from market.smart_meter.errors import MeterError
+from market.smart_meter.meter import EXISTENCE, Meter
+from market.smart_meter.outbox import queue_receipt
 from wattloom.terminal import Commands, host_and_port
 
 Folder = Annotated[Path, typer.Argument(help="Folder with meter.key and meter.pem, such as meters/ann.")]

@@ -24,11 +24,11 @@ from market.commands.meter.offline import (
     app,
     opened,
 )
-from market.meter import vouching
-from market.meter.errors import MeterError
-from market.meter.outbox import queue_tree
-from market.meter.relay import Relay
-from market.meter.vouching import WitnessMeter
+from market.smart_meter import vouching
+from market.smart_meter.errors import MeterError
+from market.smart_meter.outbox import queue_tree
+from market.smart_meter.relay import Relay
+from market.smart_meter.vouching import WitnessMeter
 from network.client import Client
 from wattloom import logs
 from wattloom.processes import run_until_stopped
@@ -43,7 +43,7 @@ def run(folder: Folder, password: Password = None) -> None:
     of its home's private purchases. Its settings are in FOLDER/meter.toml, which
     `wattloom market meter-settings` writes.
     """
-    from market.at_home.meter_process import run_meter
+    from market.home_app.meter_process import run_meter
 
     logs.configure("info")
     try:

@@ -17,9 +17,9 @@ from identity.backups.recovery_code import KEY_FILE, RecoveryCode
 from market.billing.bills.key import BillingError
 from market.office.changes.change_log import log_action
 from market.office.customers import second_person
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from wattloom.messages import Message
 
 LONGEST_S: Final = 1_800

@@ -24,11 +24,11 @@ from market.office.customers import second_person
 from market.office.customers.customer_cells import customer_from
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.office.customers.member_cells import foreign_treatments
+from market.storage.folder import Town
+from market.storage.own_prices import is_example
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor
 from market.tariffs.errors import TariffError
-from market.town.folder import Town
-from market.town.own_prices import is_example
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor
 from wattloom import form
 from wattloom.messages import message_of
 from wattloom.yaml_form import as_record, parse_texts

@@ -14,11 +14,11 @@ from tomlkit.items import Comment, Table
 from identity import files
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
 from market.office.changes.change_log import differences
-from market.town.folder import SETTINGS, Town
-from market.town.mail import ascii_address
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
-from market.town.settings import MailSettings, parse_settings
+from market.storage.folder import SETTINGS, Town
+from market.storage.mail import ascii_address
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
+from market.storage.settings import MailSettings, parse_settings
 from wattloom.form import WrongField, as_text
 
 FIELDS: Final = ("host", "port", "security", "user", "sender", "invoices_from")

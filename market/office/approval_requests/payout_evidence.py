@@ -9,9 +9,9 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction
 from market.billing.bank.payout_limit import Payout, payout_of, payouts_in, read_register
 from market.office.approval_requests.previews import Preview, PreviewLine
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeSubject, ChangeWay
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeSubject, ChangeWay
 
 STEPS_OF_REQUESTS: Final = (ChangeSubject.REQUEST, ChangeSubject.DECISION)
 

@@ -16,8 +16,8 @@ from market.office.approval_requests.previews import Preview
 from market.office.approval_requests.store import close_request, store_request, waiting_requests
 from market.office.changes.change_log import SERVICE
 from market.office.customers.lookup import customers_of, payout_limit_of
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 
 
 async def write_guarded(

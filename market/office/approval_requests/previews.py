@@ -5,7 +5,7 @@ import hashlib
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from market.town.records.change_log import LoggedChange
+from market.storage.records.change_log import LoggedChange
 
 
 class PreviewLine(msgspec.Struct, frozen=True, kw_only=True):

@@ -7,9 +7,9 @@ import msgspec
 from market.office.approval_requests.actions import Action, MemberPrices, Payouts, Refund, kind_of
 from market.office.approval_requests.previews import Preview
 from market.office.changes.change_log import differences
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeLog, ChangeSubject, LoggedChange
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeLog, ChangeSubject, LoggedChange
 from market.units import money
 from wattloom.errors import WattloomError
 from wattloom.messages import (

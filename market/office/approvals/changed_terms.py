@@ -8,9 +8,9 @@ from market.office.cells import BadCells
 from market.office.customers.home_table import HomeTable, Row
 from market.office.homes.importing import import_homes, import_preview, one_row
 from market.office.homes.other_meters import plan_weights, save_weights, weights_preview
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor
 
 
 def run_changed_terms(

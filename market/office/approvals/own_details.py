@@ -14,9 +14,9 @@ from market.office.approval_requests.store import (
 from market.office.cells import Cells, Say
 from market.office.homes.importing import ImportResult, import_homes, import_preview, one_row
 from market.office.today import market_now_s
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeWay
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeWay
 
 RESIDENT: Final = ChangeAuthor(ChangeWay.RESIDENT)
 """It does not name the account, because that name must not outlast the home's erasure."""

@@ -64,9 +64,9 @@ from market.office.invoice_runs.late_invoicing import HAS_CHANGED
 from market.office.invoice_runs.single_documents import DocumentService
 from market.office.prices.correction_effect import correction_effect
 from market.office.prices.price_corrections import CorrectionPlan, plan_correction, save_correction
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeWay
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeWay
 from wattloom.messages import (
     Message,
 )

@@ -18,9 +18,9 @@ from market.billing.invoicing.numbering import require_resumed, writing
 from market.office.bank.bank_files import TIMEOUT_S
 from market.office.changes.change_log import command_user, log_action
 from market.office.customers.lookup import customers_of
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from wattloom.messages import (
     Message,
     Remedy,

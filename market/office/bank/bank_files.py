@@ -21,8 +21,8 @@ from market.office.cells import Say
 from market.office.changes.change_log import log_bank_work
 from market.office.customers.lookup import customers_of, payout_limit_of
 from market.office.today import market_today
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 from network.client import AsyncClient
 
 T = TypeVar("T")

@@ -31,7 +31,7 @@ from market.office.bank.bank_files import TIMEOUT_S, as_bank
 from market.office.bank.deposits import stored_deposits
 from market.office.cells import Say
 from market.office.customers.home_table import write_table
-from market.town.folder import Town
+from market.storage.folder import Town
 from network.client import ClientError
 from wattloom.messages import (
     Message,

@@ -18,9 +18,9 @@ from market.billing.bank.items import Receivables
 from market.read_model.database import ViewDatabase
 from market.read_model.records import AccountMovement, MovementKind
 from market.read_model.views import Views
+from market.storage.folder import Town
+from market.storage.read_model_lag import lag_of
 from market.tariffs.invoice_lines import to_cents
-from market.town.folder import Town
-from market.town.read_model_lag import lag_of
 from wattloom.databases import DatabaseUnusable
 from wattloom.messages import (
     Message,

@@ -20,8 +20,8 @@ from market.billing.letters.texts import fee_text
 from market.office.bank.service import TIMEOUT_S, BankService
 from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.single_documents import DocumentService
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 from market.units import money
 from wattloom.messages import (
     Message,

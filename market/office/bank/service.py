@@ -38,15 +38,15 @@ from market.billing.invoicing.numbering import (
     state_format,
     writing,
 )
-from market.data.reader_process import ReaderAway, read_apart
-from market.data.tables.table import DataError
 from market.endpoint import LedgerClient
+from market.meter_files.reader_process import ReaderAway, read_apart
+from market.meter_files.tables.table import DataError
 from market.office.bank.accounts import plan_write_off
 from market.office.cells import Say
 from market.office.changes.change_log import log_bank_work
 from market.office.customers.lookup import customers_in_file, customers_of, payout_limit_of
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 from market.units import money
 from network.client import ClientError
 from wattloom.errors import WattloomError

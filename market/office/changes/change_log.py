@@ -34,12 +34,11 @@ from market.office.customers import second_person
 from market.office.customers.customer_cells import cells_of
 from market.office.customers.home_cells import home_cells
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
-from market.tariffs.tariff import LINES, Tariff, TariffError
-from market.town.folder import SETTINGS, Town
-from market.town.meter_enrolment import IDENTITY, manufacturers_of
-from market.town.periods import PeriodChange
-from market.town.records import Records
-from market.town.records.change_log import (
+from market.storage.folder import SETTINGS, Town
+from market.storage.meter_enrolment import IDENTITY, manufacturers_of
+from market.storage.periods import PeriodChange
+from market.storage.records import Records
+from market.storage.records.change_log import (
     ChangeAuthor,
     ChangeLog,
     ChangeSubject,
@@ -47,7 +46,8 @@ from market.town.records.change_log import (
     FieldChange,
     LoggedChange,
 )
-from market.town.records.changes import Transaction
+from market.storage.records.changes import Transaction
+from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.units import money
 
 Texts = Mapping[str, str]

@@ -17,10 +17,10 @@ from market.billing.letters.texts import change_text
 from market.billing.wording import Wording
 from market.office.customers.home_table import write_table
 from market.office.customers.lookup import customers_in_file
-from market.town.folder import Town
-from market.town.mail import MailDeclined, MailError, NoMailServer, NotSent, connected, send
-from market.town.records import Records
-from market.town.records.change_log import (
+from market.storage.folder import Town
+from market.storage.mail import MailDeclined, MailError, NoMailServer, NotSent, connected, send
+from market.storage.records import Records
+from market.storage.records.change_log import (
     ChangeAuthor,
     ChangeLog,
     ChangeNotice,
@@ -29,7 +29,7 @@ from market.town.records.change_log import (
     LoggedChange,
     NoticeState,
 )
-from market.town.settings import MAIL_ADDRESS
+from market.storage.settings import MAIL_ADDRESS
 from wattloom import DAY_S
 from wattloom.messages import Message
 from wattloom.processes import check_stop

@@ -7,9 +7,9 @@ from market.office.cells import Say
 from market.office.changes.change_log import follow_files
 from market.office.customers.lookup import homes_customers
 from market.office.customers.second_person import waiting_for_approval
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeLog, ChangeNotice, ChangeSubject, LoggedChange
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeLog, ChangeNotice, ChangeSubject, LoggedChange
 from wattloom.messages import (
     message_of,
 )

@@ -6,9 +6,9 @@ import msgspec
 
 from chaincode.api.errors import UnknownFunction
 from chaincode.registry.change_logs import LogHead, PageOfLogHeads, RecordedLogHead
-from market.town.records import Records
-from market.town.records.change_log import ChangeSubject, LoggedChange, SealedRow
-from market.town.records.log_chain import BEFORE_FIRST, fits
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeSubject, LoggedChange, SealedRow
+from market.storage.records.log_chain import BEFORE_FIRST, fits
 from network.client import AsyncClient, Refused, list_all_async
 from wattloom import DAY_S
 from wattloom.errors import WattloomError

@@ -12,7 +12,7 @@ from msgspec.structs import asdict, replace
 
 from market.billing.bank.addresses import country_code
 from market.billing.customers import Customer, Language, Mandate, plain_iban
-from market.data.meter_table.words import fold
+from market.meter_files.meter_table.words import fold
 from market.office.cells import (
     BadCells,
     CellProblem,
@@ -26,7 +26,7 @@ from market.office.cells import (
 )
 from market.office.customers.member_cells import member_cells, read_member_cells
 from market.office.customers.tariff_cells import read_tariff_cells, tariff_cells
-from market.town.mail import ascii_address
+from market.storage.mail import ascii_address
 
 LONGEST_LINE, MAX_LINES = 70, 5
 

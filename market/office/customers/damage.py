@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from datetime import date, time, timedelta
 from typing import Final
 
-from market.data.tables.workbooks import TypedCell
+from market.meter_files.tables.workbooks import TypedCell
 from market.office.cells import CellProblem, rounded
 
 KEPT_DIGITS: Final = 15

@@ -8,9 +8,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from market.data.curves.plausibility import LARGEST_CONNECTION_KW
-from market.data.tables.numbers import GAPS, NotANumber, Notation
 from market.households.household import Household
+from market.meter_files.curves.plausibility import LARGEST_CONNECTION_KW
+from market.meter_files.tables.numbers import GAPS, NotANumber, Notation
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_id, read_text
 
 

@@ -13,12 +13,12 @@ from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from market.data.meter_table.words import fold
-from market.data.reader_process import read_apart
-from market.data.tables.moments import DateOrder, NotAMoment
-from market.data.tables.sources import Intake, parts_of
-from market.data.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReadings, clean, reading
-from market.data.tables.workbooks import TypedCell
+from market.meter_files.meter_table.words import fold
+from market.meter_files.reader_process import read_apart
+from market.meter_files.tables.moments import DateOrder, NotAMoment
+from market.meter_files.tables.sources import Intake, parts_of
+from market.meter_files.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReadings, clean, reading
+from market.meter_files.tables.workbooks import TypedCell
 from market.office.cells import CellProblem, day_of, printable
 from market.office.customers.damage import as_seen, damage_of, doubts_of_cells
 from market.office.customers.member_cells import OF_NEW_MEMBERS

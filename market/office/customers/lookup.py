@@ -22,9 +22,9 @@ from market.office.customers.second_person import (
     is_needed,
     unapproved_ibans,
 )
+from market.storage.folder import Town
+from market.storage.records import Records
 from market.tariffs.tariff import Tariff
-from market.town.folder import Town
-from market.town.records import Records
 from wattloom.messages import Message, system_reason
 
 CUSTOMERS: Final = "customers.yaml"

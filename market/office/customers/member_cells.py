@@ -11,8 +11,8 @@ from market.billing.customers import Customer
 from market.billing.home_tariffs import TariffChoice, first_difference
 from market.billing.vat import TREATMENTS, is_foreign
 from market.office.cells import CellProblem, Cells, noting, read_day, read_text, read_yes
+from market.storage.records.points import MeteringPoint
 from market.tariffs.tariff import Tariff
-from market.town.records.points import MeteringPoint
 
 CHOICES: Final = {"member_tariff": "tariffs", "vat_treatment": "vat_treatments"}
 """The `Customer` field for each column. The matching `_since` column has the newest choice's month."""

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 from typing import Final
 
-from market.data.tables.table import HEADER_WITHIN_LINES, Line
+from market.meter_files.tables.table import HEADER_WITHIN_LINES, Line
 from market.office.cells import CellProblem, printable
 
 COLUMNS: Final = {

@@ -12,9 +12,9 @@ from market.billing.customers import Customer
 from market.billing.index import stamp_of
 from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS, homes_customers
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.size_cache import SizeCache
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.size_cache import SizeCache
 
 Row = TypeVar("Row")
 

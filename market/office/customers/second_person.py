@@ -18,10 +18,10 @@ from sqlalchemy import column, func, select, table
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
 from market.office.cells import spelled_out
-from market.town.folder import Town
-from market.town.portal_settings import Permission
-from market.town.records import Records
-from market.town.records.change_log import (
+from market.storage.folder import Town
+from market.storage.portal_settings import Permission
+from market.storage.records import Records
+from market.storage.records.change_log import (
     ChangeAuthor,
     ChangeLog,
     ChangeSubject,

@@ -26,9 +26,9 @@ from market.billing.letters import outbox, reminders
 from market.billing.letters.outbox import MAIL, Mailing, MailState
 from market.billing.pdf.logo import logo_of
 from market.office.customers.lookup import customers_of
-from market.town.folder import Town
-from market.town.mail import ascii_address
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.mail import ascii_address
+from market.storage.records import Records
 from wattloom.messages import (
     Message,
     Remedy,

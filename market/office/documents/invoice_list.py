@@ -18,9 +18,9 @@ from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
 from market.billing.invoicing.ranges import printed_in, read_printed
 from market.office.customers.search import matching_homes
 from market.office.invoice_runs.report import Document
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.size_cache import SizeCache
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.size_cache import SizeCache
 
 PDF: Final = re.compile(r"(?P<home>.+)-(?P<number>[0-9]+)\.pdf")
 MONTH: Final = re.compile(r"(?<!\S)[0-9]{4}-[0-9]{2}(?!\S)")

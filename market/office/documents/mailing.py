@@ -19,8 +19,8 @@ from market.billing.letters.texts import invoice_text, mail_text, reminder_title
 from market.billing.wording import Wording
 from market.office.changes.change_log import author_of, log_action
 from market.office.documents.dispatch import DamagedDocuments, Dispatch
-from market.town.folder import Town
-from market.town.mail import (
+from market.storage.folder import Town
+from market.storage.mail import (
     MAX_UNANSWERED,
     MailError,
     MailRefused,
@@ -30,9 +30,9 @@ from market.town.mail import (
     connected,
     send,
 )
-from market.town.records import Records
-from market.town.records.change_log import ChangeSubject
-from market.town.settings import MailSettings
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeSubject
+from market.storage.settings import MailSettings
 from wattloom import DAY_S
 from wattloom.messages import (
     Message,

@@ -14,8 +14,8 @@ from market.billing.letters.reminders import customer_today
 from market.billing.pdf.logo import logo_of
 from market.office.customers.lookup import customers_of
 from market.office.documents.invoice_list import pdf_name
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 
 
 class StatementFile(NamedTuple):

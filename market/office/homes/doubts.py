@@ -15,8 +15,8 @@ from market.billing.customers import Customer
 from market.office.cells import CellProblem, Cells
 from market.office.customers.damage import KEPT_DIGITS
 from market.office.customers.home_table import Row
-from market.town.records import Records
-from market.town.records.change_log import ChangeSubject
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeSubject
 from wattloom import DAY_S
 
 LONG_IDS: Final = ("meter", "feed_in_meter", "mandate_reference")

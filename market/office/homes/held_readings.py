@@ -9,15 +9,15 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from market.data.curves.plausibility import LARGEST_CONNECTION_KW, OVER_CONNECTION
 from market.households.readings import Source
+from market.meter_files.curves.plausibility import LARGEST_CONNECTION_KW, OVER_CONNECTION
 from market.office.changes.change_log import log_action, log_home
 from market.office.today import market_today
-from market.town.folder import Town
-from market.town.high_readings import larger_flow_wh
-from market.town.periods import earliest_day
-from market.town.readings.estimates import estimate_day
-from market.town.readings.held import (
+from market.storage.folder import Town
+from market.storage.high_readings import larger_flow_wh
+from market.storage.periods import earliest_day
+from market.storage.readings.estimates import estimate_day
+from market.storage.readings.held import (
     awaited_days,
     awaited_files,
     end_hold,
@@ -25,11 +25,11 @@ from market.town.readings.held import (
     release_held,
     unread_files,
 )
-from market.town.readings.inbox import dismiss_note
-from market.town.readings.long_intervals import end_spread
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
-from market.town.records.held import HeldDay
+from market.storage.readings.inbox import dismiss_note
+from market.storage.readings.long_intervals import end_spread
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject
+from market.storage.records.held import HeldDay
 from market.units import WH_PER_KWH
 from wattloom.errors import WattloomError
 from wattloom.messages import Message

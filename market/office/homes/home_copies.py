@@ -14,8 +14,8 @@ from market.holds.database import HoldDatabase, homes
 from market.holds.errors import HoldNodeUnusable
 from market.holds.folder import HoldFolder
 from market.households.household import Household
-from market.town.folder import Town
-from market.town.own_servers import HOLD_NODE, hold_node_path
+from market.storage.folder import Town
+from market.storage.own_servers import HOLD_NODE, hold_node_path
 from wattloom.errors import WattloomError
 from wattloom.health import reason_of
 from wattloom.logs import log

@@ -62,13 +62,13 @@ from market.office.homes.tariff_changes import (
 )
 from market.office.invoice_runs.progress import mark_preview_outdated
 from market.office.invoice_runs.report import ask_for_run
+from market.storage.folder import Town
+from market.storage.periods import NameTaken, PeriodChange, named
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, FieldChange
+from market.storage.records.changes import Transaction
+from market.storage.records.points import MeteringPoint
 from market.tariffs.tariff import TariffError
-from market.town.folder import Town
-from market.town.periods import NameTaken, PeriodChange, named
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, FieldChange
-from market.town.records.changes import Transaction
-from market.town.records.points import MeteringPoint
 from wattloom.file_locks import lock_file
 
 NO_TEXT: Final = "\N{EN DASH}"

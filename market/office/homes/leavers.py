@@ -6,12 +6,12 @@ from contextlib import suppress
 from datetime import date
 
 from market.billing.customers import Customer
-from market.data.meter_ids import ungrouped
+from market.meter_files.meter_ids import ungrouped
 from market.office.cells import BadCells, CellProblem, Cells, read_day
 from market.office.customers.customer_cells import customer_from
 from market.office.customers.home_table import HomeTable, Row
 from market.office.homes.members import DIRECTIONS, Points
-from market.town.records.points import MeteringPoint
+from market.storage.records.points import MeteringPoint
 
 _Owned = tuple[str, MeteringPoint]
 

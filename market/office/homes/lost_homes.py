@@ -12,8 +12,8 @@ from market.billing.customers import Customer
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import GAP
 from market.office.customers.lookup import homes_customers
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 
 MeterDays = tuple[str, date | None, date | None]
 """A meter or metering point, with its first and last day."""

@@ -7,7 +7,7 @@ from typing import Final
 from market.office.cells import CellProblem, Cells, read_day
 from market.office.customers.home_table import HomeTable, Row
 from market.office.homes.members import point_cells
-from market.town.records.points import MeteringPoint
+from market.storage.records.points import MeteringPoint
 
 DAY: Final = timedelta(days=1)
 

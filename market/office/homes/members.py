@@ -15,15 +15,15 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from market.billing.customers import Customer
-from market.data.meter_ids import ungrouped
-from market.data.splits.points import PointDirection
+from market.meter_files.meter_ids import ungrouped
+from market.meter_files.splits.points import PointDirection
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text, unit_problem
 from market.office.changes.change_log import as_one_word
 from market.office.customers.customer_cells import customer_from
 from market.office.customers.home_table import Row
+from market.storage.records.change_log import FieldChange
+from market.storage.records.points import MeteringPoint
 from market.tariffs.unit_slips import is_below_one_cent
-from market.town.records.change_log import FieldChange
-from market.town.records.points import MeteringPoint
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
 POINT_COLUMNS: Final = ("meter", "direction", "since", "until", "cents_per_kwh", "tariff")

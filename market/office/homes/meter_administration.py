@@ -11,15 +11,15 @@ import msgspec
 from identity.credentials import load_pem
 from identity.device_certificates import parse_device
 from identity.errors import IdentityError
-from market.meter.reports import Readiness
 from market.office.changes.change_log import log_action
 from market.office.today import market_now_s
-from market.town.folder import Town
-from market.town.meter_enrolment import MeterRefused, enrol_meters, homes_of_meters, revoke_meter
-from market.town.periods import homes_by_meter
-from market.town.records import Records
-from market.town.records.certified_meters import CertifiedMeter
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.smart_meter.reports import Readiness
+from market.storage.folder import Town
+from market.storage.meter_enrolment import MeterRefused, enrol_meters, homes_of_meters, revoke_meter
+from market.storage.periods import homes_by_meter
+from market.storage.records import Records
+from market.storage.records.certified_meters import CertifiedMeter
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from wattloom.messages import Message, Remedy
 
 

@@ -14,14 +14,14 @@ from market.office.changes.change_log import command_user, log_homes
 from market.office.customers.lookup import customers_in_file
 from market.office.invoice_runs.progress import mark_preview_outdated
 from market.office.today import market_now_s
-from market.town.folder import Town
-from market.town.late_marking import closed_days, mark_late_move
-from market.town.periods import HomesEdit, PeriodChange, named, own_meters, with_days
-from market.town.readings.inbox import take_again
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor
-from market.town.records.changes import Transaction
-from market.town.refusals import ChangeRefused, NameTaken, RefusalReason
+from market.storage.folder import Town
+from market.storage.late_marking import closed_days, mark_late_move
+from market.storage.periods import HomesEdit, PeriodChange, named, own_meters, with_days
+from market.storage.readings.inbox import take_again
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor
+from market.storage.records.changes import Transaction
+from market.storage.refusals import ChangeRefused, NameTaken, RefusalReason
 
 DAY: Final = timedelta(days=1)
 

@@ -12,9 +12,9 @@ from market.agents.forecast.next_slot import past_scenarios_kwh
 from market.agents.store import Plan
 from market.households.consent import Purpose
 from market.households.household import Household
-from market.town.folder import Town
-from market.town.key_faults import key_fault, noted_homes, refused_homes
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.key_faults import key_fault, noted_homes, refused_homes
+from market.storage.records import Records
 
 
 class OrderStatus(StrEnum):

@@ -27,9 +27,9 @@ from market.office.customers.second_person import has_four_eyes
 from market.office.invoice_runs.progress import forget_preview
 from market.office.invoice_runs.report import invoiced_through
 from market.office.prices.price_kinds import Limits, read_number
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from wattloom.messages import Message
 
 WEIGHT: Final = Limits(1_000_000, 2, ("%", "\N{PER MILLE SIGN}", "m²", "m2"))

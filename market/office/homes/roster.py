@@ -12,17 +12,17 @@ from market.billing.bank.checks import shared_mandates
 from market.billing.customers import Customer
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import GAP
-from market.data.meter_ids import ByMeter, ungrouped
 from market.households.household import Household
+from market.meter_files.meter_ids import ByMeter, ungrouped
 from market.office.cells import BadCells, CellProblem, Cells, lost_zeros, read_day, read_id
 from market.office.customers.customer_cells import customer_from
 from market.office.customers.lookup import homes_customers
 from market.office.homes.home_copies import read_copied_homes
 from market.office.homes.lost_homes import is_same_home, read_lost_homes
-from market.town.folder import Town
-from market.town.periods import MeterTaken, require_own_meters
-from market.town.records import Records
-from market.town.records.points import MeteringPoint
+from market.storage.folder import Town
+from market.storage.periods import MeterTaken, require_own_meters
+from market.storage.records import Records
+from market.storage.records.points import MeteringPoint
 
 METERS: Final = ("meter", "feed_in_meter")
 FAR_AHEAD: Final = timedelta(days=366)

@@ -17,8 +17,8 @@ from market.local_time import local_time
 from market.office.cells import Say
 from market.office.customers.lookup import homes_customers
 from market.office.customers.search import NOBODY, homes_with_points, searchable_home, select
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 from wattloom.messages import (
     message_of,
 )

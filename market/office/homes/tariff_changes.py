@@ -19,16 +19,16 @@ from market.billing.home_tariffs import (
 from market.billing.invoicing.months import months_later
 from market.office.cells import CellProblem
 from market.office.invoice_runs.report import invoiced_through
+from market.storage.agenda import AHEAD
+from market.storage.folder import Town
+from market.storage.modes import MONTHS
+from market.storage.records import Records
+from market.storage.records.changes import Transaction
 from market.tariffs.cautions import nearest_day
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.narrowest import ends_sharing, narrowest_prices
 from market.tariffs.spot import quarters_of
 from market.tariffs.tariff import Tariff, TariffError
-from market.town.agenda import AHEAD
-from market.town.folder import Town
-from market.town.modes import MONTHS
-from market.town.records import Records
-from market.town.records.changes import Transaction
 
 Changes = Mapping[str, tuple[Customer | None, Customer]]
 """Customers before and after a change, by home."""

@@ -15,8 +15,8 @@ from market.office.approval_requests.actions import Credit
 from market.office.approval_requests.store import close_request, waiting_requests
 from market.office.changes.change_log import author_of
 from market.office.invoice_runs.months import TownMonth
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 from wattloom.messages import (
     Message,
     Text,

@@ -17,9 +17,9 @@ from market.billing.invoicing.documents import invoiced_months
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import DAY, months_later
 from market.office.customers.lookup import customers_of
-from market.town.folder import Town
-from market.town.price_corrections import read_corrections
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.price_corrections import read_corrections
+from market.storage.records import Records
 
 NOTE: Final = "run/invoiced-months.json"
 

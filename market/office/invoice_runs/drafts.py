@@ -10,7 +10,7 @@ from identity import files
 from market.billing.customers import Utility
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.pdf.logo import logo_of
-from market.town.folder import Town
+from market.storage.folder import Town
 
 DRAFTS_FILE: Final = "run/drafts.jsonl"
 """The invoices of the portal's latest preview, one on each line. Backups leave this folder out."""

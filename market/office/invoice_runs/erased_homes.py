@@ -10,10 +10,10 @@ from datetime import date
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_section import MeterUse
-from market.data.splits.points import PointDirection
 from market.households.household import Household
+from market.meter_files.splits.points import PointDirection
 from market.office.invoice_runs.months import InvoiceRunContext
-from market.town.records.points import MeteringPoint
+from market.storage.records.points import MeteringPoint
 from wattloom.messages import (
     Message,
     Text,

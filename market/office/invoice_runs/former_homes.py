@@ -23,8 +23,8 @@ from market.billing.invoicing.payment import InvoicePayment
 from market.office.invoice_runs.months import InvoiceRunContext, read_known_accounts
 from market.office.invoice_runs.report import Pending, RunReport
 from market.office.invoice_runs.uneven_accounts import evening_reference, find_uneven
+from market.storage.folder import Town
 from market.tariffs.invoice_lines import to_cents
-from market.town.folder import Town
 from market.units import money
 from wattloom.messages import (
     Message,

@@ -23,9 +23,9 @@ from market.billing.invoicing.late_amounts import LateCorrection, LateState, Res
 from market.billing.invoicing.meter_weights import read_weights, weights_in, with_next_tenants
 from market.billing.invoicing.numbering import INVOICES_FOLDER, last_number, state_format
 from market.office.invoice_runs.report import ask_for_run
-from market.town.folder import Town
-from market.town.readings.day_readings import readings_of
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.readings.day_readings import readings_of
+from market.storage.records import Records
 from wattloom.messages import (
     Message,
 )

@@ -32,11 +32,11 @@ from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.changes.change_log import log_action
 from market.office.invoice_runs.late_decision_backup import LOST_CHANGES, store_decisions
 from market.office.invoice_runs.report import ask_for_run
-from market.town.folder import Town
-from market.town.late_marking import mark_late
-from market.town.readings.day_readings import readings_of
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.storage.folder import Town
+from market.storage.late_marking import mark_late
+from market.storage.readings.day_readings import readings_of
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from market.units import money
 from wattloom.messages import (
     Message,

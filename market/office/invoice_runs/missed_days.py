@@ -9,8 +9,8 @@ from datetime import date
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import read_gap
 from market.office.invoice_runs.report import last_run
-from market.town.folder import Town
-from market.town.modes import MONTHS
+from market.storage.folder import Town
+from market.storage.modes import MONTHS
 
 
 def first_closed_day(town: Town) -> date:

@@ -15,7 +15,7 @@ from market.billing.invoicing.numbering import Gap
 from market.billing.invoicing.terms import InvoiceTerms
 from market.office.invoice_runs.missed_days import first_closed_day
 from market.office.invoice_runs.months import InvoiceRunContext
-from market.town.folder import SETTINGS
+from market.storage.folder import SETTINGS
 from wattloom.messages import (
     Message,
     Text,

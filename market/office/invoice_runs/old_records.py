@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Final
 
 from identity import files
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeSubject
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeSubject
 from wattloom.messages import (
     Message,
     Text,

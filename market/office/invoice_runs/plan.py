@@ -60,11 +60,11 @@ from market.office.invoice_runs.split_bills import make_split_bills, settle_spli
 from market.office.invoice_runs.tariff_entry import follow_tariff_file
 from market.office.invoice_runs.uneven_accounts import VoidBill, void_bills
 from market.office.invoice_runs.year_end import DECEMBER_CHANGES, require_year_end
+from market.storage.agenda import INCOMPLETE, Duty
+from market.storage.folder import SETTINGS
+from market.storage.modes import MONTHS
+from market.storage.price_corrections import read_corrections, with_corrections
 from market.tariffs.tariff import Tariff
-from market.town.agenda import INCOMPLETE, Duty
-from market.town.folder import SETTINGS
-from market.town.modes import MONTHS
-from market.town.price_corrections import read_corrections, with_corrections
 from wattloom.messages import (
     Message,
     Text,

@@ -29,8 +29,8 @@ from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.progress import Job, lock_job, progress_saver, save_job
 from market.office.invoice_runs.report import RunReport
 from market.office.invoice_runs.run import clerks_run, write_run
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from network.client import Client, ClientError
 from wattloom.health import is_foreseen, reason_of
 from wattloom.logs import configure, log

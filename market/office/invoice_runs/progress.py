@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from identity import files
 from market.office.invoice_runs.plan import Progress
 from market.office.invoice_runs.report import RunReport
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.file_locks import lock_file
 from wattloom.messages import (
     Message,

@@ -15,10 +15,10 @@ from market.billing.index import stamp_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import state_format
-from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, NoteKind
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.size_cache import SizeCache
+from market.storage.agenda import DONE, INCOMPLETE, Duty, DutyResult, NoteKind
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.size_cache import SizeCache
 from wattloom.messages import (
     Message,
     Text,

@@ -43,11 +43,11 @@ from market.office.invoice_runs.single_documents import finish_reissue
 from market.office.invoice_runs.uneven_accounts import book_void_bills
 from market.office.invoice_runs.waiting_days import bill_waiting_days
 from market.office.invoice_runs.year_end import require_year_end
-from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
-from market.town.folder import Town
-from market.town.readings.inbox import waiting_files
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor
+from market.storage.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
+from market.storage.folder import Town
+from market.storage.readings.inbox import waiting_files
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor
 from wattloom.health import reason_of
 from wattloom.logs import log
 from wattloom.messages import (

@@ -18,8 +18,8 @@ from market.office.invoice_runs.late_decision_backup import apply_restored_decis
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.old_months import OldMonths, find_old_months
 from market.office.invoice_runs.report import RunReport
-from market.town.modes import MONTHS
-from market.town.price_corrections import months_to_correct
+from market.storage.modes import MONTHS
+from market.storage.price_corrections import months_to_correct
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,9 +38,9 @@ from market.office.changes.change_log import author_of, command_user, log_action
 from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.old_records import note_last_invoice
 from market.office.invoice_runs.report import ask_for_run
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from market.typed_numbers import PERCENT, parse_cents, parse_number
 from market.units import money
 from wattloom.messages import (

@@ -31,22 +31,22 @@ from market.billing.invoicing.home_month import HomeMonth
 from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of
 from market.billing.invoicing.split_invoice import bill_split_month, with_discounts
 from market.billing.vat import charged_percent
-from market.data.curves.plausibility import OVER_CONNECTION, SPIKE_KW
-from market.data.curves.quality import Quality
-from market.data.splits.points import STEP_S, PointDirection
 from market.local_time import Ints, named_days
+from market.meter_files.curves.plausibility import OVER_CONNECTION, SPIKE_KW
+from market.meter_files.curves.quality import Quality
+from market.meter_files.splits.points import STEP_S, PointDirection
 from market.office.invoice_runs.months import InvoiceRunContext
-from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
-from market.town.folder import Town
-from market.town.issuing_limit import fit_own_limit
-from market.town.own_prices import in_place_of_example, require_own_prices
-from market.town.readings.split_months import (
+from market.storage.folder import Town
+from market.storage.issuing_limit import fit_own_limit
+from market.storage.own_prices import in_place_of_example, require_own_prices
+from market.storage.readings.split_months import (
     OwnValues,
     SplitMonth,
     month_slots,
     read_split_month,
     some_points,
 )
+from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from market.units import NANO
 from network.client import AsyncClient, Refused, list_all_async, whole
 from wattloom.messages import (

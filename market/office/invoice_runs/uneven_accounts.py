@@ -21,7 +21,7 @@ from market.billing.invoicing.issuer import Issuer
 from market.billing.invoicing.numbering import Gap, read_gap, write_gap
 from market.billing.invoicing.terms import read_terms
 from market.office.invoice_runs.months import InvoiceRunContext, TownMonth
-from market.town.folder import Town
+from market.storage.folder import Town
 from network.client import Refused
 
 PASSED_OVER: Final = {each.code for each in (AlreadyExists, InsufficientFunds, NotFound, UnknownFunction)}

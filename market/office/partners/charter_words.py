@@ -13,11 +13,11 @@ from chaincode.metering.matching import OFFER_WITHIN_S
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
 from market.local_time import local_time, time_zone
 from market.office.partners.charters import CharterError, CharterState, OwnCharter, require_fit
+from market.storage.agenda import moment_s
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.settings import MarketSettings
 from market.tariffs.errors import NoPrice, TariffError
-from market.town.agenda import moment_s
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.settings import MarketSettings
 from market.units import NANO, WH_PER_KWH
 from wattloom.messages import Message, message_of
 

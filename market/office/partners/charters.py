@@ -31,9 +31,9 @@ from chaincode.metering.joint_records import (
 from chaincode.metering.records import PageOfPeriods, Period, PeriodRef, Rule, is_peer_to_peer
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
 from market.local_time import day_start_s
+from market.storage.agenda import moment_s
+from market.storage.folder import Town
 from market.tariffs.unit_slips import is_below_one_cent
-from market.town.agenda import moment_s
-from market.town.folder import Town
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 from market.units import WH_PER_KWH
 from network.client import Client, Refused, list_all, whole

@@ -20,7 +20,7 @@ from chaincode.metering.joint_debts import JointEntries, JointEntry, JointMonth
 from chaincode.metering.joint_records import FlowTotals, JointFlow, JointMatch, PageOfCharters, SignedCharter
 from chaincode.metering.joint_sharing import totals_of
 from chaincode.metering.records import PeriodRef
-from market.town.settings import MarketSettings
+from market.storage.settings import MarketSettings
 from network.client import Client, Refused, list_all, whole
 
 EPOCH: Final = date(1970, 1, 1)

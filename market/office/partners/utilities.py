@@ -25,7 +25,7 @@ from chaincode.api import AlreadyExists
 from chaincode.api.versions import DEBTS_ITEMISED
 from market import typed_numbers
 from market.office.partners.shared_energy import EPOCH, SharedEnergy, SharedMonth
-from market.town.folder import Town
+from market.storage.folder import Town
 from market.units import NANO, money
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError

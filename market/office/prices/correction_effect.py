@@ -24,11 +24,11 @@ from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.months import InvoiceRunContext, MorePrices, read_month
 from market.office.invoice_runs.split_bills import SplitPricing
 from market.office.prices.price_corrections import CorrectionPlan
+from market.storage.folder import Town
+from market.storage.price_corrections import read_corrections, with_corrections
+from market.storage.readings.split_months import OwnValues, SplitMonth, read_split_month
+from market.storage.records import Records
 from market.tariffs.tariff import NoPrice, Tariff
-from market.town.folder import Town
-from market.town.price_corrections import read_corrections, with_corrections
-from market.town.readings.split_months import OwnValues, SplitMonth, read_split_month
-from market.town.records import Records
 from wattloom.messages import Text
 
 MAX_SPLIT_MONTHS, MAX_DAILY_MONTHS = 600, 150

@@ -24,6 +24,13 @@ from market.office.prices.price_doubts import with_confirmed
 from market.office.prices.price_form import PriceForm
 from market.office.prices.price_kinds import VAT_RATE, read_number, read_price
 from market.office.prices.tariff_text import parse_tariff, require_own_file
+from market.storage.agenda import AHEAD
+from market.storage.countries import EXAMPLE_SOURCE
+from market.storage.folder import Town
+from market.storage.on_demand import is_asked
+from market.storage.own_prices import FORM_SOURCE, is_example, require_own_prices
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor
 from market.tariffs.charges import NamedTariff, Rate
 from market.tariffs.earlier_values import with_value
 from market.tariffs.history import other_currency
@@ -42,13 +49,6 @@ from market.tariffs.price_lines import (
 )
 from market.tariffs.tariff import EarlierVat, Tariff, TariffError
 from market.tariffs.times import Validity
-from market.town.agenda import AHEAD
-from market.town.countries import EXAMPLE_SOURCE
-from market.town.folder import Town
-from market.town.on_demand import is_asked
-from market.town.own_prices import FORM_SOURCE, is_example, require_own_prices
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor
 from wattloom.file_locks import lock_file
 from wattloom.form import WrongField
 from wattloom.messages import Message, prefixed

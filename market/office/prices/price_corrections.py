@@ -35,16 +35,16 @@ from market.office.prices.editing import (
 from market.office.prices.price_doubts import with_confirmed
 from market.office.prices.price_form import PriceForm
 from market.office.prices.price_kinds import read_price
+from market.storage.agenda import AHEAD
+from market.storage.folder import Town
+from market.storage.own_prices import tariff_without_example
+from market.storage.price_corrections import add_correction, read_corrections
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from market.tariffs.marketable import require_marketable
 from market.tariffs.price_lines import FEES, INSIDE, PER_KWH, Price, PriceKey, prices_of, prices_on
 from market.tariffs.tariff import Tariff
 from market.tariffs.unit_slips import is_below_one_cent
-from market.town.agenda import AHEAD
-from market.town.folder import Town
-from market.town.own_prices import tariff_without_example
-from market.town.price_corrections import add_correction, read_corrections
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
 from market.typed_numbers import has_cent_unit
 from wattloom.form import read_text
 

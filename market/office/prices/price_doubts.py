@@ -8,9 +8,14 @@ from msgspec.structs import replace
 
 from market.billing.bills.key import SharingKey
 from market.office.cells import BadCells, CellProblem, unit_problem
+from market.storage.folder import Town
+from market.storage.own_prices import (
+    is_example,
+    unconfirmed_example,
+    unconfirmed_example_key,
+    unconfirmed_slips,
+)
 from market.tariffs.tariff import Tariff
-from market.town.folder import Town
-from market.town.own_prices import is_example, unconfirmed_example, unconfirmed_example_key, unconfirmed_slips
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
 

@@ -13,6 +13,8 @@ from msgspec.structs import replace
 
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_text
 from market.office.prices.price_kinds import ENERGY, KINDS, MEMBER_FEE, PriceKind, is_for_all, read_price
+from market.storage.countries import LINE_NAMES
+from market.storage.folder import Town
 from market.tariffs.charges import (
     Charge,
     ChargePart,
@@ -33,8 +35,6 @@ from market.tariffs.price_lines import (
 )
 from market.tariffs.tariff import Tariff, TariffError
 from market.tariffs.times import Validity
-from market.town.countries import LINE_NAMES
-from market.town.folder import Town
 from wattloom.form import WrongField
 from wattloom.messages import Message, prefixed
 

@@ -5,10 +5,10 @@ from decimal import Decimal
 from typing import Final, NamedTuple
 
 from market.office.cells import CellProblem
+from market.storage.modes import BillingMode
 from market.tariffs.charges import Discount, Fixed, JoiningFee, MeterFee, Rate, SharedFee
 from market.tariffs.price_lines import INSIDE, PER_KWH, Price, PriceKey
 from market.tariffs.times import Validity
-from market.town.modes import BillingMode
 from market.typed_numbers import CENTS, MONEY, PERCENT, parse_number
 
 ZERO: Final = Decimal(0)

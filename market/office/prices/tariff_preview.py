@@ -29,6 +29,12 @@ from market.office.invoice_runs.tariff_entry import (
 )
 from market.office.prices.tariff_text import parse_tariff, require_own_file
 from market.office.today import market_today
+from market.storage.agenda import AHEAD
+from market.storage.folder import Town
+from market.storage.own_prices import require_own_prices
+from market.storage.periods import METERS
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor
 from market.tariffs.cautions import coarse_peak_warning
 from market.tariffs.history import with_added_tariffs
 from market.tariffs.invoice_lines import Delivered, make_invoice
@@ -37,12 +43,6 @@ from market.tariffs.mistakes import doubts, ends_soon
 from market.tariffs.narrowing import YEAR_DAYS, Narrowing, find_narrowing, spot_prices_in_files
 from market.tariffs.stored_prices import Stage
 from market.tariffs.tariff import LINES, NoPrice, Tariff, TariffError
-from market.town.agenda import AHEAD
-from market.town.folder import Town
-from market.town.own_prices import require_own_prices
-from market.town.periods import METERS
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor
 from wattloom.messages import Message, prefixed
 
 RECENT_DAYS, MAX_HOMES = 30, 200

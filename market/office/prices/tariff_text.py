@@ -5,11 +5,11 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from market.data.reader_process import read_apart
-from market.data.tables.table import DataError
+from market.meter_files.reader_process import read_apart
+from market.meter_files.tables.table import DataError
+from market.storage.folder import SETTINGS, Town
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.tariff import Tariff, TariffError
-from market.town.folder import SETTINGS, Town
 from wattloom.messages import Message, message_of, prefixed, with_values
 
 READING_S: Final = 20

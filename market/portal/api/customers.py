@@ -35,7 +35,7 @@ from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import translated
 from market.portal.office.importing import import_table
 from market.portal.office.members import home_fields
-from market.town.records.points import MeteringPoint
+from market.storage.records.points import MeteringPoint
 
 bp = Blueprint("customers", __name__)
 

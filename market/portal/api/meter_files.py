@@ -12,7 +12,7 @@ from market.portal.api.operations import ApiError, FieldProblem, as_json, operat
 from market.portal.context import the_portal
 from market.portal.office.readings import import_upload
 from market.portal.office.uploads import LARGEST_MB, Upload, safe_name
-from market.town.readings.file_import import held_warning
+from market.storage.readings.file_import import held_warning
 
 bp = Blueprint("meter_files", __name__)
 

@@ -17,7 +17,7 @@ from market.portal.language import gettext, translated
 from market.read_model.blocks import NOT_KEPT, ReadBlock, Reader
 from market.read_model.indexer import entry_of, introduced_in
 from market.read_model.search import IndexEntry
-from market.town.proofs import read_lineage
+from market.storage.proofs import read_lineage
 from network.chain.errors import ChainError
 from network.chain.validators import Commit, Flag
 from network.chain.verify import check_block_id, check_content, verify_commit

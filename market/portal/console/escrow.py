@@ -21,7 +21,7 @@ from market.portal.key_tree import KeyPath, key_path_of
 from market.portal.language import gettext
 from market.read_model.blocks import Reader
 from market.read_model.search import IndexEntry
-from market.town.own_servers import hold_node_path
+from market.storage.own_servers import hold_node_path
 from network.client import Client, ClientError, Refused, list_all
 from wattloom import DAY_S
 from wattloom.errors import WattloomError

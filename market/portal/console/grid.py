@@ -28,8 +28,8 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import guests_too, may_open
-from market.town.folder import GRID_OPERATOR
-from market.town.records.change_log import ChangeSubject
+from market.storage.folder import GRID_OPERATOR
+from market.storage.records.change_log import ChangeSubject
 from network.client import AsyncClient, ClientError, CommitUnknown, Refused
 from wattloom.logs import log
 from wattloom.messages import Text, message_of

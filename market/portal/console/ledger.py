@@ -13,8 +13,8 @@ from market.portal.language import gettext, translated
 from market.read_model.blocks import Reader
 from market.read_model.indexer import Indexer
 from market.service.health.ledger import ask_gateway
-from market.town.folder import Town
-from market.town.heartbeat import file_of, read_note, write_note
+from market.storage.folder import Town
+from market.storage.heartbeat import file_of, read_note, write_note
 from network.client import ClientError, NotAnswered, Refused
 from wattloom.health import Part, State
 from wattloom.supervision import Task

@@ -24,8 +24,8 @@ from market.portal.console.trading import DayTrading, day_trading
 from market.portal.context import Portal
 from market.portal.market_kind import is_peer_to_peer_on
 from market.read_model.records import BookRecord, DayTotals, SessionRecord
+from market.storage.agenda import Duty
 from market.tariffs.tariff import TariffError
-from market.town.agenda import Duty
 from network.client import Client, Refused, list_all
 from wattloom.messages import Message, Text, message_of
 

@@ -15,7 +15,7 @@ from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.context import the_portal
-from market.town.proofs import read_lineage
+from market.storage.proofs import read_lineage
 from network.client import Client, ClientError, list_all
 
 bp = Blueprint("members", __name__)

@@ -27,8 +27,8 @@ from market.portal.context import Portal
 from market.portal.office.approvals import colleagues_to_confirm, requests_of_account
 from market.portal.office.held_readings import count_held_readings
 from market.portal.people.access import may_open
-from market.town.last_backup import last_invoice
-from market.town.records.change_log import NoticeState
+from market.storage.last_backup import last_invoice
+from market.storage.records.change_log import NoticeState
 from wattloom.errors import WattloomError
 
 STOPPED_AFTER_S: Final = 600

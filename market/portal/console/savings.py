@@ -12,7 +12,7 @@ from market.households.consent import Purpose
 from market.households.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
-from market.town.records.community_days import CommunityCosts
+from market.storage.records.community_days import CommunityCosts
 
 bp = Blueprint("savings", __name__)
 

@@ -18,8 +18,8 @@ from market.portal.formats import as_cents, cent_sign
 from market.portal.language import gettext, locale, with_local_day
 from market.read_model.indexer import PARTY, batched_orders
 from market.read_model.search import IndexEntry
+from market.storage.heartbeat import read_heartbeat
 from market.tariffs.tariff import TariffError
-from market.town.heartbeat import read_heartbeat
 from network.describing.results import SCALES, TIMES_S
 from wattloom.messages import Text
 

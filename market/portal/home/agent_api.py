@@ -58,8 +58,8 @@ from market.portal.money.savings import gain_in
 from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
 from market.service.private_trading import desk_of, trading_facts
+from market.storage.area_sun import load_area_sun
 from market.tariffs.charges import exempts_neighbours
-from market.town.area_sun import load_area_sun
 from market.units import WH_PER_KWH
 from network.client import ClientError, Refused
 from wattloom import DAY_S

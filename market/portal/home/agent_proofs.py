@@ -15,8 +15,8 @@ from market.billing.bills.proven_day import ProvenDay
 from market.office.customers.lookup import tariff_choices
 from market.portal.context import Portal
 from market.read_model.records import BillRecord
+from market.storage.proofs import prove_bills, stored_genesis_hash
 from market.tariffs.errors import TariffError
-from market.town.proofs import prove_bills, stored_genesis_hash
 from network.client import Client, ClientError, Refused
 from wattloom.logs import log
 

@@ -22,7 +22,7 @@ from market.holds.declarations import IN_BROWSER
 from market.households.household import Household
 from market.portal.context import Portal
 from market.portal.signing import BrowserKey, ContractCall, client_of, submit
-from market.town.folder import KEY_DAYS
+from market.storage.folder import KEY_DAYS
 from network.client import Refused
 from network.transactions import Signer
 from wattloom import DAY_S

@@ -34,10 +34,10 @@ from market.portal.trading.private_trades import declared_by
 from market.read_model.records import TradesBySource
 from market.service.duties.erasure import ask_for_erasure, erasure_day, last_day
 from market.service.private_trading import desk_of
-from market.town.modes import split_months
-from market.town.readings.split_months import read_split_month
-from market.town.records.change_log import ChangeAuthor
-from market.town.records.plans import DAY_PLANS_KEPT_S
+from market.storage.modes import split_months
+from market.storage.readings.split_months import read_split_month
+from market.storage.records.change_log import ChangeAuthor
+from market.storage.records.plans import DAY_PLANS_KEPT_S
 from wattloom import DAY_S
 
 bp = Blueprint("home_data", __name__)

@@ -9,7 +9,7 @@ from typing import Final
 
 from market.agents.control.balance import BalanceReport, Signal
 from market.portal.people.throttle import Throttle
-from market.town.records import Records
+from market.storage.records import Records
 
 WRITES_PER_S: Final = 4
 """Further reports wait for the next write; the service reads them only every 15 seconds."""

@@ -8,8 +8,8 @@ from flask import Blueprint
 
 from chaincode.registry.records import HomeId, Installation, Meter, MeterId
 from identity.parsing import parse
-from market.data.curves.quality import Quality
 from market.households.readings import Source
+from market.meter_files.curves.quality import Quality
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.home.custody import custody_of

@@ -16,9 +16,9 @@ from chaincode.existence.records import Epoch, EpochRef, Tally, TreeRequestRef, 
 from chaincode.registry.records import Meter
 from identity.device_certificates import parse_device
 from market.households.household import Household
-from market.meter.running import open_epochs
 from market.portal.context import Portal
-from market.town.meter_enrolment import MeterRefused, genuine_meter, manufacturers_of
+from market.smart_meter.running import open_epochs
+from market.storage.meter_enrolment import MeterRefused, genuine_meter, manufacturers_of
 from network.client import Client, Refused
 
 

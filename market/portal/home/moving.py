@@ -26,7 +26,7 @@ from market.portal.home import custody
 from market.portal.people.accounts import Account
 from market.portal.signing import ContractCall
 from market.service.duties.registration import usual_mandate
-from market.town.folder import PAIRING
+from market.storage.folder import PAIRING
 from wattloom.file_locks import lock_file
 
 CODE_S: Final = 600

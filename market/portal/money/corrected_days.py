@@ -12,8 +12,8 @@ from market.billing.invoicing.corrected_prices import CorrectedPrices, PriceCorr
 from market.office.customers.own_prices import HomePrices
 from market.portal.context import Portal
 from market.read_model.records import BillRecord
+from market.storage.price_corrections import CORRECTIONS, read_corrections
 from market.tariffs.tariff import NoPrice
-from market.town.price_corrections import CORRECTIONS, read_corrections
 
 Corrections = tuple[PriceCorrection, ...]
 """The corrections of a day's prices, in order. Whatever caches a bill's figures needs them in its key."""

@@ -19,8 +19,8 @@ from market.portal.context import own_household, the_portal
 from market.portal.language import gettext, translated
 from market.portal.money.home_bills import DayTotal, month_bills, month_end
 from market.portal.money.page import date_of_address
+from market.storage.proofs import latest_invoice, prove_bills, prove_split
 from market.tariffs.errors import TariffError
-from market.town.proofs import latest_invoice, prove_bills, prove_split
 from network.client import ClientError
 from wattloom.logs import log
 

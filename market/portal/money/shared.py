@@ -23,7 +23,7 @@ from market.portal.money.shared_months import SHOWN_MONTHS, SharedMonth, shared_
 from market.portal.money.stated_prices import COMMUNITY, StatedPrices
 from market.portal.money.surplus import SurplusLevel, surplus_by_hour
 from market.portal.people.accounts import OFFICE
-from market.town.records.points import MeteringPoint
+from market.storage.records.points import MeteringPoint
 from network.client import Client, ClientError, Refused
 
 bp = Blueprint("shared", __name__)

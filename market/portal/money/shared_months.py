@@ -18,20 +18,20 @@ from market.billing.invoicing.earlier_rounding import rounded_as_invoiced
 from market.billing.invoicing.months import Month
 from market.billing.invoicing.self_billing import self_billed
 from market.billing.invoicing.shared_fees import FeeShares
-from market.data.curves.quality import Quality
-from market.data.splits.points import PointDirection
 from market.households.household import Household
 from market.local_time import Ints, SlotCalendar, name_days
+from market.meter_files.curves.quality import Quality
+from market.meter_files.splits.points import PointDirection
 from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.split_bills import SplitPricing, kept_tariff
 from market.portal.context import Portal
 from market.portal.money.stated_prices import COMMUNITY, StatedPrices
+from market.storage.modes import split_months
+from market.storage.readings.split_months import OwnValues, SplitMonth, assign_month, month_slots, point_days
+from market.storage.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
 from market.tariffs.errors import TariffError
 from market.tariffs.invoice_lines import to_cents
 from market.tariffs.tariff import Tariff
-from market.town.modes import split_months
-from market.town.readings.split_months import OwnValues, SplitMonth, assign_month, month_slots, point_days
-from market.town.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
 
 SHOWN_MONTHS: Final = 18
 UNSTATED: Final = -1

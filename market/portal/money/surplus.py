@@ -11,8 +11,8 @@ from typing import Final
 import numpy as np
 
 from market.portal.context import Portal
+from market.storage.readings.split_months import month_slots
 from market.tariffs.times import Calendar
-from market.town.readings.split_months import month_slots
 
 HOURS: Final = 24
 FEWEST_SLOTS: Final = 7 * 4

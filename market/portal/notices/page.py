@@ -14,8 +14,8 @@ from market.portal.notices.subscriptions import Subscription, Topic, new_code
 from market.portal.people.access import guests_too
 from market.portal.people.accounts import OFFICE
 from market.portal.people.passwords import require_password
-from market.town.mail import MailError, connected, send
-from market.town.settings import MAIL_ADDRESS, MailSettings
+from market.storage.mail import MailError, connected, send
+from market.storage.settings import MAIL_ADDRESS, MailSettings
 from wattloom.logs import log
 
 bp = Blueprint("notices", __name__)

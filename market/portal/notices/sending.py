@@ -10,8 +10,8 @@ from market.portal.context import Portal
 from market.portal.language import gettext
 from market.portal.notices.due import FRESH_S, due_notices
 from market.portal.notices.subscriptions import Subscription
-from market.town.mail import MailDeclined, NoMailServer, NotSent, connected, send
-from market.town.settings import MailSettings
+from market.storage.mail import MailDeclined, NoMailServer, NotSent, connected, send
+from market.storage.settings import MailSettings
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State
 from wattloom.logs import log

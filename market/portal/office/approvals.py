@@ -34,7 +34,7 @@ from market.portal.people.access import PermissionMissing
 from market.portal.people.accounts import Account, Role
 from market.portal.people.passwords import require_password
 from market.portal.people.users import PortalUser, confirm_colleague, may_confirm, portal_user
-from market.town.records.change_log import FieldChange
+from market.storage.records.change_log import FieldChange
 
 bp = Blueprint("approvals", __name__)
 bp.add_app_template_global(has_amount)

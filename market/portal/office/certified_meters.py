@@ -12,8 +12,8 @@ from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.uploads import uploaded
-from market.town.meter_enrolment import MeterRefused, manufacturers_of, meter_named
-from market.town.records.certified_meters import CertifiedMeter
+from market.storage.meter_enrolment import MeterRefused, manufacturers_of, meter_named
+from market.storage.records.certified_meters import CertifiedMeter
 
 bp = Blueprint("meters", __name__)
 

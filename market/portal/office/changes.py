@@ -25,7 +25,7 @@ from market.portal.office.mail_settings import security_names
 from market.portal.office.message_words import answer_text
 from market.portal.office.users import permission_words, role_name
 from market.portal.people.accounts import Role
-from market.town.records.change_log import ChangeSubject, ChangeWay, LoggedChange, NoticeState
+from market.storage.records.change_log import ChangeSubject, ChangeWay, LoggedChange, NoticeState
 
 bp = Blueprint("changes", __name__)
 

@@ -16,8 +16,8 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.price_words import faults_of
+from market.storage.own_prices import is_example
 from market.tariffs.errors import TariffError
-from market.town.own_prices import is_example
 from wattloom.messages import Text, join_messages
 
 bp = Blueprint("community", __name__)

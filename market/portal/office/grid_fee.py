@@ -13,7 +13,7 @@ from market.portal.context import the_author, the_portal
 from market.portal.form_fields import FormError
 from market.portal.money.price_form import save_prices
 from market.portal.money.stated_prices import COMMUNITY, StatedPrices
-from market.town.records.change_log import ChangeSubject
+from market.storage.records.change_log import ChangeSubject
 
 bp = Blueprint("grid_fee", __name__)
 

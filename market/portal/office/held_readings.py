@@ -14,7 +14,7 @@ from market.office.homes.held_readings import (
 )
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
-from market.town.readings.held import awaited_files
+from market.storage.readings.held import awaited_files
 
 bp = Blueprint("held_readings", __name__)
 

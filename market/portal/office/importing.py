@@ -8,8 +8,8 @@ from flask import Blueprint, Response, g, redirect, render_template, request, ur
 from flask.typing import ResponseReturnValue
 from markupsafe import Markup
 
-from market.data.reader_process import ReaderAway
-from market.data.tables.table import DataError
+from market.meter_files.reader_process import ReaderAway
+from market.meter_files.tables.table import DataError
 from market.office.cells import CellProblem
 from market.office.customers.home_table import HEADINGS, MAX_ROWS, HomeTable, read_home_table
 from market.office.homes.importing import ImportResult, Remark, export_homes, import_homes, template
@@ -22,7 +22,7 @@ from market.portal.language import gettext, language, translated
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.permissions import PRICES
 from market.portal.remedy_links import link_to
-from market.town.readings.inbox import take_again
+from market.storage.readings.inbox import take_again
 from wattloom.messages import (
     Remedy,
 )

@@ -42,7 +42,7 @@ from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
 from market.portal.paging import page_of
 from market.portal.people.access import may_open
-from market.town.on_demand import is_asked, read_rounds
+from market.storage.on_demand import is_asked, read_rounds
 
 bp = Blueprint("invoices", __name__)
 

@@ -25,7 +25,7 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext, translated, without_remedies
 from market.portal.people.access import may_open
-from market.town.mail import MailError, ascii_address, connected, send
+from market.storage.mail import MailError, ascii_address, connected, send
 from wattloom.messages import message_of
 
 bp = Blueprint("mail_settings", __name__)

@@ -27,7 +27,7 @@ from market.portal.context import the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.customer import opened_home, typed_cells
 from market.portal.office.importing import preview_or_apply, status_of, to_saved_home
-from market.town.records.points import MeteringPoint
+from market.storage.records.points import MeteringPoint
 
 bp = Blueprint("members", __name__)
 

@@ -15,7 +15,7 @@ from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.people.access import sees_customer
-from market.town.refusals import ChangeRefused
+from market.storage.refusals import ChangeRefused
 
 bp = Blueprint("moves", __name__)
 

@@ -49,7 +49,7 @@ from market.portal.office.uploads import is_upload, limit_request, too_large
 from market.portal.people.access import require_office
 from market.portal.people.permissions import CUSTOMER_DATA
 from market.portal.remedy_links import link_to, with_remedy
-from market.town.records.points import MeteringPoint
+from market.storage.records.points import MeteringPoint
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.messages import (

@@ -21,8 +21,8 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.office.approvals import approval_desk
 from market.portal.office.price_words import faults_of
+from market.storage.price_corrections import read_corrections
 from market.tariffs.errors import TariffError
-from market.town.price_corrections import read_corrections
 
 bp = Blueprint("price_correction", __name__)
 

@@ -36,11 +36,11 @@ from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.office.price_words import TEMPLATE_GLOBALS, as_typed, faults_of, form_cells
+from market.storage.own_prices import is_example
 from market.tariffs.errors import TariffError
 from market.tariffs.mistakes import doubts, ends_soon
 from market.tariffs.price_lines import VAT, PriceKey, prices_of
 from market.tariffs.tariff import Tariff
-from market.town.own_prices import is_example
 from wattloom.form import FieldError, read_text
 from wattloom.messages import Message, message_of
 

@@ -13,13 +13,13 @@ from market.portal.context import Portal, the_author, the_portal
 from market.portal.office.split import import_split
 from market.portal.office.uploads import LARGEST_MB, Upload, uploaded
 from market.portal.people.access import may_open
-from market.town.readings.file_import import ImportedFile
-from market.town.readings.held import unread_files
-from market.town.readings.inbox import dismiss_note, file_notes, hand_in
-from market.town.readings.notes import MAX_MESSAGES
-from market.town.readings.provisional import ProvisionalDays, provisional_days
-from market.town.readings.silent_meters import SilentMeter, silent_meters
-from market.town.records.change_log import ChangeSubject
+from market.storage.readings.file_import import ImportedFile
+from market.storage.readings.held import unread_files
+from market.storage.readings.inbox import dismiss_note, file_notes, hand_in
+from market.storage.readings.notes import MAX_MESSAGES
+from market.storage.readings.provisional import ProvisionalDays, provisional_days
+from market.storage.readings.silent_meters import SilentMeter, silent_meters
+from market.storage.records.change_log import ChangeSubject
 from wattloom.messages import Message
 
 bp = Blueprint("readings", __name__)

@@ -10,7 +10,7 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
 from market.portal.office.split_upload import LARGEST_SPLIT_MB, SplitUpload, latest_upload, take_upload
 from market.portal.people.access import may_open
-from market.town.readings.split_months import MonthQuality, month_qualities
+from market.storage.readings.split_months import MonthQuality, month_qualities
 
 bp = Blueprint("split", __name__)
 

@@ -15,7 +15,7 @@ from market.portal.office.users import chosen_permissions
 from market.portal.people.passwords import require_password
 from market.portal.people.permissions import Permission
 from market.portal.people.tokens import ApiToken
-from market.town.records.change_log import ChangeSubject
+from market.storage.records.change_log import ChangeSubject
 from wattloom import DAY_S
 
 bp = Blueprint("tokens", __name__)

@@ -40,7 +40,7 @@ from market.portal.people.permissions import ALL_PERMISSIONS, Permission, as_sto
 from market.portal.people.tokens import ApiTokens
 from market.portal.people.visits import Visits
 from market.portal.trading.placed import PlacedOrders
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom import DAY_S, databases
 from wattloom.errors import WattloomError
 from wattloom.messages import Message

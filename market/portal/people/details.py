@@ -24,7 +24,7 @@ from market.portal.notices.subscriptions import CONFIRM_WITHIN_S
 from market.portal.office.importing import column_name
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import require_password
-from market.town.mail import MailError
+from market.storage.mail import MailError
 from wattloom.logs import log
 
 bp = Blueprint("details", __name__)

@@ -23,11 +23,11 @@ from market.office.customers.lookup import customers_in_file, homes_customers
 from market.office.homes.search import HomeState, state_of
 from market.portal.language import PORTAL
 from market.portal.people.accounts import INVITED_S, Accounts
-from market.town.folder import Town
-from market.town.mail import MAX_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, LoggedChange
-from market.town.settings import MAIL_ADDRESS, MailSettings
+from market.storage.folder import Town
+from market.storage.mail import MAX_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject, LoggedChange
+from market.storage.settings import MAIL_ADDRESS, MailSettings
 from market.translation import translate
 from wattloom.messages import Message, Text, message_of
 from wattloom.processes import check_stop

@@ -7,7 +7,7 @@ To add a staff page, add a line to `NEEDED`. A page that is missing there needs 
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
-from market.town.portal_settings import Permission as Permission
+from market.storage.portal_settings import Permission as Permission
 
 
 class Need(NamedTuple):

@@ -36,9 +36,9 @@ from market.portal.people.sign_in import wanted_page
 from market.portal.people.sign_outs import ASKS_AGAIN, last_sign_out_s
 from market.portal.people.throttle import Throttle, network_of
 from market.portal.people.users import log_permissions
-from market.town.folder import Town
-from market.town.portal_settings import SignOnSettings
-from market.town.records.change_log import ChangeAuthor, ChangeWay
+from market.storage.folder import Town
+from market.storage.portal_settings import SignOnSettings
+from market.storage.records.change_log import ChangeAuthor, ChangeWay
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 

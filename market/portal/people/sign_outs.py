@@ -6,8 +6,8 @@ browser can delete a cookie.
 
 from typing import Final
 
-from market.town.records import Records
-from market.town.records.change_log import ChangeSubject
+from market.storage.records import Records
+from market.storage.records.change_log import ChangeSubject
 
 ASKS_AGAIN: Final = "asks_again"
 """The session's key that is set while the provider must check the person anew."""

@@ -11,9 +11,15 @@ from market.office.customers.search import Searchable, select
 from market.office.customers.second_person import staff_label
 from market.portal.people.accounts import Account, AccountError, Accounts, OpenLink, Removal, Role
 from market.portal.people.permissions import Permission
-from market.town.folder import Town
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay, FieldChange, LoggedChange
+from market.storage.folder import Town
+from market.storage.records import Records
+from market.storage.records.change_log import (
+    ChangeAuthor,
+    ChangeSubject,
+    ChangeWay,
+    FieldChange,
+    LoggedChange,
+)
 from wattloom.messages import Message
 
 

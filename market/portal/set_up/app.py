@@ -21,7 +21,7 @@ from market.portal.cross_site import keep_other_sites_out
 from market.portal.language import PORTAL, gettext, language, translated
 from market.portal.office.price_words import faults_of
 from market.portal.set_up.community import KINDS, create_community
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.errors import WattloomError
 from wattloom.processes import StoppableThreads
 

@@ -12,10 +12,10 @@ from market.office.cells import BadCells, CellProblem, Cells, noting, spelled_ou
 from market.office.changes.change_log import log_console_account
 from market.office.prices.editing import save_prices
 from market.portal.people.accounts import AccountError, Accounts, Role, plain_name
-from market.town.countries import COUNTRIES, CountryProfile
-from market.town.folder import Town
-from market.town.new_market import drafting, first_settings, write_example_prices
-from market.town.records.change_log import ChangeAuthor, ChangeWay
+from market.storage.countries import COUNTRIES, CountryProfile
+from market.storage.folder import Town
+from market.storage.new_market import drafting, first_settings, write_example_prices
+from market.storage.records.change_log import ChangeAuthor, ChangeWay
 
 
 class CommunityKind(NamedTuple):

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from market.agents.forecast.forecasts import LOAD_DAYS, ForecastProfile
 from market.agents.forecast.history import counted_days, profile_from
 from market.agents.store import Plan, Store
-from market.data.curves.quality import Quality
 from market.homes.checks import FloatArray
 from market.households.consent import Purpose
 from market.households.household import Household
 from market.households.kinds import CAR, LOADS, DeviceKind, energy_by_load
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar
+from market.meter_files.curves.quality import Quality
 from market.portal.today.ahead import Ahead, with_plan
 from market.portal.today.battery import BatteryNow, battery_of
 from market.portal.today.car import car_of

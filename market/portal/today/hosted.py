@@ -23,7 +23,7 @@ from market.portal.today.void_plans import without_plans
 from market.portal.today.wording import SILENT_S
 from market.portal.trading.sharing import price_ahead
 from market.service.private_trading import desk_of
-from market.town.area_sun import load_area_sun
+from market.storage.area_sun import load_area_sun
 
 
 def hosted_day(portal: Portal, household: Household) -> TodayPage:

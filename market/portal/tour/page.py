@@ -40,7 +40,7 @@ from market.portal.tour.picture import (
 from market.portal.tour.skips import bill_of_last_trade, next_session_or_bill
 from market.portal.tour.steps import EARLY_PAGES, CooledDay, Milestone, TourLink, TourStep, tour_steps
 from market.portal.tour.takeover import take_over_on_first_trade
-from market.town.agenda import Event
+from market.storage.agenda import Event
 from wattloom.ports import is_loopback
 
 bp = Blueprint("tour", __name__)

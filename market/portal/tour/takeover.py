@@ -18,7 +18,7 @@ from market.portal.context import Portal, the_portal
 from market.portal.people.accounts import Role
 from market.portal.trading.coming import exposures_of
 from market.service.private_trading import desk_of
-from market.town.folder import Town
+from market.storage.folder import Town
 from network.client import ClientError, Refused
 
 FOLDER: Final = "visited-homes"

@@ -20,7 +20,7 @@ from market.portal.trading.depth import BookState, cleared_books, slot_book
 from market.portal.trading.expected_price import leading_limits, same_time_books, stated_prices
 from market.portal.trading.placed import Placed
 from market.portal.trading.sharing import sharing_estimates
-from market.town.order_books import find_misfit
+from market.storage.order_books import find_misfit
 from network.client import Client, ClientError, Refused
 from wattloom import DAY_S
 

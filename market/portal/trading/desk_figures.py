@@ -18,9 +18,9 @@ from market.agents.private.trade import Obstacle, StoredTrade, TradeStage
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
-from market.meter.reports import Readiness
 from market.negotiation.terms import Side
 from market.portal.trading.listed_offers import ListedOffer, OwnOffer, listed_offers, own_offers
+from market.smart_meter.reports import Readiness
 from market.tariffs.errors import NoPrice
 from market.tariffs.private_energy import PrivateSlot, Shortfall
 from market.tariffs.tariff import Tariff

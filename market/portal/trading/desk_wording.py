@@ -7,7 +7,6 @@ from babel.numbers import format_decimal
 
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.trade import Obstacle, TradeStage
-from market.meter.reports import Readiness, ReceiptState
 from market.negotiation.terms import Side
 from market.portal.formats import (
     CACHED,
@@ -31,6 +30,7 @@ from market.portal.trading.desk_figures import (
     TradeFigures,
 )
 from market.portal.trading.listed_offers import ListedOffer, OfferStage, OwnOffer
+from market.smart_meter.reports import Readiness, ReceiptState
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from market.units import NANO, WH_PER_KWH
 

@@ -32,7 +32,7 @@ from market.portal.trading.order_forms import Draft
 from market.portal.trading.page import render_market
 from market.portal.trading.placed import Placed
 from market.portal.trading.trades_page import render_trades
-from market.town.order_books import find_misfit
+from market.storage.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 

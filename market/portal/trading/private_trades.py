@@ -30,9 +30,9 @@ from market.portal.trading.listed_offers import fair_choice
 from market.portal.trading.sharing import sharing_estimates
 from market.service.duties.private_trades import declared_trades
 from market.service.private_trading import desk_of, trading_facts
+from market.storage.meter_enrolment import certified_meter
+from market.storage.own_servers import hold_node_path
 from market.tariffs.private_energy import PrivateSlot
-from market.town.meter_enrolment import certified_meter
-from market.town.own_servers import hold_node_path
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log

@@ -22,7 +22,7 @@ from market.portal.trading.desk_wording import decimals
 from market.portal.trading.page import render_market
 from market.portal.trading.request_board import RequestBoard, offers_s, request_board
 from market.portal.trading.trades_page import render_trades
-from market.town.order_books import find_misfit
+from market.storage.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 

@@ -12,7 +12,7 @@ from market.households.household import Household
 from market.portal.context import Portal
 from market.portal.today.ahead import Ahead, prices_ahead, with_sharing
 from market.read_model.records import ViewPosition
-from market.town.agenda import moment_s
+from market.storage.agenda import moment_s
 
 ESTIMATES: Final = "wattloom.sharing_estimates"
 """The key under which a request's WSGI environment holds its estimates."""

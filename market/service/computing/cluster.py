@@ -13,7 +13,7 @@ from distributed import Client, Future, Security
 from market.service.computing import tls_errors
 from market.service.computing.cluster_workers import WorkerWatch
 from market.service.computing.packing import WorkersFailed, release, run_packed
-from market.town.settings import ClusterSettings, SettingsError
+from market.storage.settings import ClusterSettings, SettingsError
 from wattloom.health import Part, State
 from wattloom.loaded_certificates import note_loaded
 from wattloom.logs import log

@@ -25,8 +25,8 @@ from market.service.duties.order_amounts import UNREADABLE_TRADE
 from market.service.duties.orders import ORDER_WITHIN_S
 from market.service.market import Market
 from market.service.private_trading import desk_of
-from market.town.agenda import DutyResult
-from market.town.key_faults import UNREADABLE_KEY
+from market.storage.agenda import DutyResult
+from market.storage.key_faults import UNREADABLE_KEY
 from network.client import Refused, list_all_async
 from wattloom.messages import Message, join_messages, message_of
 

@@ -18,9 +18,9 @@ from chaincode.metering.records import PageOfPeriods, Period, PeriodRef
 from market.billing.bills.archive import COMMUNITY, PeriodCopy, copy_period
 from market.endpoint import LedgerClient
 from market.service.market import Market, submit_once
-from market.town.agenda import INCOMPLETE, DutyResult
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.agenda import INCOMPLETE, DutyResult
+from market.storage.folder import Town
+from market.storage.records import Records
 from network.client import Refused, list_all_async, whole
 from wattloom.messages import Message
 

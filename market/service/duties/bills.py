@@ -23,10 +23,10 @@ from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import commit, withdraw
 from market.billing.bills.statement import Statement
 from market.billing.home_tariffs import stays_outside
-from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.households.household import Household
 from market.households.readings import Reading
+from market.meter_files.curves.quality import Quality
 from market.office.customers.lookup import tariff_choices
 from market.service.duties.billed_peaks import save_billed_peaks
 from market.service.duties.community_day import keep_community_day
@@ -38,10 +38,10 @@ from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.health.moment import some_of
 from market.service.market import Market
-from market.town.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
-from market.town.key_faults import UNREADABLE_KEY
-from market.town.periods import LATE_DAYS
-from market.town.readings.day_readings import readings_of
+from market.storage.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
+from market.storage.key_faults import UNREADABLE_KEY
+from market.storage.periods import LATE_DAYS
+from market.storage.readings.day_readings import readings_of
 from market.units import NANO
 from network.client import Refused, list_all_async, whole
 from wattloom.messages import Message, Text, join_messages, joined

@@ -12,7 +12,7 @@ from chaincode.metering.errors import Archived
 from chaincode.metering.records import PeriodRef
 from market.billing.bills.statement import read_gain_cap
 from market.service.market import Market
-from market.town.agenda import AHEAD
+from market.storage.agenda import AHEAD
 from network.client import Refused
 
 ALL_MARKETS_CAP: Final = 9

@@ -25,7 +25,7 @@ from market.households.household import Household
 from market.households.readings import Source
 from market.local_time import Ints
 from market.service.market import Market
-from market.town.records.community_days import CommunityDay, CommunityTrades
+from market.storage.records.community_days import CommunityDay, CommunityTrades
 
 
 def is_coordinated(market: Market, home: Household, day: date) -> bool:

@@ -16,8 +16,8 @@ from market.billing.invoicing.numbering import state_format
 from market.billing.invoicing.terms import PERIOD_MONTHS, read_terms
 from market.office.customers.own_prices import HomePrices
 from market.service.market import Market
-from market.town.agenda import AHEAD, DutyResult
-from market.town.issuing_limit import fit_own_limit
+from market.storage.agenda import AHEAD, DutyResult
+from market.storage.issuing_limit import fit_own_limit
 from market.units import NANO
 from network.client import Refused
 from wattloom import DAY_S

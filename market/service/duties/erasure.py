@@ -27,10 +27,10 @@ from market.office.invoice_runs.drafts import forget_drafts
 from market.office.invoice_runs.report import last_change, last_run
 from market.service.duties.private_trades import declared_trades
 from market.service.private_trading import desk_of
-from market.town.folder import Town
-from market.town.modes import MONTHS
-from market.town.readings.inbox import HOMES
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.modes import MONTHS
+from market.storage.readings.inbox import HOMES
+from market.storage.records import Records
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, read_text
 from wattloom.messages import Message, Remedy, Text, join_messages, year_and_month

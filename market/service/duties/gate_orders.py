@@ -24,9 +24,9 @@ from market.service.duties.orders import with_left_out
 from market.service.duties.registration import gather
 from market.service.market import Market
 from market.service.private_trading import desk_of
-from market.town.agenda import INCOMPLETE, DutyResult
-from market.town.clock import LedgerClock, LiveClock
-from market.town.order_books import ask_misfit
+from market.storage.agenda import INCOMPLETE, DutyResult
+from market.storage.clock import LedgerClock, LiveClock
+from market.storage.order_books import ask_misfit
 from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log

@@ -35,7 +35,7 @@ from market.service.duties.masked_session import (
 )
 from market.service.health.moment import all_of
 from market.service.market import Market
-from market.town.agenda import DutyResult, NoteKind
+from market.storage.agenda import DutyResult, NoteKind
 from market.transactive.hosted_plan import Beginning, begin_joint
 from market.transactive.sessions import circle_seats, enter_joint, read_joint
 from market.transactive.waiting import read_circle, until_ended

@@ -19,13 +19,13 @@ from market.service.duties.members_rules import with_allowed_wait
 from market.service.duties.settlement_mode import key_to_open, with_community_price, with_gain_cap
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
+from market.storage.exchange_prices import ExchangeQuery
+from market.storage.ledger_rules import missing_vote
+from market.storage.on_demand import CORRECTABLE_DAYS, LEEWAY_DAYS
+from market.storage.own_prices import require_own_prices
+from market.storage.proofs import sealed_tariff
 from market.tariffs.sealed import digest_of
 from market.tariffs.tariff import TariffError
-from market.town.exchange_prices import ExchangeQuery
-from market.town.ledger_rules import missing_vote
-from market.town.on_demand import CORRECTABLE_DAYS, LEEWAY_DAYS
-from market.town.own_prices import require_own_prices
-from market.town.proofs import sealed_tariff
 from network.client import Refused
 from wattloom import DAY_S
 from wattloom.logs import log

@@ -28,9 +28,9 @@ from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
 from market.service.health.moment import some_of
 from market.service.market import Market
-from market.town.agenda import DutyResult
-from market.town.records import Records
-from market.town.settings import MOST_ADMM_HOMES
+from market.storage.agenda import DutyResult
+from market.storage.records import Records
+from market.storage.settings import MOST_ADMM_HOMES
 from market.transactive.hosted_plan import Beginning, begin
 from market.transactive.participant import Participant
 from market.transactive.sessions import circle_seats, open_masked

@@ -12,7 +12,7 @@ from chaincode.governance.records import MarketRules
 from chaincode.metering.records import OpenPeriod
 from market.agents.forecast.community import find_record
 from market.service.market import Market, submit_once
-from market.town.book_gate import note_book_gate
+from market.storage.book_gate import note_book_gate
 from network.client import AsyncClient, Refused
 from network.consortium.parameter_risks import LONGEST_GATE_S
 

@@ -11,7 +11,7 @@ from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.report import invoiced_through, last_change, last_run
 from market.office.invoice_runs.run import note_run, write_run
 from market.service.market import Market
-from market.town.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, DutyResult, Event, NoteKind
+from market.storage.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, DutyResult, Event, NoteKind
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 from wattloom.messages import Message, message_of

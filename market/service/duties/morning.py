@@ -24,12 +24,12 @@ from market.service.duties.private_trades import days_to_bill_again, declared_tr
 from market.service.duties.savings import estimate_savings
 from market.service.duties.spot_prices import PricesAwaited, fetch_late_prices, set_prices
 from market.service.market import Market
-from market.town.agenda import INCOMPLETE, Duty, DutyResult, Event, NoteKind
-from market.town.periods import LATE_DAYS
-from market.town.readings.estimates import estimate_day, estimated_on
-from market.town.readings.inbox import import_inbox
-from market.town.readings.incomplete_days import lacks_readings, load_incomplete_days, save_incomplete_days
-from market.town.readings.signed import apply_signed
+from market.storage.agenda import INCOMPLETE, Duty, DutyResult, Event, NoteKind
+from market.storage.periods import LATE_DAYS
+from market.storage.readings.estimates import estimate_day, estimated_on
+from market.storage.readings.inbox import import_inbox
+from market.storage.readings.incomplete_days import lacks_readings, load_incomplete_days, save_incomplete_days
+from market.storage.readings.signed import apply_signed
 from network.client import Refused, whole
 from wattloom import DAY_S
 from wattloom.errors import WattloomError

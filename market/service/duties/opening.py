@@ -41,16 +41,16 @@ from market.service.duties.settlement_mode import (
     with_stand_ins,
 )
 from market.service.market import Market, submit_once
+from market.storage.agenda import AHEAD as AHEAD
+from market.storage.ledger_rules import missing_vote
+from market.storage.own_prices import PricesUnconfirmed, in_place_of_example, require_own_prices
+from market.storage.proofs import sealed_tariff
 from market.tariffs.marketable import require_marketable
 from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.sealed import digest_of
 from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
-from market.town.agenda import AHEAD as AHEAD
-from market.town.ledger_rules import missing_vote
-from market.town.own_prices import PricesUnconfirmed, in_place_of_example, require_own_prices
-from market.town.proofs import sealed_tariff
 from network.client import Refused
 from network.consortium.parameter_risks import LONGEST_GATE_S
 from wattloom.logs import log

@@ -13,7 +13,7 @@ from chaincode.registry.records import Mandates
 from market.service.duties.orders import summarise_orders
 from market.service.duties.sessions import ASKED_AT_ONCE, client_ids_of, mandates_of
 from market.service.market import Market, in_turns
-from market.town.agenda import INCOMPLETE, DutyResult
+from market.storage.agenda import INCOMPLETE, DutyResult
 from network.client import ClientError, Refused
 from wattloom.logs import log
 from wattloom.messages import Message

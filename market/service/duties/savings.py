@@ -18,8 +18,8 @@ from market.households.readings import Source
 from market.service.duties.bills import bills_on_ledger
 from market.service.duties.community_day import is_coordinated, keep_community_day
 from market.service.market import Market
+from market.storage.agenda import Duty
 from market.tariffs.tariff import TariffError
-from market.town.agenda import Duty
 from network.client import Refused
 from wattloom.health import Part, State, is_foreseen, reason_of
 from wattloom.logs import log

@@ -22,8 +22,8 @@ from market.service.duties.joint_session import PlansAlone, community_to_plan_wi
 from market.service.duties.masked_session import plan_day
 from market.service.health.moment import some_of
 from market.service.market import Market
-from market.town.agenda import DutyResult, Event, NoteKind
-from market.town.key_faults import UNREADABLE_KEY
+from market.storage.agenda import DutyResult, Event, NoteKind
+from market.storage.key_faults import UNREADABLE_KEY
 from market.units import WH_PER_KWH
 from network.client import Refused
 from wattloom.logs import log

@@ -12,7 +12,7 @@ from market.agents.forecast.community import find_record
 from market.billing.bills.key import NO_SHARING, BillingError, SharingKey
 from market.service.duties.cap_switch import waits_for_partners
 from market.service.market import Market
-from market.town.settings import TradingSettings
+from market.storage.settings import TradingSettings
 from wattloom.messages import Message, joined
 
 

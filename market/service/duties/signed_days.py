@@ -10,11 +10,11 @@ from chaincode.metering.errors import MeterSignatureRefused
 from chaincode.metering.records import HomeBill, Vouched, WithdrawReadings
 from chaincode.metering.records import Quality as Vouching
 from market.billing.bills.signed_readings import BATCH, SignedReading, commit
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading
+from market.meter_files.curves.quality import Quality
 from market.service.market import Market
-from market.town.records.certified_meters import CertifiedMeter, SignedDay
+from market.storage.records.certified_meters import CertifiedMeter, SignedDay
 from network.client import Refused
 from wattloom.logs import log
 

@@ -5,7 +5,7 @@ from market.service.duties.grid_services import refresh_baselines
 from market.service.duties.joint_session import pause_live_balance
 from market.service.duties.orders import place_orders
 from market.service.market import Market
-from market.town.agenda import DutyResult, Event
+from market.storage.agenda import DutyResult, Event
 
 
 async def live_slot(market: Market, event: Event) -> DutyResult:

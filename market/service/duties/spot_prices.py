@@ -18,14 +18,14 @@ from market.office.customers.lookup import own_feed_in
 from market.office.invoice_runs.report import note_change
 from market.service.duties.opening import set_book_prices
 from market.service.market import Market
+from market.storage.agenda import moment_s
+from market.storage.exchange_prices import ExchangeQuery, ask_late, days_to_correct
+from market.storage.proofs import sealed_tariff
 from market.tariffs.errors import NoPrice, SourceUnavailable, TariffError
 from market.tariffs.sealed import digest_of
 from market.tariffs.spot import QUARTER_S, IfMissing, Spot, block_means
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff
-from market.town.agenda import moment_s
-from market.town.exchange_prices import ExchangeQuery, ask_late, days_to_correct
-from market.town.proofs import sealed_tariff
 from network.client import Refused
 from wattloom import DAY_S
 from wattloom.errors import WattloomError

@@ -30,13 +30,13 @@ from market.service.health import (
 )
 from market.service.health.moment import CheckMoment
 from market.service.views import CATCH_UP, open_views
-from market.town.folder import Town
-from market.town.heartbeat import file_of, read_heartbeat, read_note, write_note
-from market.town.own_servers import hold_node_path
-from market.town.read_model_lag import lag_of
-from market.town.records import Records
-from market.town.records.journal import Entry
-from market.town.size_cache import SizeCache
+from market.storage.folder import Town
+from market.storage.heartbeat import file_of, read_heartbeat, read_note, write_note
+from market.storage.own_servers import hold_node_path
+from market.storage.read_model_lag import lag_of
+from market.storage.records import Records
+from market.storage.records.journal import Entry
+from market.storage.size_cache import SizeCache
 from market.translation import later
 from wattloom.databases import DatabaseUnusable, require_primary
 from wattloom.health import Check, CheckDefinition, Part, dated, is_foreseen, reason_of

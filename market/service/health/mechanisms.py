@@ -7,12 +7,12 @@ from typing import Final, Literal
 import msgspec
 
 from market.households.household import Household
-from market.meter.reports import ReceiptState
-from market.town.agenda import Duty, moment_s
-from market.town.folder import Town
-from market.town.own_servers import offers_private_trades
-from market.town.records import Records
-from market.town.settings import MOST_ADMM_HOMES
+from market.smart_meter.reports import ReceiptState
+from market.storage.agenda import Duty, moment_s
+from market.storage.folder import Town
+from market.storage.own_servers import offers_private_trades
+from market.storage.records import Records
+from market.storage.settings import MOST_ADMM_HOMES
 from wattloom.health import Check, State
 from wattloom.messages import Message, Remedy, Text, join_messages, message_of
 

@@ -5,9 +5,9 @@ from datetime import timedelta
 from typing import Final
 
 from market.service.health.moment import CheckMoment, some_of
-from market.town.meter_enrolment import homes_of_meters
-from market.town.records import Records
-from market.town.records.certified_meters import FindingKind
+from market.storage.meter_enrolment import homes_of_meters
+from market.storage.records import Records
+from market.storage.records.certified_meters import FindingKind
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.messages import Message, message_of

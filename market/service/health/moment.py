@@ -6,11 +6,11 @@ from datetime import date
 from typing import Final
 
 from market.local_time import local_time
-from market.town.folder import Town
-from market.town.heartbeat import Heartbeat
-from market.town.records import Records
-from market.town.records.journal import Entry
-from market.town.size_cache import SizeCache
+from market.storage.folder import Town
+from market.storage.heartbeat import Heartbeat
+from market.storage.records import Records
+from market.storage.records.journal import Entry
+from market.storage.size_cache import SizeCache
 from wattloom.messages import Message, day_and_time, joined
 
 NAMED: Final = 5

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from market.service.health.moment import CheckMoment, some_of
-from market.town.records import Records
-from market.town.records.change_log import NoticeState
+from market.storage.records import Records
+from market.storage.records.change_log import NoticeState
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.messages import Message, Remedy

@@ -18,8 +18,8 @@ from market.office.customers.lookup import CUSTOMERS, customers_of
 from market.office.customers.second_person import has_four_eyes, payout_approvers
 from market.office.invoice_runs.old_records import old_records_warning
 from market.service.health.moment import NAMED, CheckMoment, some_of
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.messages import Message, Remedy, joined
 

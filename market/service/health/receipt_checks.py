@@ -4,12 +4,12 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from market.households.household import Household
-from market.meter.reports import ReceiptState
 from market.service.health.moment import CheckMoment, some_of
-from market.town.meter_enrolment import homes_of_meters
-from market.town.own_servers import offers_private_trades
-from market.town.records import Records
-from market.town.records.certified_meters import CertifiedMeter
+from market.smart_meter.reports import ReceiptState
+from market.storage.meter_enrolment import homes_of_meters
+from market.storage.own_servers import offers_private_trades
+from market.storage.records import Records
+from market.storage.records.certified_meters import CertifiedMeter
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.messages import Message, Remedy, join_messages
 

@@ -12,8 +12,8 @@ from chaincode.metering.records import HomeBill, PageOfPeriod, Period, PeriodRef
 from market.endpoint import Endpoint
 from market.service.health.ledger import TIMEOUT_S
 from market.service.health.servers import RUNS
-from market.town.folder import Town
-from market.town.heartbeat import Process
+from market.storage.folder import Town
+from market.storage.heartbeat import Process
 from network.client import Client, ClientError, Refused, ReleaseTooOld, whole
 from network.client.release import find_too_old, newer_rules, this_release
 from wattloom.health import Check, CheckDefinition, Part, State

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from market.service.health.moment import CheckMoment
-from market.town.heartbeat import read_heartbeat
+from market.storage.heartbeat import read_heartbeat
 from market.translation import later
 from wattloom.health import Check, CheckDefinition, Part, State
 from wattloom.messages import Message, system_reason

@@ -11,9 +11,9 @@ from chaincode.existence.records import Epoch, EpochRef
 from chaincode.governance.messages import PageRequest, Parameters, Proposal, SetParameters, Status
 from chaincode.governance.parameters import values_of
 from market.service.health.moment import CheckMoment, all_of
+from market.storage.agenda import AHEAD, Duty, NoteKind, moment_s
+from market.storage.order_books import read_book
 from market.tariffs.tariff import Tariff, TariffError
-from market.town.agenda import AHEAD, Duty, NoteKind, moment_s
-from market.town.order_books import read_book
 from network.client import Client, Refused, list_all
 from network.consortium.parameter_risks import (
     LONGEST_GATE_S,

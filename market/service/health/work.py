@@ -15,15 +15,24 @@ from market.office.invoice_runs.report import LAST_RUN, unfinished_run
 from market.office.invoice_runs.tariff_entry import read_next
 from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
-from market.town.agenda import BILL_WITHIN, INCOMPLETE, UNDER_WAY, WAITS, Duty, NoteKind, faults_in, moment_s
-from market.town.folder import Town
-from market.town.ledger_rules import missing_vote
-from market.town.readings.day_readings import readings_of
-from market.town.readings.held import awaited_files
-from market.town.readings.incomplete_days import completed_days, load_incomplete_days
-from market.town.readings.silent_meters import estimated_days
-from market.town.records import Records
-from market.town.records.journal import Entry
+from market.storage.agenda import (
+    BILL_WITHIN,
+    INCOMPLETE,
+    UNDER_WAY,
+    WAITS,
+    Duty,
+    NoteKind,
+    faults_in,
+    moment_s,
+)
+from market.storage.folder import Town
+from market.storage.ledger_rules import missing_vote
+from market.storage.readings.day_readings import readings_of
+from market.storage.readings.held import awaited_files
+from market.storage.readings.incomplete_days import completed_days, load_incomplete_days
+from market.storage.readings.silent_meters import estimated_days
+from market.storage.records import Records
+from market.storage.records.journal import Entry
 from market.translation import later
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part, State

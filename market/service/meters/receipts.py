@@ -18,8 +18,8 @@ from identity.service import errors
 from identity.service.enrolment import check_possession
 from identity.service.statements import reporting
 from identity.wire import identity_pb2 as wire
-from market.meter.reports import REQUESTS_AT_ONCE, MeterReport, Readiness, ReceiptRequest, ReceiptState
-from market.town.records.certified_meters import CertifiedMeter
+from market.smart_meter.reports import REQUESTS_AT_ONCE, MeterReport, Readiness, ReceiptRequest, ReceiptState
+from market.storage.records.certified_meters import CertifiedMeter
 
 SILENT_S: Final = 40
 """A meter counts as stopped once it has missed two calls, s."""

@@ -16,12 +16,12 @@ from chaincode.governance.errors import NeedsVote
 from chaincode.registry import keys
 from chaincode.registry.records import ClientId, Installation, Manufacturer, MeterCertificate
 from identity.digests import canonical_certificate
-from market.town.clock import Clock
-from market.town.folder import METER_ADMIN, Town
-from market.town.meter_enrolment import homes_of_meters, late_officer
-from market.town.proofs import read_lineage
-from market.town.records import Records
-from market.town.records.certified_meters import CertifiedMeter
+from market.storage.clock import Clock
+from market.storage.folder import METER_ADMIN, Town
+from market.storage.meter_enrolment import homes_of_meters, late_officer
+from market.storage.proofs import read_lineage
+from market.storage.records import Records
+from market.storage.records.certified_meters import CertifiedMeter
 from network.client import AsyncClient, Refused, whole
 from network.identity_publishing import is_voted_out, rules_needed
 from wattloom.messages import Message, Text

@@ -16,17 +16,17 @@ from identity.tls import extend_tls
 from identity.wire import identity_pb2 as wire
 from market.endpoint import Endpoint
 from market.households.household import Household
-from market.meter.relay import Relay
-from market.meter.reports import ReceiptRequest
 from market.service.health.moment import some_of
 from market.service.hosting import Houses, SimulatedHouses
 from market.service.meters.deliveries import Deliveries
 from market.service.meters.receipts import SILENT_S, ReceiptRequests
 from market.service.meters.registry import MarketParts, MeterRegistry
 from market.service.meters.simulated import SimulatedMeters
-from market.town import meter_enrolment as enrolment
-from market.town.clock import ReplayClock
-from market.town.records.certified_meters import CertifiedMeter
+from market.smart_meter.relay import Relay
+from market.smart_meter.reports import ReceiptRequest
+from market.storage import meter_enrolment as enrolment
+from market.storage.clock import ReplayClock
+from market.storage.records.certified_meters import CertifiedMeter
 from network.client import Client
 from network.identity_publishing import LedgerPublisher
 from wattloom.health import Part, State

@@ -10,14 +10,14 @@ from pathlib import Path
 from typing import Final
 
 from identity.client import IdentityClient
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
-from market.meter.running import RunningMeter, open_epochs
-from market.town.folder import Town
-from market.town.meter_enrolment import SIMULATED_METERS
-from market.town.records import Records
-from market.town.records.certified_meters import CertifiedMeter
+from market.meter_files.curves.quality import Quality
+from market.smart_meter.running import RunningMeter, open_epochs
+from market.storage.folder import Town
+from market.storage.meter_enrolment import SIMULATED_METERS
+from market.storage.records import Records
+from market.storage.records.certified_meters import CertifiedMeter
 from network.client import Client
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, Text

@@ -8,12 +8,12 @@ from pathlib import Path
 import numpy as np
 import numpy.typing as npt
 
-from market.communities import equipment
-from market.communities.folder import SUFFIXES, in_longer_slots
-from market.communities.measurements import MeasuredDays, read_homes
-from market.communities.synthetic import LOAD_KWH, SUN_KWH
-from market.data.tables.table import DataError, NotMeasured
 from market.local_time import day_start_s
+from market.meter_files.tables.table import DataError, NotMeasured
+from market.simulation.sample_homes import equipment
+from market.simulation.sample_homes.folder import SUFFIXES, in_longer_slots
+from market.simulation.sample_homes.measurements import MeasuredDays, read_homes
+from market.simulation.sample_homes.synthetic import LOAD_KWH, SUN_KWH
 from market.tariffs.files import read_tariff
 from market.tariffs.times import Calendar
 

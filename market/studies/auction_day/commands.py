@@ -14,8 +14,6 @@ from rich.table import Table
 
 from chaincode.auction.matching import Pricing
 from identity.files import write_private
-from market.communities.folder import read_community
-from market.communities.synthetic import synthetic_community
 from market.homes.home import Community
 from market.pages import (
     ALONE,
@@ -33,6 +31,8 @@ from market.pages import (
     saved_percent,
     slot_middles,
 )
+from market.simulation.sample_homes.folder import read_community
+from market.simulation.sample_homes.synthetic import synthetic_community
 from market.studies.auction_day.result import AuctionDay, HomeAuctionDay
 from market.studies.auction_day.run import run_day
 from market.studies.auction_day.strategies import StrategyName

@@ -10,11 +10,11 @@ import typer
 
 from chaincode.transactive.messages import SessionView
 from identity.files import write_private
-from market.communities.folder import read_community
-from market.communities.synthetic import synthetic_community
 from market.homes.home import Community, Home
 from market.homes.solver import HomeSolver
 from market.pages import KNOWN
+from market.simulation.sample_homes.folder import read_community
+from market.simulation.sample_homes.synthetic import synthetic_community
 from market.studies.day.ledgers import EngineName
 from market.studies.day.report import as_json, as_table, comfort_of, headline_of, write_page
 from market.studies.day.result import DayResult

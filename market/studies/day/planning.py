@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.transactive.terms import Terms
-from market.coordination.coordinator import CoordinationResult
-from market.coordination.homes import Homes, run_in_process
-from market.coordination.questions import DEFAULT_SETTINGS, CoordinationSettings, NotConverged
 from market.homes.home import Community
+from market.second_order.coordinator import CoordinationResult
+from market.second_order.homes import Homes, run_in_process
+from market.second_order.questions import DEFAULT_SETTINGS, CoordinationSettings, NotConverged
 from market.units import Array, to_nano, to_pico
 from wattloom.logs import log
 

@@ -11,16 +11,16 @@ from typing import Annotated, Literal
 from msgspec import Meta, structs
 
 from chaincode.transactive.terms import Form, RhoSchedule
-from market.communities.equipment import (
+from market.homes.home import Community
+from market.simulation.sample_homes.equipment import (
     Equipment,
     Positive,
     Price,
     Section,
     seeded_uniform,
 )
-from market.communities.folder import community_of, read_first_that_fits
-from market.communities.synthetic import synthetic_community
-from market.homes.home import Community
+from market.simulation.sample_homes.folder import community_of, read_first_that_fits
+from market.simulation.sample_homes.synthetic import synthetic_community
 from wattloom.errors import WattloomError
 from wattloom.yaml_form import FieldError, as_record, parse_yaml
 

@@ -14,9 +14,9 @@ from chaincode.api import Int64Array
 from chaincode.transactive.messages import SessionView
 from chaincode.transactive.records import Bill, Phase
 from chaincode.transactive.terms import Billing, RhoSchedule, Terms
-from market.data.tables.table import NotMeasured
 from market.homes.home import Community, Schedule
 from market.homes.solver import HomeSolver
+from market.meter_files.tables.table import NotMeasured
 from market.studies.day.ledgers import EngineName, create_day_ledger
 from market.studies.day.planning import OffLedgerPlan
 from market.studies.day.run import tomorrow_s, trade_on

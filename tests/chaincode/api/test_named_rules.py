@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from chaincode.api import versions
-from tests.sources import ROOMS
+from tests.distribution.sources import ROOMS
 
 ROOT = Path(__file__).parents[3]
 NAME_OF_VERSION = re.compile(r"(^|[._])(rules|rules[._]version|NEWEST_RULES)$")

@@ -18,9 +18,9 @@ from chaincode.metering.joint_records import (
 )
 from chaincode.metering.records import PeriodRef
 from chaincode.testing import caller
+from tests.calculations.joint_by_hand import Tariff
 from tests.chaincode.metering.valley import Valley, charter_of, utility
 from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S
-from tests.joint_by_hand import Tariff
 
 TWO, THREE = charter_of("east", "north"), charter_of("east", "north", "west")
 TARIFF = Tariff(buy=300_000, sell=70_000, fee=30_000)

@@ -1,4 +1,4 @@
-"""Homes of several utilities share energy; bills and debts are checked against `tests/joint_by_hand.py`."""
+"""Homes of several utilities share energy; bills and debts are checked against `joint_by_hand.py`."""
 
 import random
 from collections import Counter
@@ -22,7 +22,8 @@ from chaincode.metering.matching import KEPT_S, OFFER_WITHIN_S
 from chaincode.metering.records import GainCap, Part, RoundSums, Rule, StateSums, Sums
 from chaincode.testing import caller
 from market.billing.bills.exact_array import ExactArray
-from tests import joint_by_hand as by_hand
+from tests.calculations import joint_by_hand as by_hand
+from tests.calculations.joint_by_hand import Tariff
 from tests.chaincode.metering.valley import (
     EXCHANGE,
     MONEY_NANO,
@@ -33,7 +34,6 @@ from tests.chaincode.metering.valley import (
     utility,
 )
 from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S
-from tests.joint_by_hand import Tariff
 
 NORTH, EAST = Tariff(buy=300_000, sell=70_000, fee=30_000), Tariff(buy=250_000, sell=60_000, fee=40_000)
 PRICE = (NORTH.sell + EAST.top) // 2

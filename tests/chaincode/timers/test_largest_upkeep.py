@@ -21,6 +21,7 @@ from chaincode.transactive.circle_records import MAX_CIRCLE_AGENTS, OpenCircles
 from chaincode.transactive.grid_records import MAX_GROUPS
 from chaincode.transactive.masked_records import MAX_AGENTS, MAX_MASKED_HOMES, MAX_PAGES, JoinMasked
 from chaincode.transactive.terms import MAX_HOMES
+from tests.calculations.joint_by_hand import Tariff
 from tests.chaincode.escrow import world as escrow
 from tests.chaincode.existence import world as existence
 from tests.chaincode.governance.world import Consortium, key, seat
@@ -30,7 +31,6 @@ from tests.chaincode.plugins.samples import ANN, account_of, ledger_with, plugin
 from tests.chaincode.timers.support import failures, kinds_of_records, run_until
 from tests.chaincode.transactive.community import COORDINATOR, DAY, REGISTRAR, terms
 from tests.chaincode.transactive.feeder import Feeder
-from tests.joint_by_hand import Tariff
 from wattloom import DAY_S
 
 pytestmark = pytest.mark.long

@@ -19,7 +19,7 @@ from chaincode.transactive.masked_records import JoinMasked, MaskedView, SubmitM
 from chaincode.transactive.messages import PageOfRecords, SessionId
 from chaincode.transactive.records import Phase
 from market.agents.grid.envelopes import envelopes_of
-from tests.street_ledger import HOST, Street, example_tariff
+from tests.chaincode.street_ledger import HOST, Street, example_tariff
 from wattloom import DAY_S
 
 NOON_S, KWH = 1_700_049_600, 10**9

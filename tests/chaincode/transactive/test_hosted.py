@@ -12,11 +12,11 @@ from chaincode.transactive.masked_records import HostedHomes, InviteMasked, Mask
 from chaincode.transactive.messages import PageOfRecords, SessionId
 from chaincode.transactive.records import Phase
 from market.transactive.sessions import open_masked
+from tests.chaincode.street_ledger import MemoryClient
 from tests.chaincode.transactive.community import AUDITOR, COORDINATOR, DAY
 from tests.chaincode.transactive.feeder import GRID, START_S, TOWN, Feeder
 from tests.chaincode.transactive.masked_street import WH, Street
 from tests.chaincode.transactive.support import metered
-from tests.street_ledger import MemoryClient
 
 
 def opening(homes, agents=(), pages=0):

@@ -17,8 +17,8 @@ from chaincode.transactive.masked_records import InviteMasked, JoinMasked, Maske
 from chaincode.transactive.messages import PageOfRecords, Receipt, SessionId
 from chaincode.transactive.records import Phase
 from market.transactive.terms import masked_terms
-from tests.joint_ledger import JointLedger, charter_of, officer
-from tests.street_ledger import example_tariff
+from tests.chaincode.joint_ledger import JointLedger, charter_of, officer
+from tests.chaincode.street_ledger import example_tariff
 from wattloom import DAY_S
 
 START_S, KWH, CENT = 1_700_092_800, 10**9, 10**10

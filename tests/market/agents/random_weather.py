@@ -3,9 +3,9 @@
 import numpy as np
 
 from market.agents.simulated import Surroundings
-from market.communities.synthetic import LOAD_KWH, SUN_KWH
 from market.homes.checks import FloatArray
 from market.local_time import SlotCalendar
+from market.simulation.sample_homes.synthetic import LOAD_KWH, SUN_KWH
 from market.units import to_wh
 
 

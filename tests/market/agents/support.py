@@ -14,7 +14,7 @@ from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar, time_zone
 from market.tariffs.files import read_tariff
-from tests.market.replay.days import TARIFF
+from tests.market.simulation.replay.days import TARIFF
 
 HOUR_S = 3_600
 CALENDAR = SlotCalendar(time_zone("+01:00"), HOUR_S)

@@ -15,16 +15,16 @@ from market.agents.ledger import Exchange, StandaloneLedger
 from market.agents.ports import AlreadyOn, DeviceError
 from market.agents.simulated import SimulatedDevices
 from market.agents.store import MemoryStore
-from market.at_home.store import HomeStore
+from market.home_app.store import HomeStore
 from market.homes.flows import FlowSolver
 from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind, ApplianceRun, RunStage
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.storage.records import Records
 from market.tariffs.files import read_tariff
 from market.tariffs.tariff import TariffError
-from market.town.records import Records
 from tests.market.agents.support import AROUND, BATTERY, CALENDAR, HOUR_S, at, ledger, store_of
-from tests.market.replay.days import TARIFF
+from tests.market.simulation.replay.days import TARIFF
 
 __all__ = ["ledger"]
 

@@ -20,7 +20,6 @@ from market.agents.forecast.outlook import day_problems
 from market.agents.home_problem import build_home_problem
 from market.agents.ports import Telemetry
 from market.agents.store import MemoryStore
-from market.coordination.homes import run_in_process
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import MustRun
@@ -29,6 +28,7 @@ from market.homes.many_homes import ManyHomes
 from market.households.devices import CarWish, DeviceState, HeatPump, HomeCar, Outlook
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
+from market.second_order.homes import run_in_process
 from tests.market.agents.support import ANN, BATTERY, CALENDAR, SUN_WH, at, ledger  # noqa: F401
 from wattloom.form import WrongField
 

@@ -27,7 +27,7 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.tariffs.files import read_tariff
 from tests.market.agents.support import AROUND, CALENDAR, HOUR_S, at, ledger, store_of  # noqa: F401 - fixtures
-from tests.market.replay.days import TARIFF
+from tests.market.simulation.replay.days import TARIFF
 from wattloom.form import WrongField
 
 PREFERRING = HeatPump(preferred_c=21)

@@ -10,8 +10,8 @@ from market.agents.pairing import HomeEquipment
 from market.agents.plan.solved_plan import SolvedPlan
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Plan
-from market.at_home.settings import HomeSettings
 from market.devices.guard import DEAD_BAND
+from market.home_app.settings import HomeSettings
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
 from market.households.kinds import (

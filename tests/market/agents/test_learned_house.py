@@ -12,11 +12,11 @@ from market.agents.forecast.house_fit import fit_house
 from market.agents.forecast.outlook import day_problems, forecast_homes
 from market.agents.simulated_house import OneMassHouse, TwoMassHouse
 from market.agents.store import MemoryStore
-from market.data.curves.quality import Quality
 from market.households.devices import HeatPump
 from market.households.house import FitVerdict, HouseFit
 from market.households.household import Household
 from market.households.readings import Source
+from market.meter_files.curves.quality import Quality
 from tests.market.agents.house_days import TWO_WEEKS, days_in
 from tests.market.agents.support import CALENDAR, HOUR_S, at, ledger, started  # noqa: F401 - a fixture
 

@@ -13,14 +13,14 @@ from market.agents.pairing import SettledDay
 from market.agents.plan.peak_prices import own_tariffs, with_daily_peak_price
 from market.agents.plan.planning import plan_on
 from market.agents.store import MemoryStore
-from market.at_home.store import HomeStore
-from market.data.curves.quality import Quality
+from market.home_app.store import HomeStore
 from market.households.devices import CarWish, DeviceState, HomeCar, Outlook
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar, time_zone
+from market.meter_files.curves.quality import Quality
 from market.tariffs.files import read_tariff
-from tests.market.replay.days import TARIFF
+from tests.market.simulation.replay.days import TARIFF
 
 CALENDAR = SlotCalendar(time_zone("+01:00"), 900)
 HOME = Household(home="ann", meter="AT1", car=HomeCar(need_kwh=25, power_kw=11))

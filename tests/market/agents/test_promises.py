@@ -1,7 +1,7 @@
 # ruff: noqa: F811 - fixtures of other files
 """An agent weighs the grid operator's events, holds back what it promises, and delivers it.
 
-The ledger's side is played here; `tests/market/replay/test_grid_week.py` has the real one.
+The ledger's side is played here; `tests/market/simulation/replay/test_grid_week.py` has the real one.
 """
 
 from dataclasses import replace as changed

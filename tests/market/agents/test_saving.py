@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from market.agents.saving import steering_nano
 from market.agents.store import MemoryStore
-from market.data.curves.quality import Quality
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 
 ANN = Household(home="ann", meter="AT1", battery=HomeBattery(capacity_kwh=5, power_kw=5, efficiency=1))
 CENT = 10**7

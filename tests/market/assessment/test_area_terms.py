@@ -17,8 +17,8 @@ from market.assessment.books import ration
 from market.billing.bills.array_bills import map_arrays, period_terms, sum_up_arrays
 from market.billing.bills.itemised import itemise_homes
 from market.local_time import SlotCalendar
-from market.replay.periods import planned_period
-from market.replay.town import replay_settings
+from market.simulation.replay.periods import planned_period
+from market.simulation.replay.town import replay_settings
 from market.tariffs.files import read_tariff
 
 CALENDAR = SlotCalendar(zone=ZoneInfo("UTC"), slot_s=3_600)

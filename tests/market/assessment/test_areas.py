@@ -9,7 +9,7 @@ import typer
 
 from market.assessment import meter_market, selection
 from market.assessment.customers import read_customers
-from market.data.tables.table import DataError
+from market.meter_files.tables.table import DataError
 from market.office.customers.home_table import read_home_table
 from tests.market.assessment.support import (
     HEADER,

@@ -14,7 +14,7 @@ from market.assessment.months import Month
 from market.assessment.simulation import KINDS, TODAY, Simulation
 from market.billing.invoicing.home_month import bill_month, invoice_alone
 from market.local_time import SlotCalendar
-from market.replay.town import DAYS_BEFORE
+from market.simulation.replay.town import DAYS_BEFORE
 from market.tariffs.invoice_lines import make_invoice
 
 CALENDAR = SlotCalendar(zone=ZoneInfo("Europe/Vienna"), slot_s=3_600)

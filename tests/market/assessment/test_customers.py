@@ -11,8 +11,8 @@ import pytest
 from market.assessment.customers import read_customers
 from market.assessment.report import ITEMISED_EXAMPLE
 from market.commands.market.assess import assess
-from market.data.columns import FlowDirection
-from market.data.tables.table import DataError
+from market.meter_files.columns import FlowDirection
+from market.meter_files.tables.table import DataError
 
 HOURS = [datetime(2026, 5, 31, 22, tzinfo=UTC) + timedelta(hours=hour) for hour in range(10 * 24)]
 CHANCE = random.Random(1)

@@ -21,11 +21,11 @@ from pyarrow import csv, parquet
 from market.assessment import files
 from market.assessment.files import MeterFiles, read_months
 from market.assessment.workers import Workers, describe_progress
-from market.data.curves.recording import Answers
-from market.data.large import parsing
-from market.data.large.folders import list_files
-from market.data.tables import large_tables, table
-from market.data.tables.table import DataError, Unclear
+from market.meter_files.curves.recording import Answers
+from market.meter_files.large import parsing
+from market.meter_files.large.folders import list_files
+from market.meter_files.tables import large_tables, table
+from market.meter_files.tables.table import DataError, Unclear
 
 VIENNA = ZoneInfo("Europe/Vienna")
 HEADER = "meter,start,import_kwh,export_kwh"

@@ -12,9 +12,9 @@ import numpy as np
 import pytest
 
 from market.commands.market.assess import assess
-from market.data.tables.table import DataError
-from market.replay.run import replay
-from market.replay.town import EXAMPLE_TARIFF, open_town
+from market.meter_files.tables.table import DataError
+from market.simulation.replay.run import replay
+from market.simulation.replay.town import EXAMPLE_TARIFF, open_town
 from market.tariffs.errors import TariffError
 from tests.market.tariffs.price_stand_in import price_server
 from wattloom.errors import WattloomError

@@ -10,12 +10,12 @@ import pytest
 
 from market.billing.invoicing.documents import read_issued
 from market.commands.market.assess import assess
-from market.data.tables.table import DataError
+from market.meter_files.tables.table import DataError
 from market.office.customers.home_table import read_home_table
 from market.office.homes.importing import import_homes
 from market.office.invoice_runs.run import write_run
-from market.replay.run import replaying
-from market.replay.town import open_town
+from market.simulation.replay.run import replaying
+from market.simulation.replay.town import open_town
 from tests.market.billing.several_tariffs import SPOT_CENTS, TARIFFS
 from tests.market.office.homes.importing import UTILITY
 from tests.market.office.invoice_runs.support import office_of

@@ -11,14 +11,14 @@ from pyarrow import csv, dataset, parquet
 
 from market.assessment import report as report_module
 from market.commands.readings import check
-from market.data.columns import Clock
-from market.data.curves import recording
-from market.data.large import parsing
-from market.data.large.folders import list_files
-from market.data.meter_table import table_rows
-from market.data.meter_table.part_names import read_part_name
-from market.data.tables import table
-from market.data.tables.table import DataError, Unclear
+from market.meter_files.columns import Clock
+from market.meter_files.curves import recording
+from market.meter_files.large import parsing
+from market.meter_files.large.folders import list_files
+from market.meter_files.meter_table import table_rows
+from market.meter_files.meter_table.part_names import read_part_name
+from market.meter_files.tables import table
+from market.meter_files.tables.table import DataError, Unclear
 from tests.market.assessment.support import (
     HEADER,
     TARIFF,

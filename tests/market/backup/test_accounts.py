@@ -9,7 +9,7 @@ from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.office.invoice_runs.run import preview_run, write_run
 from market.service.duties.late_days import open_late
-from market.town.folder import Town
+from market.storage.folder import Town
 from tests.market.backup.towns import balance_nano, deliver, june_town, live, restored
 from tests.market.office.invoice_runs.support import office_of, put_readings
 from tests.market.service.duties.invoiced_month import invoices_of

@@ -12,8 +12,8 @@ from market.backup.encryption import keys_near
 from market.backup.taking import back_up
 from market.holds.errors import HoldNodeUnusable
 from market.holds.folder import HoldFolder
-from market.town.folder import Town
-from market.town.own_servers import HOLD_NODE, hold_node_path, prepare_hold_node
+from market.storage.folder import Town
+from market.storage.own_servers import HOLD_NODE, hold_node_path, prepare_hold_node
 from tests.market.backup.towns import restored
 from tests.market.service.town import make_town
 from wattloom.ports import free_ports

@@ -10,8 +10,8 @@ import pytest
 from market.backup import archive, taking
 from market.backup.archive import BackupError
 from market.backup.taking import back_up
-from market.town.folder import Town
-from market.town.settings import read_settings
+from market.storage.folder import Town
+from market.storage.settings import read_settings
 from tests.market.backup.support import decrypted
 from tests.market.backup.towns import CODE, june_town, restored
 from tests.market.service.town import OPENS
@@ -85,7 +85,7 @@ def test_a_backup_that_cannot_be_read_back_replaces_none(town, backups, monkeypa
 KILLED = """
 import os, pathlib, sys
 from market.backup.taking import back_up
-from market.town.folder import Town
+from market.storage.folder import Town
 town, backups = map(pathlib.Path, sys.argv[1:])
 def kill_with_a_copy(step):
     if step == "the copy is packed" and list(town.glob("backup.new/**/ca.key")):

@@ -25,8 +25,8 @@ from market.office.changes.change_log import SERVICE
 from market.office.homes.moves import Move, move
 from market.office.invoice_runs.late_decision_backup import DECISIONS, LOST_CHANGES, store_decisions
 from market.office.invoice_runs.single_documents import DocumentService
-from market.town.clock import ReplayClock
-from market.town.folder import Town
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
 from tests.market.backup.towns import restored
 from tests.market.office.invoice_runs.late_clerk import AUGUST, JUNE, SECOND, Clerk, clerk_on
 from tests.market.service.town import FIRST, opened, start_s

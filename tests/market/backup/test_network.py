@@ -28,8 +28,8 @@ from market.service.health.checks import town_checks
 from market.service.key_replacement import replace_key
 from market.service.renewal import RenewalResult, renew_keys
 from market.service.views import keeping_views
-from market.town.clock import LiveClock, ReplayClock
-from market.town.folder import Town
+from market.storage.clock import LiveClock, ReplayClock
+from market.storage.folder import Town
 from network.client import AsyncClient, Refused
 from tests.market.backup.support import imported
 from tests.market.backup.towns import (
@@ -43,11 +43,11 @@ from tests.market.backup.towns import (
     town_on_a_network,
 )
 from tests.market.earlier_rules import opening_days_under_any_rules
-from tests.market.replay.days import TARIFF
 from tests.market.service.duties import grid_week as grid
 from tests.market.service.duties import spot_market as spot
 from tests.market.service.duties.invoiced_month import DAYS, invoices_of
 from tests.market.service.town import OPENS, bill_of, morning_after, start_s, write_readings
+from tests.market.simulation.replay.days import TARIFF
 from tests.releases.shell import attempt, run
 
 pytestmark = pytest.mark.long

@@ -11,7 +11,7 @@ from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import read_gap
 from market.commands.market.backup import _resumed
 from tests.market.backup.towns import restored
-from tests.market.data.splits.samples import community, point_id
+from tests.market.meter_files.splits.samples import community, point_id
 from tests.market.office.official import (
     HEADING,
     INSTALLED_S,

@@ -12,8 +12,8 @@ from market.backup import archive
 from market.backup.encryption import make_key
 from market.backup.taking import back_up
 from market.backup.verifying import verify
-from market.town.folder import Town
-from market.town.last_backup import check_backup
+from market.storage.folder import Town
+from market.storage.last_backup import check_backup
 from tests.market.service.town import make_town
 from tests.releases.shell import attempt, run
 from wattloom.cli import app

@@ -22,12 +22,12 @@ from market.office.changes.log_verification import verify_log
 from market.office.homes.moves import Move, move
 from market.office.invoice_runs.report import last_run
 from market.portal.people.accounts import Accounts, Role
-from market.replay.holds import NODE, prepare_private_trades
 from market.service.duties.private_trades import declared_trades
-from market.town.agenda import INCOMPLETE, Duty, events_of
-from market.town.folder import Town
-from market.town.last_backup import check_backup, note_backup
-from market.town.settings import SettingsError
+from market.simulation.replay.holds import NODE, prepare_private_trades
+from market.storage.agenda import INCOMPLETE, Duty, events_of
+from market.storage.folder import Town
+from market.storage.last_backup import check_backup, note_backup
+from market.storage.settings import SettingsError
 from network.private.files import PayloadFiles
 from tests.market.backup.support import imported
 from tests.market.backup.towns import balance_nano, bank_files, deliver, june_town, restored

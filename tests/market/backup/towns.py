@@ -18,17 +18,17 @@ from market.households.household import Household
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.town.agenda import Duty, events_of
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
-from market.town.membership import remote_membership
-from market.town.settings import TEMPLATE
+from market.storage.agenda import Duty, events_of
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
+from market.storage.membership import remote_membership
+from market.storage.settings import TEMPLATE
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine
 from network.solo.start import create_ledger
-from tests.market.replay.days import TARIFF
 from tests.market.service.duties.invoiced_month import CUSTOMERS, DAYS
 from tests.market.service.town import OPENS, make_town, morning_after, start_s
+from tests.market.simulation.replay.days import TARIFF
 from wattloom.rpc.server import ANY_PORT
 
 HOMES = [

@@ -10,7 +10,7 @@ from chaincode.metering.records import HomeBill, Period, Quality, Trades
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.key import SharingKey, make_period
 from market.billing.bills.statement import Statement
-from market.replay.town import EXAMPLE_TARIFF
+from market.simulation.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 
 NOON, EVENING = 12, 18

@@ -16,7 +16,7 @@ from market.local_time import day_start_s
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from tests.market.billing.hamlet import CUSTOMERS
-from tests.needs import poppler
+from tests.support.needs import poppler
 
 FIRST, DAYS = date(2026, 3, 1), 28
 

@@ -9,12 +9,12 @@ from typer.testing import CliRunner
 
 from identity.certificates import Authority
 from identity.credentials import to_pem
-from market.replay.simulated_meters import example_manufacturer
-from market.town.clock import ReplayClock
-from market.town.manufacturer_vote import is_trusted
-from tests.market.replay.days import TARIFF
+from market.simulation.replay.simulated_meters import example_manufacturer
+from market.storage.clock import ReplayClock
+from market.storage.manufacturer_vote import is_trusted
 from tests.market.service.town import OPENS, make_town, start_s
 from tests.market.service.two_markets import endpoint_at, towns
+from tests.market.simulation.replay.days import TARIFF
 from wattloom.cli import app
 
 pytestmark = pytest.mark.long

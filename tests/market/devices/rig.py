@@ -24,7 +24,7 @@ from market.devices.home_assistant.api import HomeAssistant
 from market.devices.home_assistant.release import release_package
 from market.devices.settings import DevicesSettings
 from tests.market.devices import house
-from tests.needs import missing
+from tests.support.needs import missing
 from wattloom.ports import LOOPBACK, free_ports
 from wattloom.processes import cache_folder, tied_to_this_thread
 

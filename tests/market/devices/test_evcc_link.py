@@ -9,12 +9,12 @@ from market.agents.agent import Agent
 from market.agents.batch import step
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.wording import as_english
-from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
 from market.commands.home.evcc_setup import with_evcc
 from market.devices.evcc_link import FROZEN_S, Evcc, EvccDevices
 from market.devices.links import DeviceFaults, LinkDown
 from market.devices.opening import open_devices
 from market.devices.settings import DevicesSettings, EvccSettings
+from market.home_app.settings import HomeError, HomeSettings, read_settings, settings_text
 from market.households.devices import HomeCar
 from market.households.household import HomeBattery, Household
 from tests.market.agents.support import at, ledger, store_of  # noqa: F401 - a fixture

@@ -28,7 +28,7 @@ from market.households.cooling import Cooling
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
 from market.local_time import SlotCalendar
-from market.replay.town import EXAMPLE_TARIFF
+from market.simulation.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 from tests.market.devices.house import CHARGE, DISCHARGE, NORMAL
 from tests.market.devices.rig import ENTITIES, TIMEOUT_S, eventually, running_rig

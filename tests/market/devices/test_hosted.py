@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind, ApplianceRun
 from market.households.household import HomeBattery
-from market.town.folder import Town
+from market.storage.folder import Town
 from tests.market.devices.mqtt_bridge import RELEASE, Bridge
 from tests.market.devices.rig import Mosquitto, eventually
 from tests.market.devices.support import TARIFF

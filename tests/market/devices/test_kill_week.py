@@ -22,9 +22,9 @@ from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery
 from market.local_time import local_time
 from market.units import NANO, to_wh
-from tests.market.at_home.harness import fast_town
 from tests.market.devices.house import CONTROLS, DISCHARGE
 from tests.market.devices.rig import ENTITIES, eventually, running_rig
+from tests.market.home_app.harness import fast_town
 
 DAYS, SPEED = int(os.environ.get("KILL_DAYS", "7")), 900
 SEED = int(os.environ.get("KILL_SEED", "1"))

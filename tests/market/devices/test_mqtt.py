@@ -18,13 +18,13 @@ from paho.mqtt import subscribe
 from identity.tls import TlsAuthority
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.wording import as_english
-from market.at_home import checking
-from market.at_home.folder import HomeFolder
 from market.devices.broker import Broker
 from market.devices.check_report import CheckReport
 from market.devices.mqtt import MqttDevices
 from market.devices.opening import open_devices
 from market.devices.settings import BrokerSettings, DevicesSettings
+from market.home_app import checking
+from market.home_app.folder import HomeFolder
 from tests.market.devices.mqtt_bridge import RELEASE, Bridge
 from tests.market.devices.rig import Mosquitto, eventually
 from tests.market.devices.support import EVENING_S, HOUSEHOLD

@@ -14,17 +14,17 @@ from market.service.duties.grid_services import refresh_baselines
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.town.clock import LiveClock, ReplayClock
-from market.town.folder import SIMULATED, Town
-from market.town.heartbeat import Heartbeat, file_of, write_note
-from market.town.ledger import running_ledger
-from market.town.records.change_log import ChangeSubject
-from market.town.settings import TEMPLATE
+from market.storage.clock import LiveClock, ReplayClock
+from market.storage.folder import SIMULATED, Town
+from market.storage.heartbeat import Heartbeat, file_of, write_note
+from market.storage.ledger import running_ledger
+from market.storage.records.change_log import ChangeSubject
+from market.storage.settings import TEMPLATE
 from network.client import Refused
 from tests.market.grid.support import grid
-from tests.market.replay.days import TARIFF
 from tests.market.service.duties.grid_week import serve, small_town
 from tests.market.service.town import opened
+from tests.market.simulation.replay.days import TARIFF
 from wattloom.ports import free_address
 
 

@@ -10,12 +10,12 @@ from market.households.household import Household
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.town.clock import LiveClock
-from market.town.folder import Town
-from market.town.ledger import running_ledger
-from market.town.settings import TEMPLATE
+from market.storage.clock import LiveClock
+from market.storage.folder import Town
+from market.storage.ledger import running_ledger
+from market.storage.settings import TEMPLATE
 from tests.market.grid.support import grid
-from tests.market.replay.days import TARIFF
+from tests.market.simulation.replay.days import TARIFF
 from wattloom.ports import free_address
 
 

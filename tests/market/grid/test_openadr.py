@@ -19,9 +19,9 @@ from market.grid.openadr.events import Asked, Payload
 from market.grid.openadr.server import VtnClient
 from market.grid.openadr.sync import Follower
 from market.grid.operator import GridError, read_board
-from market.replay.grid import GridScript
-from market.town.clock import LiveClock
-from market.town.ledger import running_ledger
+from market.simulation.replay.grid import GridScript
+from market.storage.clock import LiveClock
+from market.storage.ledger import running_ledger
 from tests.identity.postgres import running_postgres
 from tests.market.devices.rig import eventually
 from tests.market.grid.openadr_events import START_S, Collections, event, read

@@ -15,7 +15,7 @@ from market.grid.openadr.events import Payload, read_event
 from market.grid.openadr.server import VtnClient
 from market.grid.openadr.sync import Follower
 from market.grid.operator import GridError, read_board
-from market.replay.grid import GridScript
+from market.simulation.replay.grid import GridScript
 from tests.market.grid.openadr_events import START_S, Collections, event, read
 from tests.market.service.duties import grid_week as week
 from tests.market.service.duties.grid_week import EVENT_DAY, RESERVE_DAY, at

@@ -8,7 +8,7 @@ from chaincode.existence.records import Epoch
 from market.commands import hold as node_commands
 from market.commands import purse as commands
 from tests.market.holds.town import CHAIN
-from tests.market.meter.town import wait_for, wait_until
+from tests.market.smart_meter.town import wait_for, wait_until
 from tests.network.community import CHAIN_ID
 from wattloom.ports import free_address
 

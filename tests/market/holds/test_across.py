@@ -38,16 +38,16 @@ from market.holds.nodes import NodeConnection
 from market.holds.ordering import fill_purses, order_purses
 from market.holds.statements import find_sale_statement, sales_statement
 from market.holds.wallet import Wallet
-from market.meter.meter import Meter
+from market.smart_meter.meter import Meter
 from market.tariffs.files import read_tariff
 from network.client import AsyncClient, Client
-from tests import two_utilities as by_hand
+from tests.calculations import two_utilities as by_hand
 from tests.chaincode.escrow.world import key
 from tests.market.billing.samples import write_tariff
 from tests.market.holds.support import UNIT, vouched_meter
 from tests.market.holds.thread import HoldThread
 from tests.market.holds.town import NodeProcess
-from tests.market.meter.town import START_S, running_town
+from tests.market.smart_meter.town import START_S, running_town
 from tests.network.community import CHAIN_ID, Community
 from tests.network.waiting import wait_for
 from wattloom.ports import free_address

@@ -10,8 +10,8 @@ from market.commands import purse as commands
 from market.holds.folder import HoldFolder
 from tests.market.holds.support import SMALL, UNIT, make_node, make_wallet, run, vouched_meter
 from tests.market.holds.thread import HoldThread
-from tests.market.meter import town as meters
-from tests.market.meter.town import running_town, wait_until
+from tests.market.smart_meter import town as meters
+from tests.market.smart_meter.town import running_town, wait_until
 from tests.network.waiting import wait_for as patiently
 from wattloom import logs
 

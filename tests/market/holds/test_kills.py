@@ -18,8 +18,8 @@ from market.holds.folder import HoldFolder
 from network.client import Client, connect
 from tests.market.holds.support import UNIT, make_node, make_wallet, run, vouched_meter
 from tests.market.holds.town import NodeProcess
-from tests.market.meter import town as meters
-from tests.market.meter.town import running_town, wait_until
+from tests.market.smart_meter import town as meters
+from tests.market.smart_meter.town import running_town, wait_until
 from tests.network.community import WEALTH_NANO
 from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.ports import free_address

@@ -3,11 +3,11 @@
 import numpy as np
 import pytest
 
-from market.communities.folder import read_community
-from market.communities.synthetic import synthetic_community
 from market.homes.community_solver import solve_central
 from market.homes.solver import HomeSolver
-from tests.market.data.samples import SHARED, needs_shared_data
+from market.simulation.sample_homes.folder import read_community
+from market.simulation.sample_homes.synthetic import synthetic_community
+from tests.market.meter_files.samples import SHARED, needs_shared_data
 
 TOLERANCE = 1e-6
 

@@ -4,10 +4,10 @@ import numba
 import numpy as np
 import pytest
 
-from market.communities.synthetic import synthetic_community
 from market.homes.community_solver import CommunitySolver, compile_solvers
 from market.homes.flows import FlowSolver
 from market.homes.warm_up import is_batch_solver_ready, warming_up
+from market.simulation.sample_homes.synthetic import synthetic_community
 
 
 def test_homes_get_the_same_answers_while_the_compiler_runs_and_afterwards(tmp_path, monkeypatch):

@@ -1,6 +1,6 @@
 """An Austrian community's first quarter, from its members to its invoices."""
 
-from tests.market.data.splits.samples import point_id
+from tests.market.meter_files.splits.samples import point_id
 from tests.market.office.official import UTILITY, import_members, make_community
 
 TARIFF = """\

@@ -13,9 +13,9 @@ from market.billing.bank.journal import JournalStep, Movement, MovementSource
 from market.commands.market.main import app as commands
 from market.office.invoice_runs.report import LAST_RUN, Held, RunReport, keep_run
 from market.office.next_steps import next_steps
-from market.town.folder import Town
-from market.town.last_backup import note_backup
-from market.town.on_demand import BillingRound, BillingRounds, keep_rounds
+from market.storage.folder import Town
+from market.storage.last_backup import note_backup
+from market.storage.on_demand import BillingRound, BillingRounds, keep_rounds
 
 MARCH, TODAY = date(2026, 3, 1), date(2026, 4, 10)
 

@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from market.office.today import bank_today
-from market.town.agenda import events_of
-from market.town.folder import SIMULATED
+from market.storage.agenda import events_of
+from market.storage.folder import SIMULATED
 from tests.market.service.town import FIRST, make_town, start_s
 
 LATER = FIRST + timedelta(days=10)

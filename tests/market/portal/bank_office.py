@@ -17,7 +17,7 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.folder import Town
+from market.storage.folder import Town
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY, issue, returned, sample_invoice
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.portal.conftest import PASSWORD, hidden_fields, with_ledger

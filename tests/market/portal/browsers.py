@@ -8,7 +8,7 @@ from playwright.sync_api import sync_playwright
 
 from market.portal.app import create_app
 from market.portal.server import serve
-from tests.needs import missing
+from tests.support.needs import missing
 
 PHONE = {"viewport": {"width": 390, "height": 844}, "has_touch": True, "is_mobile": True, "locale": "en-GB"}
 DESKTOP = {"viewport": {"width": 1280, "height": 900}, "locale": "en-GB"}

@@ -17,13 +17,13 @@ from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
-from market.replay.run import replay
-from market.replay.town import open_town
 from market.service.views import open_views
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from market.town.ledger import running_ledger
-from tests.market.replay.days import write_days
+from market.simulation.replay.run import replay
+from market.simulation.replay.town import open_town
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
+from market.storage.ledger import running_ledger
+from tests.market.simulation.replay.days import write_days
 
 PASSWORD = "three plain words"
 QUICK_HASH = partial(generate_password_hash, method="scrypt:256:8:1")

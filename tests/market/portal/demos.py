@@ -11,7 +11,7 @@ from typing import NamedTuple
 import psutil
 
 from market.commands.market.example import PASSWORD
-from market.town.folder import SETTINGS, Town
+from market.storage.folder import SETTINGS, Town
 from tests.market.portal.visitor import signed_in
 from wattloom.ports import free_ports
 

@@ -11,10 +11,10 @@ from market.read_model.views import Views
 from market.service.market import Market
 from market.service.run import run
 from market.service.views import keeping_views, open_views
-from market.town.clock import ReplayClock
-from market.town.ledger import running_ledger
+from market.storage.clock import ReplayClock
+from market.storage.ledger import running_ledger
 from tests.market.portal.conftest import patient_portal
-from tests.market.replay.days import write_days
+from tests.market.simulation.replay.days import write_days
 
 
 @contextmanager

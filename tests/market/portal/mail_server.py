@@ -13,7 +13,7 @@ from msgspec import structs
 
 from identity import files
 from identity.tls import TlsAuthority
-from market.town.settings import MailSettings
+from market.storage.settings import MailSettings
 from wattloom.ports import free_ports
 
 

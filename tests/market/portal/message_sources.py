@@ -82,7 +82,7 @@ def texts_of_ledger():
 
 def descriptions_of_fields():
     """Return what the fields of tariffs and customers expect, which their errors quote."""
-    patterns = ("market/tariffs/*.py", "market/billing/customers.py", "market/at_home/alone/tariff.py")
+    patterns = ("market/tariffs/*.py", "market/billing/customers.py", "market/home_app/alone/tariff.py")
     files = (file for pattern in patterns for file in ROOT.glob(pattern))
     nodes = (node for file in files for node in ast.walk(ast.parse(sources()[file])))
     calls = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func).endswith("Meta"))

@@ -5,10 +5,10 @@ from base64 import b64decode
 from unittest.mock import patch
 
 from market.holds.errors import HoldNodeUnusable
-from market.meter.running import open_meter
 from market.portal.console.ledger import index_blocks
 from market.portal.people.accounts import Role
 from market.service.meters.simulated import simulated_folder
+from market.smart_meter.running import open_meter
 from tests.market.portal.support import signed_in
 
 

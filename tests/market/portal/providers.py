@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 
-from market.town.folder import Town
-from tests.needs import missing
+from market.storage.folder import Town
+from tests.support.needs import missing
 from wattloom.ports import free_address
 
 SERVICES = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "wattloom/services"

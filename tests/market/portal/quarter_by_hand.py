@@ -4,7 +4,7 @@ from datetime import date, timedelta
 from fractions import Fraction
 from math import floor
 
-from tests.market.data.splits.samples import VIENNA, community
+from tests.market.meter_files.splits.samples import VIENNA, community
 
 DAY = timedelta(days=1)
 

@@ -21,15 +21,15 @@ from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.run import run
 from market.service.views import keeping_views, open_views
-from market.town.agenda import Duty
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from market.town.ledger import running_ledger
+from market.storage.agenda import Duty
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
+from market.storage.ledger import running_ledger
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
 from tests.market.portal.key_forms import confirm
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, start_s
-from tests.market.town.editing import with_kind
+from tests.market.storage.editing import with_kind
 
 DAY = FIRST + timedelta(days=1)
 NOON_S = start_s(DAY) + 12 * 3_600

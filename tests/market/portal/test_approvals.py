@@ -10,7 +10,7 @@ from market.office.approval_requests.store import waiting_requests
 from market.office.approvals.service import ApprovalRefused, ApprovalService
 from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
-from market.town.records.change_log import ChangeAuthor, ChangeWay
+from market.storage.records.change_log import ChangeAuthor, ChangeWay
 from tests.market.billing.bank.office import CUSTOMERS
 from tests.market.portal.bank_office import (
     COLLECTED,

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from market.households.consent import Purpose
 from market.portal.people.accounts import Role
-from market.town.settings import TradingSettings
+from market.storage.settings import TradingSettings
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
 

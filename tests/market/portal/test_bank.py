@@ -57,8 +57,8 @@ def office(tmp_path, monkeypatch):
 
 @pytest.fixture
 def rules_1(monkeypatch):
-    monkeypatch.setattr("market.town.folder.create_ledger", partial(create_ledger, rules_version=1))
-    monkeypatch.setattr("market.town.ledger.SoloEngine.take_up_rules", lambda _: "")
+    monkeypatch.setattr("market.storage.folder.create_ledger", partial(create_ledger, rules_version=1))
+    monkeypatch.setattr("market.storage.ledger.SoloEngine.take_up_rules", lambda _: "")
     with opening_days_under_any_rules():
         yield
 

@@ -22,8 +22,8 @@ from market.portal.people.accounts import Role
 from market.service.health.checks import town_checks
 from market.service.health.moment import CheckMoment
 from market.service.health.payments import check_payments
-from market.town.agenda import Duty, events_of
-from market.town.folder import SALT_KEY
+from market.storage.agenda import Duty, events_of
+from market.storage.folder import SALT_KEY
 from tests.market.backup.towns import WITH_BANKS, june_town, live, restored
 from tests.market.portal.conftest import with_ledger
 from tests.market.service.duties.invoiced_month import DAYS, invoices_of
@@ -63,7 +63,7 @@ def town(invoiced, tmp_path):
 @pytest.fixture
 def app(portal, monkeypatch):
     with with_ledger(portal) as running:
-        monkeypatch.setattr("market.town.ledger.endpoint_of", lambda _: running.ledger())
+        monkeypatch.setattr("market.storage.ledger.endpoint_of", lambda _: running.ledger())
         yield create_app(running)
 
 

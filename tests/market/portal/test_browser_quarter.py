@@ -9,8 +9,7 @@ from decimal import Decimal
 import pytest
 
 from tests.docs.clerk import Clerk
-from tests.fixed_dates import FixedDay
-from tests.market.data.splits.samples import point_id, write_workbook
+from tests.market.meter_files.splits.samples import point_id, write_workbook
 from tests.market.portal.browsers import DESKTOP, running_chromium
 from tests.market.portal.quarter_by_hand import (
     CORRECTED_FROM,
@@ -22,7 +21,8 @@ from tests.market.portal.quarter_by_hand import (
     operators_values,
 )
 from tests.market.portal.set_up_forms import FORMS
-from tests.needs import poppler
+from tests.support.fixed_dates import FixedDay
+from tests.support.needs import poppler
 
 
 def set_up(clerk):

@@ -10,11 +10,11 @@ from decimal import Decimal
 import pytest
 
 from tests.docs.clerk import Clerk
-from tests.fixed_dates import FixedDay
 from tests.market.portal.browsers import DESKTOP, running_chromium
 from tests.market.portal.set_up_forms import FORMS
 from tests.market.portal.year_end_by_hand import DAYS, DRAWN_WH, FED_IN_WH, FIRST, quarter_cents
-from tests.needs import poppler
+from tests.support.fixed_dates import FixedDay
+from tests.support.needs import poppler
 
 FORM = FORMS["vzev"] | {"energy_cents": "27.35", "inside_cents": "20", "fee": "2.50", "vat_percent": "8.1 %"}
 METERS = {**{name: (wh, 0) for name, wh in DRAWN_WH.items()}, "Rita": (0, FED_IN_WH)}

@@ -37,10 +37,10 @@ from market.office.prices.price_corrections import plan_correction, save_correct
 from market.portal.people.accounts import Role
 from market.service.on_demand import answer_request
 from market.service.views import keeping_views
+from market.storage.folder import Town
+from market.storage.readings.inbox import import_inbox
+from market.storage.records.change_log import ChangeSubject
 from market.tariffs.price_lines import INSIDE
-from market.town.folder import Town
-from market.town.readings.inbox import import_inbox
-from market.town.records.change_log import ChangeSubject
 from tests.market.billing.papers import lacking, read_pdf
 from tests.market.office.official import UTILITY
 from tests.market.portal.conftest import PASSWORD, with_ledger

@@ -5,7 +5,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from market.town.agenda import WAITS
+from market.storage.agenda import WAITS
 from tests.market.portal.living import living_town
 
 pytestmark = pytest.mark.long

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 from typer.testing import CliRunner
 
-from market.town.folder import Town
+from market.storage.folder import Town
 from wattloom.cli import app as commands
 from wattloom.ports import free_ports
 

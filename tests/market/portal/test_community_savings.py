@@ -14,17 +14,17 @@ from msgspec import structs
 from market.households.consent import Purpose
 from market.households.readings import Source
 from market.portal.people.accounts import Role
-from market.replay.result import result_of
-from market.replay.run import replaying
-from market.replay.town import open_town
 from market.service.duties.bills import bill_day
-from market.town.folder import Town
+from market.simulation.replay.result import result_of
+from market.simulation.replay.run import replaying
+from market.simulation.replay.town import open_town
+from market.storage.folder import Town
 from tests.market.firm_days import firm_trades
 from tests.market.portal.support import (
     own_portal,  # noqa: F401 - a fixture
     put_days,
 )
-from tests.market.replay.days import JUNE, TARIFF, write_days
+from tests.market.simulation.replay.days import JUNE, TARIFF, write_days
 
 EURO = 10**9
 FEE = "  - {name: Grid, part: grid, energy_from: neighbours, cents_per_kwh: 3}\nfeed_in:"

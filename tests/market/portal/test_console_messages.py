@@ -12,8 +12,8 @@ from market.grid.refusals import explain, known_reasons
 from market.portal.language import translated
 from market.service.duties.orders import with_left_out
 from market.service.health.moment import some_of
-from market.town.agenda import DutyResult, faults_in
-from market.town.heartbeat import Heartbeat
+from market.storage.agenda import DutyResult, faults_in
+from market.storage.heartbeat import Heartbeat
 from network.client import NotAnswered, Refused
 from network.client._failover import Effect, Failure
 from tests.market.portal.message_sources import ROOT

@@ -14,9 +14,9 @@ from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.health.checks import town_checks
 from market.service.views import open_views
-from market.town.folder import Town
-from market.town.heartbeat import file_of
-from market.town.ledger import endpoint_of
+from market.storage.folder import Town
+from market.storage.heartbeat import file_of
+from market.storage.ledger import endpoint_of
 from network.client import Client
 from network.consortium import processes
 from network.consortium.checks import with_free_ports

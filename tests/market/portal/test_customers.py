@@ -17,7 +17,7 @@ from market.portal.office import uploads
 from market.portal.people.accounts import INVITED_S, Role
 from market.tariffs.invoice_lines import make_invoice
 from tests.market.billing.papers import issued_for, march
-from tests.market.data.support import little_memory, on_linux, swollen
+from tests.market.meter_files.support import little_memory, on_linux, swollen
 from tests.market.portal.browsers import running_portal
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.customer_forms import confirm, town  # noqa: F401 - fixtures

@@ -7,7 +7,7 @@ import pytest
 from identity import files
 from market.agents import pairing
 from market.portal.app import create_app
-from market.town.folder import PAIRING
+from market.storage.folder import PAIRING
 from tests.market.portal.customer_forms import town  # noqa: F401 - a fixture
 from tests.market.portal.paired_computer import Computer, code_of
 from wattloom.errors import WattloomError

@@ -23,14 +23,14 @@ from market.commands.market.portal import portal_beside
 from market.households.devices import DeviceState
 from market.office.customers.lookup import customers_of
 from market.portal.tour.page import DemoState
-from market.town.folder import SETTINGS
-from market.town.settings import SettingsError
+from market.storage.folder import SETTINGS
+from market.storage.settings import SettingsError
 from network.client import NotAnswered
 from tests.market.portal.demos import SLOW_SHARING, check_clean_stop, read_until, started_demo
 from tests.market.portal.visitor import (
     signed_in,
 )
-from tests.market.replay.days import write_days
+from tests.market.simulation.replay.days import write_days
 from tests.network.waiting import TIMEOUT_S, wait_for
 from tests.releases.shell import attempt
 from wattloom.ports import free_address

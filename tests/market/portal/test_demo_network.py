@@ -9,8 +9,8 @@ from contextlib import closing
 import pytest
 
 from market.commands.market.example import PASSWORD
-from market.town.agenda import WAITS
-from market.town.folder import Town
+from market.storage.agenda import WAITS
+from market.storage.folder import Town
 from tests.market.portal.demos import BUG, SLOW_SHARING, running_demo
 from tests.market.portal.touring import STEPS, check_past, follow_tour, incomplete_duties, skip_to
 from tests.market.portal.visitor import (

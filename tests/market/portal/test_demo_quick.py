@@ -11,8 +11,8 @@ from contextlib import closing, contextmanager
 import pytest
 
 from market.commands.market.example import PASSWORD
-from market.town.agenda import Duty
-from market.town.folder import Town
+from market.storage.agenda import Duty
+from market.storage.folder import Town
 from tests.market.portal.browsers import STILL, running_chromium
 from tests.market.portal.demos import running_demo
 from tests.market.portal.touring import STEPS, follow_tour, incomplete_duties, skip_to

@@ -20,11 +20,11 @@ from market.portal.today.billed_prices import pooled_levels
 from market.portal.today.expected_prices import BilledLevels
 from market.portal.trading.gains import SlotOutlook
 from market.portal.trading.recent_terms import recent_terms
-from market.replay.run import replay
-from market.replay.town import open_town
+from market.simulation.replay.run import replay
+from market.simulation.replay.town import open_town
 from tests.market.portal.conftest import copy_of, with_ledger
 from tests.market.portal.walks import text_of
-from tests.market.replay.days import JUNE, TARIFF
+from tests.market.simulation.replay.days import JUNE, TARIFF
 from wattloom import DAY_S
 
 SELLER, BUYER = "home0001", "home0004"

@@ -39,7 +39,7 @@ def site(town, tmp_path_factory):
             with_ledger(Portal(town, records, Views(views), accounts, lambda: now_s, None))
         )
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("market.town.ledger.endpoint_of", lambda _: portal.ledger())
+            patch.setattr("market.storage.ledger.endpoint_of", lambda _: portal.ledger())
             book_deposit(town, HOME, 10_000, "june", save=True)
         order = PlaceOrder(
             market_id=town.settings.market_id,

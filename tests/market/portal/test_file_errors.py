@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from market.billing.bank.delivery import StatementError, documents_in
-from market.data.tables.table import DataError, read_text
+from market.meter_files.tables.table import DataError, read_text
 from market.portal.language import translated
 from wattloom.form import FieldError
 from wattloom.yaml_form import parse_form

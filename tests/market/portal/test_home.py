@@ -5,9 +5,9 @@ from datetime import timedelta
 import msgspec
 import pytest
 
-from market.data.curves.quality import Quality
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.portal.people.accounts import Role
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture

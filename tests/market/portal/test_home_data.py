@@ -14,14 +14,14 @@ from market.households.readings import Source
 from market.office.homes.moves import Move, move
 from market.office.invoice_runs.report import RunReport, keep_run
 from market.portal.people.accounts import Role
-from market.replay.run import replay
-from market.replay.town import open_town
 from market.service.duties.erasure import erase_due, erasure_day
-from market.town.settings import SettingsError
+from market.simulation.replay.run import replay
+from market.simulation.replay.town import open_town
+from market.storage.settings import SettingsError
 from tests.market.portal.conftest import PASSWORD, copy_of
 from tests.market.portal.support import ERASE, exported, files_with
-from tests.market.replay.days import write_days
 from tests.market.service.town import write_readings
+from tests.market.simulation.replay.days import write_days
 
 LEAVES = "  home0001:\n    name: First Customer\n\n    address: [First Street]\n"
 CUSTOMERS = f"""# Kept by hand.

@@ -4,21 +4,21 @@ from pathlib import Path
 
 from babel.messages.extract import extract_from_dir, extract_from_file
 
-import market.at_home.page
+import market.home_app.page
 import market.office
 import market.portal
-from market.at_home.balance_link import BalanceStatus
 from market.billing.bank import account
 from market.billing.bank.journal import Doubt
 from market.billing.bills.correction_deadline import CORRECTION_DAYS
 from market.billing.letters.outbox import MailState
 from market.billing.letters.reminders import Hindrance
+from market.home_app.balance_link import BalanceStatus
 from market.office.partners.utilities import LINES
 from market.portal.community_words import CHECKS, MEMBERS, SENTENCES, member_sentences
 from market.portal.language import LOCALES, catalogue
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
 from market.service.health.work import BILLS
-from market.town.refusals import RefusalReason
+from market.storage.refusals import RefusalReason
 from market.transactive.participant import Standing
 from tests.market.portal.message_sources import (
     check_definitions,

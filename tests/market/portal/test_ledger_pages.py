@@ -30,9 +30,9 @@ from market.portal.home.meter_certificates import state_of_request
 from market.portal.people.accounts import Accounts, Role
 from market.read_model import blocks
 from market.read_model.views import Views
-from market.replay.simulated_meters import certify_homes
 from market.service.views import open_views
-from market.town.meter_enrolment import revoke_meter
+from market.simulation.replay.simulated_meters import certify_homes
+from market.storage.meter_enrolment import revoke_meter
 from network.client import Client, Refused
 from tests.market.portal.conftest import copy_of, with_ledger
 from tests.market.portal.consortium import client_of

@@ -8,7 +8,7 @@ from market.agents.agent import Agent
 from market.agents.control.balance import FRESH_S, BalanceAnswer, BalanceReport, Signal
 from market.agents.ports import Telemetry
 from market.agents.store import MemoryStore
-from market.at_home.balance_link import BalanceLink
+from market.home_app.balance_link import BalanceLink
 from market.households.consent import WITH_BALANCE, Purpose
 from market.households.household import Household
 from market.service.live_balance import LiveBalance

@@ -8,7 +8,7 @@ import pytest
 from market.agents.control.balance import FRESH_S, BalanceReport, Signal
 from market.portal.home.live_reports import WRITES_PER_S, LiveReports
 from market.portal.people import throttle
-from market.town.records import Records
+from market.storage.records import Records
 
 
 @pytest.fixture

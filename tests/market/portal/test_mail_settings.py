@@ -10,8 +10,8 @@ import pytest
 
 from market.portal.people.accounts import Role
 from market.service.mailing import keep_mailing
-from market.town.folder import Town
-from market.town.mail import connected
+from market.storage.folder import Town
+from market.storage.mail import connected
 from tests.market.portal.customer_forms import confirm
 from tests.market.portal.mail_server import mail_server
 from tests.market.portal.support import files_with

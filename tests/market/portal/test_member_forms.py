@@ -16,7 +16,7 @@ from market.portal.office.bank_files import faulty_field_name
 from market.portal.office.importing import column_name
 from market.portal.people.accounts import Role
 from market.service.health import work
-from tests.market.data.splits.samples import metering_data, point_id, sdat
+from tests.market.meter_files.splits.samples import metering_data, point_id, sdat
 from tests.market.office.official import UTILITY
 from tests.market.portal.conftest import with_ledger
 from tests.market.portal.customer_forms import confirm

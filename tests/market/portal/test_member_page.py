@@ -14,8 +14,8 @@ from math import floor
 import numpy as np
 import pytest
 
-from market.data.curves.quality import Quality
-from market.data.splits.points import PointDirection
+from market.meter_files.curves.quality import Quality
+from market.meter_files.splits.points import PointDirection
 from market.office.invoice_runs.run import clerks_run
 from market.portal.app import create_app
 from market.portal.context import Portal
@@ -24,9 +24,9 @@ from market.portal.notices.sending import send_due
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.readings.split_months import month_slots
-from market.town.records.points import PointValues
-from tests.market.data.splits.samples import VIENNA, community, point_id
+from market.storage.readings.split_months import month_slots
+from market.storage.records.points import PointValues
+from tests.market.meter_files.splits.samples import VIENNA, community, point_id
 from tests.market.office import austrian_quarter as austria
 from tests.market.office.austria_by_hand import quarter_by_member
 from tests.market.office.official import INSTALLED_S, MEMBERS, import_members, import_values, make_community

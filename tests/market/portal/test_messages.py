@@ -7,7 +7,7 @@ import pytest
 
 from market.portal.language import catalogue
 from market.portal.people.accounts import Role
-from market.town.agenda import DONE, Duty, DutyResult, Event
+from market.storage.agenda import DONE, Duty, DutyResult, Event
 from tests.market.portal.message_sources import modules_with_messages
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, Remedy

@@ -11,7 +11,7 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
-from tests.market.data.standards.samples import day, nem12, stream
+from tests.market.meter_files.standards.samples import day, nem12, stream
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service.duties.support import june, town_of
 from tests.market.service.town import FIRST, start_s

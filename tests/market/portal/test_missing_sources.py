@@ -9,10 +9,10 @@ from msgspec import structs
 
 from market.agents.plan.reasons import Action, ActionReason
 from market.agents.store import Plan
-from market.data.curves.quality import Quality
 from market.households.appliances import Appliance, ApplianceKind, ApplianceRun
 from market.households.devices import CarWish, HeatPump, HomeCar
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.portal.home.custody import agent_client_id
 from tests.market.portal.conftest import copy_of
 from tests.market.portal.walks import text_of

@@ -18,10 +18,10 @@ from market.service.contents import polled_faults
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import keeping_views, open_views
+from market.storage.clock import ReplayClock
+from market.storage.ledger import running_ledger
+from market.storage.read_model_lag import lag_of
 from market.studies.day.ledgers import AdjustableClock
-from market.town.clock import ReplayClock
-from market.town.ledger import running_ledger
-from market.town.read_model_lag import lag_of
 from network.solo.folder import LedgerFolderError
 from tests.market.moving import successor_of, with_gateways
 from tests.market.portal.conftest import copy_of, patient_portal

@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 from market.commands.market.main import app as commands
 from market.portal.app import create_app
 from market.portal.people.accounts import Role
-from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, SIMULATED
+from market.storage.clock import ReplayClock
+from market.storage.folder import SETTINGS, SIMULATED
 from tests.market.office.official import UTILITY
 from tests.market.portal import price_forms
 from tests.market.portal.conftest import PASSWORD, copy_of, hidden_fields, with_ledger

@@ -6,8 +6,8 @@ import pytest
 
 from identity.credentials import to_pem
 from market.portal.people.accounts import Role
-from market.replay.simulated_meters import example_manufacturer
-from market.town.meter_enrolment import trust_manufacturer
+from market.simulation.replay.simulated_meters import example_manufacturer
+from market.storage.meter_enrolment import trust_manufacturer
 from tests.market.portal.conftest import copy_of
 
 PAGE, MADE_S = "/office/meters", 1_700_000_000

@@ -10,7 +10,7 @@ from msgspec.structs import replace as changed
 from market.billing.customers import Customer
 from market.households.readings import Source
 from market.portal.people.accounts import Role
-from market.town.readings.silent_meters import silent_meters
+from market.storage.readings.silent_meters import silent_meters
 from tests.market.portal.conftest import copy_of, hidden_fields
 
 MOVE, METER = "/office/homes/home0001/move", "/office/homes/home0001/meter"
@@ -80,7 +80,7 @@ def test_a_file_of_an_unknown_meter_counts_once_the_change_is_entered(portal, si
 def test_a_large_market_searches_for_silent_meters_again_only_after_a_change(
     portal, sign_in, day, monkeypatch
 ):
-    monkeypatch.setattr("market.town.size_cache.HOMES_PER_SECOND_KEPT", 1e-6)
+    monkeypatch.setattr("market.storage.size_cache.HOMES_PER_SECOND_KEPT", 1e-6)
     search = Mock(wraps=silent_meters)
     monkeypatch.setattr("market.portal.office.readings.silent_meters", search)
     staff = sign_in("", Role.STAFF)

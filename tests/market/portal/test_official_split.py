@@ -17,7 +17,7 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
-from tests.market.data.splits.samples import community, point_id, report_csv
+from tests.market.meter_files.splits.samples import community, point_id, report_csv
 from tests.market.office.official import INSTALLED_S, MEMBERS, import_members, import_values, make_community
 from tests.market.portal.conftest import PASSWORD, hidden_fields, with_ledger
 from tests.market.portal.support import upload

@@ -8,18 +8,27 @@ from functools import partial
 
 import pytest
 
-from market.replay.holds import give_money
-from market.town.agenda import Duty
+from market.simulation.replay.holds import give_money
+from market.storage.agenda import Duty
 from network.consortium import processes
 from network.consortium.layout import NetworkFolder
-from tests import one_market
+from tests.calculations import one_market
+from tests.calculations.one_market import (
+    DAY,
+    EAST,
+    NORTH,
+    ORDER_ASK,
+    ORDER_HOUR,
+    PRIVATE_HOUR,
+    PRIVATE_PRICE,
+    Day,
+)
+from tests.calculations.two_utilities import cents
 from tests.market.billing.papers import read_pdf
 from tests.market.portal.browsers import DESKTOP, PHONE, STILL, running_chromium
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.consortium_market import HOME, running_consortium
 from tests.network.waiting import TIMEOUT_S, wait_for
-from tests.one_market import DAY, EAST, NORTH, ORDER_ASK, ORDER_HOUR, PRIVATE_HOUR, PRIVATE_PRICE, Day
-from tests.two_utilities import cents
 
 SHORTFALL = Day(slots_per_hour=4, order_kwh=1, private_kwh=2)
 """On this day the seller has only half of what it sold in private."""

@@ -11,8 +11,8 @@ from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
 from market.service.health import checks
 from market.service.views import open_views
-from market.town.folder import Town
-from market.town.records import Records
+from market.storage.folder import Town
+from market.storage.records import Records
 from tests.identity.postgres import running_postgres
 from tests.market.portal.conftest import copy_of
 from tests.market.portal.support import signed_in

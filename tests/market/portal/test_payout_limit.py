@@ -37,9 +37,9 @@ from market.service.health.payments import check_payments
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.on_demand import answer_request
-from market.town.clock import ReplayClock
-from market.town.readings.inbox import import_inbox
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay
+from market.storage.clock import ReplayClock
+from market.storage.readings.inbox import import_inbox
+from market.storage.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay
 from tests.market.billing.bank.office import ACCOUNTS, UTILITY
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.portal.bank_office import require_approval, run

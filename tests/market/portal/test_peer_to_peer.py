@@ -14,15 +14,15 @@ from market.portal.money.home_bills import slot_figures
 from market.portal.people.accounts import Role
 from market.portal.tour.page import Demo, DemoState, Phase
 from market.portal.trading.books import order_slots
-from market.replay.run import replay
-from market.replay.town import open_town
 from market.service.private_trading import desk_of
+from market.simulation.replay.run import replay
+from market.simulation.replay.town import open_town
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, copy_of
 from tests.market.portal.key_forms import revoke
 from tests.market.portal.order_forms import portal  # noqa: F401 - a fixture
 from tests.market.portal.support import signed_in
 from tests.market.portal.walks import mentions_of_sharing, text_of, walk
-from tests.market.replay.days import write_days
+from tests.market.simulation.replay.days import write_days
 
 
 @pytest.fixture(scope="module")

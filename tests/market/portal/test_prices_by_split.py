@@ -20,12 +20,12 @@ from market.portal.money.shared_months import shared_months
 from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
 from market.portal.remedy_links import with_remedy
-from market.town.countries import EXAMPLE_SOURCE
-from market.town.folder import Town
-from market.town.own_prices import FORM_SOURCE, PricesUnconfirmed
-from market.town.settings import OFFICIAL_TARIFF
+from market.storage.countries import EXAMPLE_SOURCE
+from market.storage.folder import Town
+from market.storage.own_prices import FORM_SOURCE, PricesUnconfirmed
+from market.storage.settings import OFFICIAL_TARIFF
 from tests.market.billing.papers import read_pdf
-from tests.market.data.splits.samples import VIENNA, community, point_id
+from tests.market.meter_files.splits.samples import VIENNA, community, point_id
 from tests.market.office.austrian_quarter import TARIFF, change
 from tests.market.office.official import INSTALLED_S, import_members, import_values, make_community
 from tests.market.office.support import MONTHLY, run

@@ -21,9 +21,9 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Amount
 from market.commands.market.deposits import book_deposit
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.negotiation.terms import Side
 from market.portal.people.accounts import Role
 from market.portal.trading.private_trades import DeclaredTrade
@@ -33,10 +33,10 @@ from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from market.service.views import keeping_views
+from market.storage.agenda import events_of
+from market.storage.clock import ReplayClock
+from market.storage.ledger import running_ledger
 from market.tariffs.private_energy import PrivateSlot
-from market.town.agenda import events_of
-from market.town.clock import ReplayClock
-from market.town.ledger import running_ledger
 from tests.market.billing.papers import read_pdf
 from tests.market.portal.conftest import copy_of
 from tests.market.portal.stored_trades import declared, paid_trade, text_of
@@ -75,7 +75,7 @@ async def trade_and_bill(town):
         stack.push_async_callback(market.close)
         await prepare(market)
         keeper = await stack.enter_async_context(keeping_views(market))
-        with patch("market.town.ledger.endpoint_of", lambda _: endpoint):
+        with patch("market.storage.ledger.endpoint_of", lambda _: endpoint):
             await asyncio.to_thread(book_deposit, town, "cleo", 2_500, "may", save=True)
             await asyncio.to_thread(book_deposit, town, "cleo", 500, "rest", save=True, pays_back=True)
             await asyncio.to_thread(book_deposit, town, "ann", 100, "by-hand-7", save=True)

@@ -13,12 +13,12 @@ from market.agents.private.trade import Obstacle, TradeStage, terms_of
 from market.agents.store import MemoryStore, Plan
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
-from market.meter.reports import Readiness, ReceiptState
 from market.negotiation.sealing import NegotiationKey
 from market.portal.trading.desk_figures import SITE, DeskSite, money_figures, trade_figures
 from market.portal.trading.desk_wording import obstacle_sentence
 from market.portal.trading.private_trades import first_open_s
 from market.read_model.views import Views
+from market.smart_meter.reports import Readiness, ReceiptState
 from tests.market.portal.conftest import hidden_fields
 
 NEW, HOUR_S = "/market/private/new", 3_600

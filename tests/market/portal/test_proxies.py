@@ -12,14 +12,14 @@ from typer.testing import CliRunner
 
 from identity.credentials import SigningKey
 from market.agents import pairing
-from market.at_home.utility import NotAdmitted, PortalClient
 from market.commands.market.main import app as commands
+from market.home_app.utility import NotAdmitted, PortalClient
 from market.portal.app import create_app
 from market.portal.people.accounts import Accounts, Role
 from market.portal.proxies import origin_of, pin_origin
-from market.town.agenda import Event
+from market.storage.agenda import Event
 from tests.deploy.nginx import PROXY, is_listening, running_nginx
-from tests.market.at_home.harness import Program
+from tests.market.home_app.harness import Program
 from tests.market.portal.browsers import running_chromium
 from tests.market.portal.conftest import PASSWORD, copy_of
 from wattloom.ports import LOOPBACK, free_ports

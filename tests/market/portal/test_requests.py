@@ -12,9 +12,9 @@ from market.agents.ledger import OwnLedger
 from market.agents.private.facts import TradingFacts
 from market.agents.private.trade import terms_of
 from market.households.household import Boldness
-from market.replay.families import OrderingFamilies
 from market.service.duties.orders import place_orders
 from market.service.private_trading import desk_of
+from market.simulation.replay.families import OrderingFamilies
 from network.client import list_all_async
 from tests.market.portal.conftest import hidden_fields
 from tests.market.portal.key_forms import KNOWN, confirm, revoke, take_over

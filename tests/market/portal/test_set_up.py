@@ -22,8 +22,8 @@ from market.office.prices.price_corrections import billed_prices
 from market.portal.people.accounts import Accounts, Role
 from market.portal.set_up.app import SetUp
 from market.portal.set_up.community import DETAILS, PRICES
-from market.town.folder import Town
-from market.town.new_market import DRAFT, finish_set_up
+from market.storage.folder import Town
+from market.storage.new_market import DRAFT, finish_set_up
 from tests.market.portal.set_up_forms import FORMS, code_on
 
 

@@ -16,11 +16,11 @@ from market.portal.people.accounts import Accounts, Role
 from market.portal.server import PortalServer
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.readings import inbox, split_import
-from market.town.readings.inbox import _sorting, import_inbox
+from market.storage.readings import inbox, split_import
+from market.storage.readings.inbox import _sorting, import_inbox
 from tests.deploy.nginx import running_nginx
-from tests.market.data.splits.samples import community, report_csv
 from tests.market.devices.rig import eventually
+from tests.market.meter_files.splits.samples import community, report_csv
 from tests.market.office.official import INSTALLED_S, make_community
 from tests.market.portal.browsers import running_portal
 from tests.market.portal.support import upload

@@ -10,14 +10,14 @@ from msgspec import structs
 
 from market.agents.plan.reasons import Action, ActionReason
 from market.agents.private.desk import PrivateTradeStore
-from market.data.curves.quality import Quality
 from market.households.cooling import Cooling
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.negotiation.terms import Side
 from market.portal.people.accounts import Role
-from market.town.readings.incomplete_days import save_incomplete_days
+from market.storage.readings.incomplete_days import save_incomplete_days
 from tests.market.portal.conftest import copy_of
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
 from wattloom import DAY_S

@@ -17,8 +17,8 @@ from market.portal.tour.page import Demo, DemoSignIn, DemoState, Phase
 from market.portal.tour.picture import NewestBlocks
 from market.portal.tour.result import street_result
 from market.portal.tour.steps import Milestone
-from market.town.agenda import Duty
-from market.town.folder import Town
+from market.storage.agenda import Duty
+from market.storage.folder import Town
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
 from tests.market.portal.walks import text_of

@@ -7,8 +7,8 @@ from chaincode.auction.records import OrderTerms, Side
 from market.agents.private.trade import SaleLimits
 from market.portal.tour.page import Demo, DemoState, Phase
 from market.portal.tour.takeover import TRADING_FORMS
-from market.replay.families import OrderingFamilies, scripted_homes
 from market.service.private_trading import desk_of
+from market.simulation.replay.families import OrderingFamilies, scripted_homes
 from tests.market.portal.key_forms import confirm
 from tests.market.portal.request_street import CENT_NANO_PER_WH, NOON_S, request_street
 

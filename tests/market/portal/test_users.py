@@ -24,7 +24,7 @@ from market.portal.people import codes
 from market.portal.people.accounts import AccountError, Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.records import Records
+from market.storage.records import Records
 from network.client import NotAnswered
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY
 from tests.market.portal.browsers import PHONE, running_chromium

@@ -7,8 +7,8 @@ from datetime import date
 from html import unescape
 
 from market.commands.market.example import PASSWORD
-from market.town.agenda import INCOMPLETE
-from market.town.folder import Town
+from market.storage.agenda import INCOMPLETE
+from market.storage.folder import Town
 from tests.market.portal.browsers import DESKTOP, STILL, running_chromium
 from tests.market.portal.visitor import (
     signed_in,

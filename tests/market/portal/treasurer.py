@@ -11,7 +11,7 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.folder import Town
+from market.storage.folder import Town
 
 
 def init(folder, *options):

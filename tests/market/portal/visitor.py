@@ -7,7 +7,7 @@ from http.cookiejar import CookieJar
 from urllib.parse import urlencode
 from urllib.request import HTTPCookieProcessor, build_opener
 
-from market.replay.prepared_trades import SALE_ID
+from market.simulation.replay.prepared_trades import SALE_ID
 from tests.network.waiting import TIMEOUT_S, wait_for
 
 

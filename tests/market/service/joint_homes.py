@@ -4,8 +4,8 @@ import random
 from collections import Counter
 from fractions import Fraction
 
-from tests import joint_by_hand as by_hand
-from tests.joint_by_hand import Tariff
+from tests.calculations import joint_by_hand as by_hand
+from tests.calculations.joint_by_hand import Tariff
 
 CENT, EXCHANGE, VAT = 10_000, 60_000, Fraction(20, 100)
 NANO_PER_CENT = 10**7

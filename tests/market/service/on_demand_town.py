@@ -8,11 +8,11 @@ import pytest
 from market.households.household import Household
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.town.clock import ReplayClock
-from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TARIFF, ON_DEMAND_TEMPLATE
-from market.town.folder import Town
-from market.town.ledger import running_ledger
-from market.town.readings.inbox import import_inbox
+from market.storage.clock import ReplayClock
+from market.storage.countries import EXAMPLE_KEY, ON_DEMAND_TARIFF, ON_DEMAND_TEMPLATE
+from market.storage.folder import Town
+from market.storage.ledger import running_ledger
+from market.storage.readings.inbox import import_inbox
 from tests.market.office.official import UTILITY
 from tests.market.service.town import start_s, write_readings
 

@@ -19,7 +19,6 @@ from werkzeug.serving import make_server
 from chaincode.accounts.records import Account, Party
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose
 from market.agents.private.desk import PRIVATE, PrivateTradeStore
-from market.communities.measurements import read_homes
 from market.holds.nodes import HoldNodes
 from market.holds.wallet import Wallet
 from market.households.household import Household
@@ -27,9 +26,6 @@ from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
-from market.replay.holds import administrator, prepare_private_trades, serving_private_trades
-from market.replay.houses import MeasuredHouses
-from market.replay.simulated_meters import certify_homes, example_manufacturer
 from market.service import backbone, hold_node
 from market.service.duties.opening import prepare
 from market.service.duties.private_trades import declared_trades
@@ -38,14 +34,18 @@ from market.service.market import Market
 from market.service.private_trading import HostedHome, HostedTraders, trading_facts
 from market.service.run import run
 from market.service.views import open_views
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from market.town.own_servers import prepare_hold_node
+from market.simulation.replay.holds import administrator, prepare_private_trades, serving_private_trades
+from market.simulation.replay.houses import MeasuredHouses
+from market.simulation.replay.simulated_meters import certify_homes, example_manufacturer
+from market.simulation.sample_homes.measurements import read_homes
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
+from market.storage.own_servers import prepare_hold_node
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
-from tests.market.replay.days import JUNE, TARIFF, write_days
 from tests.market.service.town import FIRST, OPENS, start_s
 from tests.market.service.two_markets import endpoint_at, towns
-from tests.market.town.editing import with_kind
+from tests.market.simulation.replay.days import JUNE, TARIFF, write_days
+from tests.market.storage.editing import with_kind
 from wattloom.ports import free_address, free_ports
 from wattloom.supervision import running
 

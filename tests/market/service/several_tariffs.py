@@ -2,9 +2,9 @@
 
 from datetime import timedelta
 
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.office.customers.home_table import read_home_table
 from market.office.homes.importing import import_homes, one_row
 from tests.market.billing.several_tariffs import SPOT_CENTS, TARIFFS

@@ -5,16 +5,16 @@ from datetime import timedelta
 import pytest
 
 from market.agents.ledger import exchange_over
-from market.at_home import joining
-from market.at_home.folder import HomeFolder
-from market.at_home.link import MarketLink
-from market.at_home.page.app import unguarded_page
-from market.at_home.run import HomeProcess
-from market.at_home.settings import HomeSettings
-from market.data.curves.quality import Quality
+from market.home_app import joining
+from market.home_app.folder import HomeFolder
+from market.home_app.link import MarketLink
+from market.home_app.page.app import unguarded_page
+from market.home_app.run import HomeProcess
+from market.home_app.settings import HomeSettings
 from market.households.readings import Reading, Source
-from market.replay.holds import give_money
+from market.meter_files.curves.quality import Quality
 from market.service.private_trading import desk_of
+from market.simulation.replay.holds import give_money
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.paired_computer import code_of
 from tests.market.portal.walks import mentions_of_sharing, walk

@@ -23,12 +23,12 @@ from market.office.prices.price_corrections import billed_prices, plan_correctio
 from market.office.prices.tariff_preview import _recent_bills
 from market.portal.people.accounts import Role
 from market.service.duties.spot_prices import fetch_late_prices
+from market.storage.clock import ReplayClock
+from market.storage.proofs import sealed_tariff
+from market.storage.readings.file_import import take_file
 from market.tariffs import files
 from market.tariffs.sealed import digest_of
 from market.tariffs.tariff import Tariff
-from market.town.clock import ReplayClock
-from market.town.proofs import sealed_tariff
-from market.town.readings.file_import import take_file
 from tests.market.billing.papers import printed
 from tests.market.office.invoice_runs.support import JULY_5, office_of
 from tests.market.portal.conftest import PASSWORD

@@ -20,10 +20,10 @@ from market.billing.invoicing.terms import HomeTerms, read_terms, write_terms
 from market.office.invoice_runs.missed_days import first_closed_day
 from market.service import contents
 from market.service.health.checks import town_checks
+from market.storage.folder import Town
+from market.storage.on_demand import BillingRounds, keep_rounds, read_rounds
 from market.tariffs.stored_prices import DayPrices, Origin, Stage, StoredPrices
 from market.tariffs.tariff import TariffError
-from market.town.folder import Town
-from market.town.on_demand import BillingRounds, keep_rounds, read_rounds
 from tests.market.backup.towns import june_town, live
 from tests.market.service.duties import invoiced_month as monthly
 from tests.market.service.town import opened

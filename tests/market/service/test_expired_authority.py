@@ -14,9 +14,9 @@ from identity.tls import TlsAuthority, TlsIdentity
 from market.service import renewal
 from market.service.own_renewal import renew_own_certificates
 from market.service.renewal import RenewalResult, renew_keys
-from market.town.agenda import Duty, Event
-from market.town.clock import ReplayClock
-from market.town.ledger import extend_certificate, running_ledger
+from market.storage.agenda import Duty, Event
+from market.storage.clock import ReplayClock
+from market.storage.ledger import extend_certificate, running_ledger
 from network.client import NotSubmitted, Refused
 from tests.market.backup.towns import balance_nano
 from tests.market.service.support import MANDATE, as_agent, authorise

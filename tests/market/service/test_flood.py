@@ -13,11 +13,11 @@ from chaincode.auction.records import Slot
 from chaincode.registry.records import Organisation
 from identity.certificates import Authority
 from identity.credentials import load_roots
-from market.data.curves.quality import Quality
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.service import run as service
-from market.town.agenda import Duty, events_of
-from market.town.folder import SETTINGS, Town
+from market.storage.agenda import Duty, events_of
+from market.storage.folder import SETTINGS, Town
 from network.client import AsyncClient, NotSubmitted
 from network.gateway import Limits
 from network.solo.sequencer import SoloEngine
@@ -32,7 +32,7 @@ from tests.market.service.town import (
     start_s,
     write_readings,
 )
-from tests.market.town.editing import with_kind
+from tests.market.storage.editing import with_kind
 from wattloom.supervision import running
 
 SLOT_S = start_s(FIRST) + 13 * 3_600

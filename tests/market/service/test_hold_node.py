@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from chaincode.escrow.records import Term, TermRef
 from chaincode.registry.servers import ServerContact
-from market.replay.holds import administrator
 from market.service import backbone, hold_node
-from market.town.folder import Town
-from market.town.own_servers import contact_of, prepare_backbone_tls, prepare_hold_node
+from market.simulation.replay.holds import administrator
+from market.storage.folder import Town
+from market.storage.own_servers import contact_of, prepare_backbone_tls, prepare_hold_node
 from tests.market.service.town import make_town, opened
 from wattloom.ports import free_ports
 from wattloom.supervision import running

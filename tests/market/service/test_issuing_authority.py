@@ -27,11 +27,11 @@ from market.service import issuing_authority
 from market.service.issuing_authority import NewKeys, recertify, remove_root_key
 from market.service.key_replacement import replace_key
 from market.service.renewal import RenewalRefused, RenewalResult, renew_keys
-from market.town.clock import ReplayClock
-from market.town.folder import METER_ADMIN, Town
-from market.town.membership import Membership
-from market.town.meter_enrolment import late_officer
-from market.town.settings import TEMPLATE
+from market.storage.clock import ReplayClock
+from market.storage.folder import METER_ADMIN, Town
+from market.storage.membership import Membership
+from market.storage.meter_enrolment import late_officer
+from market.storage.settings import TEMPLATE
 from network.chain.validator_key import ValidatorKey
 from network.client import Refused
 from network.gateway.server import GatewayThread
@@ -44,9 +44,9 @@ from tests.market.backup.towns import (
     endpoint_at,
     town_on_a_network,
 )
-from tests.market.replay.days import TARIFF
 from tests.market.service.support import MANDATE, as_agent, authorise
 from tests.market.service.town import OPENS, make_town, start_s
+from tests.market.simulation.replay.days import TARIFF
 from tests.releases.shell import attempt, run
 from wattloom import DAY_S
 

@@ -5,8 +5,8 @@ from datetime import timedelta
 from market.billing.bank.collection import Collection, read_accounts, record_received
 from market.households.household import Household
 from market.service.payments import count_payments
-from market.town.folder import SETTINGS, Town
-from market.town.issuing_limit import fit_own_limit, read_issuer
+from market.storage.folder import SETTINGS, Town
+from market.storage.issuing_limit import fit_own_limit, read_issuer
 from market.units import NANO
 from tests.market.service.support import vote_for_limit
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings

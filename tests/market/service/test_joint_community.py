@@ -19,9 +19,9 @@ from market.commands.market import charters, utilities
 from market.households.household import Household
 from market.portal.people.accounts import Role
 from market.service.views import keeping_views
-from market.town.proofs import prove_bills
+from market.storage.proofs import prove_bills
 from network.ledger_options import LedgerOptions
-from tests.joint_by_hand import net_debt
+from tests.calculations.joint_by_hand import net_debt
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service import joint_homes
 from tests.market.service.duties.joint_markets import CHARTER

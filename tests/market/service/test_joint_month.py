@@ -1,6 +1,6 @@
 """Two utilities share energy on four validators, despite a stopped validator and service, and a correction.
 
-Invoices and the statement must equal `tests/joint_by_hand.py`. One form runs both services in this process
+Invoices and the statement must equal `joint_by_hand.py`. One form runs both services in this process
 on a clock that jumps. The other runs `wattloom market serve` twice.
 """
 
@@ -21,20 +21,20 @@ from chaincode.governance.clock import MoveClock
 from chaincode.metering.records import Period, PeriodRef
 from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
-from market.replay.network import JumpingClock, make_network, running_network
-from market.replay.run import simulating
 from market.service.hosting import SilentHouses
-from market.town.agenda import WAITS, Duty, events_of
-from market.town.folder import SIMULATED, Town
-from market.town.ledger import endpoint_of
-from market.town.membership import membership
-from market.town.settings import TEMPLATE
+from market.simulation.replay.network import JumpingClock, make_network, running_network
+from market.simulation.replay.run import simulating
+from market.storage.agenda import WAITS, Duty, events_of
+from market.storage.folder import SIMULATED, Town
+from market.storage.ledger import endpoint_of
+from market.storage.membership import membership
+from market.storage.settings import TEMPLATE
 from network.consortium.governance import administrator
-from tests import joint_by_hand as by_hand
-from tests.forks import ForkServer
-from tests.market.at_home.harness import ROOT, Program
+from tests.calculations import joint_by_hand as by_hand
+from tests.market.home_app.harness import ROOT, Program
 from tests.market.service import joint_homes
 from tests.market.service.town import ZONE, start_s
+from tests.support.forks import ForkServer
 from wattloom.cli import app
 
 NAMES = "north", "east"

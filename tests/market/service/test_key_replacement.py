@@ -14,12 +14,12 @@ from market.households.household import Household
 from market.service.health.files import check_unfinished_keys
 from market.service.key_replacement import replace_key
 from market.service.renewal import RenewalRefused
-from market.town.folder import OFFICERS, Town
-from market.town.meter_enrolment import late_officer
+from market.storage.folder import OFFICERS, Town
+from market.storage.meter_enrolment import late_officer
 from network.client import Refused
 from tests.market.service.support import MANDATE, as_agent, authorise
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
-from tests.market.town.support import endpoint_of
+from tests.market.storage.support import endpoint_of
 from tests.releases.shell import ask, attempt, run
 from wattloom.file_locks import lock_file
 

@@ -6,7 +6,7 @@ from chaincode.api import Page
 from chaincode.metering.records import HomeTrades, PageOfPeriod
 from market.households.household import Household
 from market.service.duties.registration import gather
-from market.town.folder import SETTINGS, Town
+from market.storage.folder import SETTINGS, Town
 from network.client import Refused, list_all_async
 from tests.market.service.town import FIRST, make_town, opened, start_s
 

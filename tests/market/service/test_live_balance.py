@@ -13,13 +13,13 @@ from chaincode.transactive.grid_records import DayLimits, GroupDay, GroupPlan, L
 from market.agents.control.balance import BalanceReport, Room
 from market.agents.control.balance_history import DayFlow
 from market.agents.ports import Telemetry
-from market.data.curves.quality import Quality
 from market.grid.limits import set_group, state_limits
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.service import live_balance
 from market.service.live_balance import METERING, LiveBalance
-from market.town.records.community_days import CommunityCosts, CommunityDay
+from market.storage.records.community_days import CommunityCosts, CommunityDay
 from tests.market.service.town import FIRST, make_town, opened, start_s
 from wattloom.supervision import Supervisor
 

@@ -18,10 +18,10 @@ from market.read_model.views import Views
 from market.service.health.checks import town_checks
 from market.service.on_demand import answer_request
 from market.service.views import keeping_views, open_views
-from market.town.agenda import DONE, Duty, events_of
-from market.town.read_model_lag import lag_of
+from market.storage.agenda import DONE, Duty, events_of
+from market.storage.read_model_lag import lag_of
 from network.solo.folder import LedgerFolderError
-from tests.market.data.splits.samples import community
+from tests.market.meter_files.splits.samples import community
 from tests.market.office import official
 from tests.market.office.invoice_runs.single_documents import JULY_5, command, run_on
 from tests.market.office.invoice_runs.support import office_of

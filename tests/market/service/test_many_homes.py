@@ -9,8 +9,8 @@ import pytest
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.service.market import AT_FIRST, AT_ONCE, TURN_S, in_turns
-from market.town.records import Records
-from market.town.records.part import NAMES_AT_ONCE
+from market.storage.records import Records
+from market.storage.records.part import NAMES_AT_ONCE
 from tests.identity.postgres import running_postgres
 from tests.market.service.duties.steady_houses import SteadyHouses, live
 from tests.market.service.town import FIRST, make_town, opened

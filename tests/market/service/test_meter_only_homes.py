@@ -8,18 +8,18 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.forecast import outlook
-from market.data.curves.quality import Quality
 from market.households.household import HomeBattery
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.office.homes.order_status import OrderStatus, order_statuses
 from market.service.duties.gate_orders import order_before
 from market.service.duties.order_amounts import read_exposures
 from market.service.duties.registration import gather
 from market.service.market import HostedLedger
-from market.town.folder import SETTINGS, Town
-from market.town.records.changes import Owner
+from market.storage.folder import SETTINGS, Town
+from market.storage.records.changes import Owner
 from tests.market.service.town import FIRST, HOMES, make_town, opened, start_s
-from tests.market.town.editing import with_kind
+from tests.market.storage.editing import with_kind
 
 HOUR_S = 3_600
 NOON_S = start_s(FIRST) + 12 * HOUR_S

@@ -8,7 +8,6 @@ from unittest.mock import Mock, patch
 import pytest
 
 from market.billing.invoicing.documents import invoices_of
-from market.communities.measurements import read_homes
 from market.households.devices import HomeCar
 from market.households.household import Household
 from market.households.readings import Reading, Source
@@ -18,16 +17,17 @@ from market.portal.home.agent_api import _peak_wh
 from market.portal.money.home_bills import slot_figures
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
-from market.replay.houses import MeasuredHouses
-from market.replay.run import simulating
 from market.service.views import open_views
+from market.simulation.replay.houses import MeasuredHouses
+from market.simulation.replay.run import simulating
+from market.simulation.sample_homes.measurements import read_homes
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.request_street import DAY, request_street
 from tests.market.portal.request_street import TARIFF as STREET_TARIFF
-from tests.market.replay.days import TARIFF, write_days
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.duties.invoiced_month import invoices_of as write_due_invoices
 from tests.market.service.town import ZONE, make_town, morning_after, start_s, write_registers
+from tests.market.simulation.replay.days import TARIFF, write_days
 
 SINCE, JULY, UNTIL = date(2024, 6, 28), date(2024, 7, 1), date(2024, 7, 2)
 PEAK = "peak: [{name: Capacity, per_kw_month: 3.37, least_kw: 2.5}]\n"

@@ -10,9 +10,9 @@ from chaincode.auction.messages import PageOfSlot, PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from identity.certificates import PublicAuthority
 from market.service.duties.orders import _send
-from market.town.folder import Town
-from market.town.membership import membership
-from market.town.settings import TEMPLATE, SettingsError
+from market.storage.folder import Town
+from market.storage.membership import membership
+from market.storage.settings import TEMPLATE, SettingsError
 from network.consortium.create import create_network
 from network.consortium.spec import parse_spec
 from tests.market.service.town import FIRST, make_town, opened, start_s

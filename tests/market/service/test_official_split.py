@@ -16,11 +16,11 @@ from market.office.invoice_runs.run import clerks_run
 from market.service.health.checks import town_checks
 from market.service.hosting import SilentHouses
 from market.service.serving import serve_market
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
-from tests.fixed_dates import FixedDay
-from tests.market.data.splits.samples import community, report_csv
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
+from tests.market.meter_files.splits.samples import community, report_csv
 from tests.market.office.official import UTILITY
+from tests.support.fixed_dates import FixedDay
 
 
 def market(*arguments):

@@ -21,13 +21,13 @@ from market.service.health.moment import CheckMoment
 from market.service.health.work import check_days
 from market.service.on_demand import ERASED, answer_request
 from market.service.views import open_views
-from market.town.agenda import Duty, Event
-from market.town.on_demand import read_rounds
-from market.town.readings import inbox
-from market.town.readings.inbox import import_inbox
-from market.town.readings.provisional import ProvisionalDays, provisional_days
-from market.town.refusals import ChangeTooLate
-from tests.market.data.splits.samples import metering_data, sdat
+from market.storage.agenda import Duty, Event
+from market.storage.on_demand import read_rounds
+from market.storage.readings import inbox
+from market.storage.readings.inbox import import_inbox
+from market.storage.readings.provisional import ProvisionalDays, provisional_days
+from market.storage.refusals import ChangeTooLate
+from tests.market.meter_files.splits.samples import metering_data, sdat
 from tests.market.office.official import UTILITY
 from tests.market.service.on_demand_town import ANN, APRIL, BOB, JANUARY, evening, hand_in, town  # noqa: F401 - fixtures
 from tests.market.service.town import bill_of, start_s, write_readings

@@ -10,7 +10,7 @@ from chaincode.services.records import EventRef, Promise
 from market.backup.taking import back_up
 from market.service.duties.grid_services import _without_losses, serve_grid
 from market.service.outages import look_for_outage
-from market.town.outages import Outage, note_outage, read_outages
+from market.storage.outages import Outage, note_outage, read_outages
 from network.client import NotAnswered
 from tests.chaincode.services.world import EVENING
 from tests.market.backup.towns import restored

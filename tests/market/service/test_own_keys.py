@@ -8,7 +8,7 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.service.duties.registration import gather, usual_mandate
 from market.service.duties.sessions import agree_on_day
-from market.town.agenda import Duty, events_of
+from market.storage.agenda import Duty, events_of
 from tests.market.agents.plan.support import HOMES
 from tests.market.service.town import FIRST, OPENS, make_town, opened, start_s
 from wattloom import DAY_S

@@ -9,8 +9,8 @@ import pytest
 
 from chaincode.accounts.records import Amount
 from market.endpoint import Endpoint
-from market.town.heartbeat import read_heartbeat
-from market.town.ledger import endpoint_of
+from market.storage.heartbeat import read_heartbeat
+from market.storage.ledger import endpoint_of
 from network.client import ClientError
 from tests.market.service.town import make_town
 from tests.network.waiting import wait_for

@@ -15,17 +15,17 @@ from typer.testing import CliRunner
 from chaincode.escrow.records import Term, TermRef
 from market.holds.folder import HoldFolder
 from market.households.household import Household
-from market.meter.reports import Readiness, ReceiptState
 from market.service.backbone import BACKBONE
 from market.service.duties.masked_session import prepares_plans
 from market.service.health.mechanisms import mechanisms
 from market.service.health.receipt_checks import RECEIPTS
 from market.service.hold_node import HOLD_NODES
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
-from market.town.own_servers import HOLD_NODE, offers_private_trades, runs_backbone, runs_hold_node
-from market.town.records.certified_meters import CertifiedMeter
-from market.town.settings import MOST_ADMM_HOMES
+from market.smart_meter.reports import Readiness, ReceiptState
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
+from market.storage.own_servers import HOLD_NODE, offers_private_trades, runs_backbone, runs_hold_node
+from market.storage.records.certified_meters import CertifiedMeter
+from market.storage.settings import MOST_ADMM_HOMES
 from wattloom.cli import app
 from wattloom.ports import free_ports
 

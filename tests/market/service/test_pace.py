@@ -6,7 +6,7 @@ import pytest
 
 from market.service.pace import Stopwatch, TickWatch, judge_slots, judge_ticks
 from market.service.run import DUTIES
-from market.town.agenda import Duty, Event
+from market.storage.agenda import Duty, Event
 from tests.market.service.duties.steady_houses import ANN
 from tests.market.service.town import FIRST, make_town, opened, start_s
 from wattloom.supervision import Supervisor

@@ -1,7 +1,7 @@
 """A peer-to-peer market of two utilities runs a week, with missed deliveries and a corrected reading.
 
 Bills and invoices must equal independent calculations. In the first week, nobody stands in, and the test
-gives the orders, so that `tests/peer_to_peer_by_hand.py` also checks the matching. In the second, the agents
+gives the orders, so that `peer_to_peer_by_hand.py` also checks the matching. In the second, the agents
 order from meter files alone, and neighbours stand in.
 """
 
@@ -26,28 +26,28 @@ from market.billing.bills.statement import audit
 from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
 from market.portal.people.accounts import Role
-from market.replay.network import JumpingClock, make_network, running_network
 from market.service.duties.gate_orders import order_before
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.run import run
 from market.service.views import keeping_views
-from market.town.agenda import Duty
-from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, SIMULATED, Town
-from market.town.ledger import endpoint_of
-from market.town.membership import membership
-from market.town.proofs import latest_invoice, prove_bills
-from market.town.readings.file_import import take_file
-from market.town.settings import TEMPLATE
+from market.simulation.replay.network import JumpingClock, make_network, running_network
+from market.storage.agenda import Duty
+from market.storage.clock import ReplayClock
+from market.storage.folder import SETTINGS, SIMULATED, Town
+from market.storage.ledger import endpoint_of
+from market.storage.membership import membership
+from market.storage.proofs import latest_invoice, prove_bills
+from market.storage.readings.file_import import take_file
+from market.storage.settings import TEMPLATE
 from network.consortium.governance import administrator
-from tests import peer_to_peer_by_hand as by_hand
+from tests.calculations import peer_to_peer_by_hand as by_hand
 from tests.chaincode.metering.stand_ins_by_hand import missed_abroad, outcomes_by_hand
 from tests.market.portal.walks import mentions_of_sharing, walk
 from tests.market.service import joint_homes, two_markets
 from tests.market.service.joint_homes import CENT, NANO_PER_CENT, VAT, homes_of, tariff_at
 from tests.market.service.town import ZONE, bill_of, start_s
-from tests.market.town.editing import with_kind
+from tests.market.storage.editing import with_kind
 
 NAMES = ("north", "east")
 HOMES = [(name, home) for name in NAMES for home in homes_of(name)]

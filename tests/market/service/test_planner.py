@@ -20,7 +20,7 @@ from market.households.devices import CarWish, DeviceState
 from market.households.readings import Source
 from market.local_time import SlotCalendar
 from market.service.hosting import Hosting
-from market.town.records import Records
+from market.storage.records import Records
 from network.client import ClientError
 from tests.market.agents.grid_promises import RESERVE, grid_of
 from tests.market.agents.support import ANN, AROUND, CALENDAR, at, day_of, ledger, store_of  # noqa: F401 - a fixture

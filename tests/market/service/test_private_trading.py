@@ -18,24 +18,24 @@ from chaincode.escrow.records import Series, SeriesRef
 from market.agents.private.purses import AgentPurses
 from market.agents.private.trade import PayeePurse
 from market.agents.private.trader import PrivateTrader
-from market.at_home import joining
-from market.at_home.folder import HomeFolder
-from market.at_home.link import MarketLink
-from market.at_home.page.app import unguarded_page
-from market.at_home.run import HomeProcess
-from market.at_home.settings import HomeSettings
 from market.billing.invoicing.numbering import Gap, write_gap
 from market.commands.market.main import app as market_commands
 from market.holds.errors import NodeSilent
 from market.holds.wallet import SECRET_FILE, Wallet
+from market.home_app import joining
+from market.home_app.folder import HomeFolder
+from market.home_app.link import MarketLink
+from market.home_app.page.app import unguarded_page
+from market.home_app.run import HomeProcess
+from market.home_app.settings import HomeSettings
 from market.households.household import Household
-from market.replay.holds import give_money, play_neighbour, prepare_private_trades
 from market.service.duties.private_trades import declared_trades
 from market.service.key_replacement import replace_key
 from market.service.meters.simulated import simulated_folder
 from market.service.private_trading import HostedTraders, TradingFailed, desk_of
-from market.town.folder import Town
-from market.town.meter_enrolment import certified_meter
+from market.simulation.replay.holds import give_money, play_neighbour, prepare_private_trades
+from market.storage.folder import Town
+from market.storage.meter_enrolment import certified_meter
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.paired_computer import code_of
 from tests.market.portal.private_pages import auditor_of, check_settlement_names_no_meter, escrow_totals
@@ -72,7 +72,7 @@ async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once
         assert "your account needs €1.00 more for a purse" in bea.page(noon)
 
         seen = kill_at_each_step(monkeypatch)
-        with patch("market.town.ledger.endpoint_of", lambda _: town.apps[0][0].ledger()):
+        with patch("market.storage.ledger.endpoint_of", lambda _: town.apps[0][0].ledger()):
             words = ["deposit", str(north.town.path), "bea", "3,00", "--reference", "march"]
             tried = [
                 await asyncio.to_thread(CliRunner().invoke, market_commands, words + more)

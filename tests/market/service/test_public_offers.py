@@ -12,10 +12,10 @@ from chaincode.api import Page
 from chaincode.escrow.offers import PageOfOffers, PublicOffer
 from chaincode.escrow.records import PurseRef, PurseView
 from market.agents.private.codes import key_of
-from market.replay.holds import give_money
 from market.service.key_replacement import replace_key
 from market.service.private_trading import TradingFailed, desk_of
 from market.service.views import keeping_views
+from market.simulation.replay.holds import give_money
 from tests.market.portal.browsers import PHONE, launch_options
 from tests.market.portal.conftest import PASSWORD
 from tests.market.service.private_street import hour, is_complete, kill_at_each_step, served, street

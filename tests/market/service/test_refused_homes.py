@@ -13,8 +13,8 @@ from market.households.household import Household
 from market.office.homes.moves import Move, move
 from market.service.duties.opening import prepare
 from market.service.health.checks import town_checks
-from market.town.folder import Town
-from market.town.refusals import ChangeRefused
+from market.storage.folder import Town
+from market.storage.refusals import ChangeRefused
 from tests.market.grid.support import grid
 from tests.market.service.town import (
     FIRST,
@@ -99,7 +99,7 @@ async def test_a_new_home_beyond_the_issuing_limit_is_billed_and_gets_its_credit
     tmp_path, monkeypatch
 ):
     monkeypatch.setattr("market.service.duties.registration.HOMES_OWED", 2)
-    monkeypatch.setattr("market.town.issuing_limit.HOMES_OWED", 2)
+    monkeypatch.setattr("market.storage.issuing_limit.HOMES_OWED", 2)
     town = make_town(tmp_path / "town")
     async with opened(town) as market:
         own = Authority.load(town.keys / "ca")

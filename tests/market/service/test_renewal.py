@@ -20,15 +20,15 @@ from market.office.homes.moves import Move, move
 from market.service import renewal
 from market.service.duties.opening import prepare
 from market.service.renewal import RenewalRefused, RenewalResult, renew_keys
-from market.town.agenda import Duty, Event
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from market.town.ledger import running_ledger
+from market.storage.agenda import Duty, Event
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
+from market.storage.ledger import running_ledger
 from network.client import NotSubmitted, Refused
 from tests.market.backup.towns import balance_nano
 from tests.market.service.support import MANDATE, as_agent, authorise
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
-from tests.market.town.support import endpoint_of, prove
+from tests.market.storage.support import endpoint_of, prove
 from tests.releases.shell import attempt, run
 
 LAST_MONTH, ENDED = date(2034, 5, 15), date(2034, 7, 1)

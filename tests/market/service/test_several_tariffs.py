@@ -13,24 +13,24 @@ from typer.testing import CliRunner
 from chaincode.api.records import encode
 from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy
 from chaincode.auction.records import OrderTerms, Request, Side
-from market.at_home.checks import checker
-from market.at_home.checks.results import Outcome
 from market.billing.bills.proof import OwnPrices, check_proof
 from market.billing.bills.statement import audit
 from market.billing.invoicing.documents import read_issued
-from market.data.curves.quality import Quality
+from market.home_app.checks import checker
+from market.home_app.checks.results import Outcome
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.office.invoice_runs.run import write_run
 from market.service.duties.bills import bill_day
 from market.service.duties.spot_prices import set_prices
-from market.town.clock import ReplayClock
-from market.town.proofs import latest_invoice
-from tests.market.at_home.checks.rig import running
+from market.storage.clock import ReplayClock
+from market.storage.proofs import latest_invoice
 from tests.market.billing.several_tariffs import energy_cents
+from tests.market.home_app.checks.rig import running
 from tests.market.office.invoice_runs.support import JULY_5, office_of
 from tests.market.service.several_tariffs import NOON_KWH, NOON_S, change, local_cents, put_noon, town_of
 from tests.market.service.town import FIRST, OPENS, morning_after, opened, start_s
-from tests.market.town.support import prove
+from tests.market.storage.support import prove
 from wattloom import cli
 
 pytestmark = pytest.mark.long

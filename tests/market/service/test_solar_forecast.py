@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from market.data.tables.table import DataError
+from market.meter_files.tables.table import DataError
 from market.service import solar_forecast
 from market.service.solar_forecast import FORECASTING, fetch_area_sun, keep_forecasting
-from market.town.area_sun import AREA_SUN, load_area_sun
-from market.town.folder import Town
-from market.town.settings import SettingsError, SolarForecastSettings
+from market.storage.area_sun import AREA_SUN, load_area_sun
+from market.storage.folder import Town
+from market.storage.settings import SettingsError, SolarForecastSettings
 from tests.market.service.open_meteo import open_meteo
 from tests.market.service.town import HOMES, OPENS, make_town, opened, start_s
 from wattloom.health import State

@@ -15,7 +15,7 @@ from market.agents.simulated import SimulatedDevices
 from market.executor import Executor
 from market.households.readings import Source
 from market.service.hosting import Hosting
-from market.town.records import Records
+from market.storage.records import Records
 from tests.market.agents.support import ANN, AROUND, at, day_of, ledger, started, store_of  # noqa: F401 - a fixture
 from wattloom.supervision import Supervisor
 

@@ -17,19 +17,19 @@ from market.agents.agent import Agent
 from market.agents.alone import relive_alone
 from market.agents.forecast.outlook import day_problems
 from market.agents.ledger import StandaloneLedger
-from market.communities.synthetic import synthetic_community
 from market.homes.many_homes import ManyHomes
 from market.homes.shards import plan_in_shards
 from market.households.household import HomeBattery, Household
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import _make_baselines
 from market.service.run import DUTIES, SKIPPED, run
-from market.town.agenda import Duty
-from market.town.clock import LiveClock
-from market.town.exchange_prices import ask_late
-from market.town.readings import inbox
-from market.town.readings.estimates import estimate_day
-from market.town.readings.file_import import take_file
+from market.simulation.sample_homes.synthetic import synthetic_community
+from market.storage.agenda import Duty
+from market.storage.clock import LiveClock
+from market.storage.exchange_prices import ask_late
+from market.storage.readings import inbox
+from market.storage.readings.estimates import estimate_day
+from market.storage.readings.file_import import take_file
 from tests.market.service.town import FIRST, HOMES, OPENS, make_town, opened, start_s, write_readings
 from wattloom.health import Part
 from wattloom.processes import run_until_stopped
@@ -230,7 +230,7 @@ run_until_stopped(asyncio.to_thread(never_answered), within_s=0.1)
 
 STUCK_AT_HOME = """
 import asyncio, pathlib, signal, sys, threading, types
-from market.at_home import folder, run, status
+from market.home_app import folder, run, status
 from market.commands.home import main
 
 def never_answered():

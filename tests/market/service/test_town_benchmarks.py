@@ -13,7 +13,7 @@ from market.agents.ports import SetPoints
 from market.devices.guard import Guard
 from market.devices.mqtt import MqttDevices
 from market.households.household import Household
-from tests.needs import missing
+from tests.support.needs import missing
 
 HOME = Household(home="anna", meter="m", **mixed_town.devices_of(0))
 

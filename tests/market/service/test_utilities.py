@@ -1,4 +1,4 @@
-"""East's home buys in north's order books; all money is checked against `tests/two_utilities.py`."""
+"""East's home buys in north's order books; all money is checked against `two_utilities.py`."""
 
 import asyncio
 import json
@@ -26,12 +26,12 @@ from market.service.duties.registration import gather
 from market.service.duties.settlement_mode import with_gain_cap
 from market.service.views import keeping_views, open_views
 from network.client import Refused
-from tests import two_utilities as by_hand
+from tests.calculations import two_utilities as by_hand
+from tests.calculations.two_utilities import Deal, Prices, cents
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, morning_after, start_s
 from tests.market.service.two_markets import endpoint_at, paid_nano, signed_in, two_markets
-from tests.two_utilities import Deal, Prices, cents
 from wattloom.cli import app
 
 pytestmark = pytest.mark.long

@@ -7,7 +7,7 @@ from datetime import timedelta
 from market.service.health.checks import town_checks
 from market.service.run import run
 from market.service.views import keeping_views
-from market.town.agenda import Duty
+from market.storage.agenda import Duty
 from tests.market.service.town import FIRST, make_town, opened, start_s, write_readings
 from tests.releases.shell import attempt
 

@@ -13,8 +13,8 @@ from chaincode.auction.records import Slot, Tariff
 from chaincode.governance.messages import CastVote, Proposal, Status
 from chaincode.governance.records import ExistenceRules, MarketRules
 from identity.certificates import Authority
-from market.data.curves.quality import Quality
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.service.duties.members_rules import find_books
 from market.service.duties.opening import prepare
 from market.service.health.moment import CheckMoment
@@ -24,17 +24,17 @@ from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.on_demand import answer_request
 from market.service.run import run
-from market.town.agenda import Duty
-from market.town.book_gate import follow_book_gate
-from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, Town
-from market.town.ledger import running_ledger
-from market.town.records.certified_meters import CertifiedMeter
+from market.storage.agenda import Duty
+from market.storage.book_gate import follow_book_gate
+from market.storage.clock import ReplayClock
+from market.storage.folder import SETTINGS, Town
+from market.storage.ledger import running_ledger
+from market.storage.records.certified_meters import CertifiedMeter
 from network.consortium.parameter_votes import explain
 from tests.market.service import on_demand_town
 from tests.market.service.on_demand_town import ANN, APRIL, BOB, JANUARY, hand_in
 from tests.market.service.town import FIRST, HOMES, OPENS, bill_of, make_town, start_s, write_readings
-from tests.market.town.editing import with_kind
+from tests.market.storage.editing import with_kind
 from wattloom import DAY_S
 from wattloom.health import State
 

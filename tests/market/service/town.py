@@ -13,12 +13,12 @@ from market.service.duties.opening import open_days, prepare
 from market.service.duties.registration import gather
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.town.agenda import Duty, events_of
-from market.town.clock import LiveClock, ReplayClock
-from market.town.folder import Town
-from market.town.ledger import running_ledger
-from market.town.settings import TEMPLATE
-from tests.market.replay.days import TARIFF
+from market.storage.agenda import Duty, events_of
+from market.storage.clock import LiveClock, ReplayClock
+from market.storage.folder import Town
+from market.storage.ledger import running_ledger
+from market.storage.settings import TEMPLATE
+from tests.market.simulation.replay.days import TARIFF
 
 ZONE = time_zone("+01:00")
 OPENS, FIRST = date(2024, 6, 1), date(2024, 6, 2)

@@ -18,16 +18,16 @@ from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import open_views
-from market.town.clock import NS, ReplayClock
-from market.town.folder import Town
-from market.town.membership import remote_membership
-from market.town.settings import TEMPLATE
+from market.storage.clock import NS, ReplayClock
+from market.storage.folder import Town
+from market.storage.membership import remote_membership
+from market.storage.settings import TEMPLATE
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine
 from network.solo.start import create_ledger
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
-from tests.market.replay.days import TARIFF
 from tests.market.service.town import FIRST, OPENS, bill_of, start_s
+from tests.market.simulation.replay.days import TARIFF
 from wattloom.rpc.server import ANY_PORT
 
 

@@ -19,8 +19,8 @@ from market.studies.admm import NobodyCanBalance, repair, surplus_lost
 from market.studies.papers.models import MODELS, random_community
 from market.transactive.terms import offered_terms
 from market.units import to_pico
-from tests.market.coordination import samples
 from tests.market.homes.samples import home, prosumer
+from tests.market.second_order import samples
 
 TOLERANCE = 1e-6
 NO_TRADE_RHO = 10**13

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from typer.testing import CliRunner
 
-from market.communities.synthetic import synthetic_community
+from market.simulation.sample_homes.synthetic import synthetic_community
 from market.studies import comparison
 from market.studies.comparison import ADMM, AUCTION, GRID_ONLY, compare_scenarios
 

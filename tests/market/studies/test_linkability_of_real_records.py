@@ -17,7 +17,7 @@ from chaincode.existence.records import Epoch
 from identity.credentials import ClientIdentity, MeterIdentity
 from network import transactions
 from network.chain.block import Block
-from tests.market.meter.town import RULES, run, running_town, wait_for, wait_until
+from tests.market.smart_meter.town import RULES, run, running_town, wait_for, wait_until
 from tests.market.studies.common_bytes import accuse, values
 
 pytestmark = pytest.mark.long

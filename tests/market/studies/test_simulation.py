@@ -5,7 +5,7 @@ import json
 import pytest
 from typer.testing import CliRunner
 
-from market.coordination.homes import Homes, run_in_process
+from market.second_order.homes import Homes, run_in_process
 from market.studies import simulation
 from market.studies.benchmark import prepare_case
 

@@ -8,10 +8,10 @@ from typer.testing import CliRunner
 
 from market.commands.market.main import app
 from market.commands.market.serve import _caution_new_market
+from market.storage.folder import Town
 from market.tariffs.cautions import sharing_cautions
 from market.tariffs.errors import TariffError
 from market.tariffs.files import published_names, read_tariff
-from market.town.folder import Town
 from tests.market.commands.tariff_command import call
 
 COMPLETE = """\

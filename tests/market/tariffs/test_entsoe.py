@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from market.data.tables.table import DataError
+from market.meter_files.tables.table import DataError
 from market.tariffs.entsoe import read_entsoe
 from market.tariffs.spot import quarters_of
 from tests.market.tariffs.spot_samples import JUNE, VIENNA, acknowledgement, document, time_series

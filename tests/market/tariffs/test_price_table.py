@@ -3,13 +3,13 @@ from pathlib import Path
 
 import pytest
 
-from market.data.tables.table import DataError
 from market.local_time import time_zone
+from market.meter_files.tables.table import DataError
 from market.tariffs.price_download import write_prices
 from market.tariffs.price_table import read_table
 from market.tariffs.series import Wanted
 from market.tariffs.spot import quarters_of
-from tests.market.data.samples import read_lines
+from tests.market.meter_files.samples import read_lines
 from tests.market.tariffs.spot_samples import JUNE, VIENNA
 
 NOON = quarters_of(JUNE, VIENNA)[48]

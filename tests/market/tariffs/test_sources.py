@@ -17,7 +17,7 @@ from market.tariffs.files import read_tariff
 from market.tariffs.sealed import seal
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import Spot
-from tests.market.data.tables.support import workbook
+from tests.market.meter_files.tables.support import workbook
 from tests.market.tariffs.price_answers import AWATTAR, ENERGY_CHARTS, PRICES, QUARTERS, XML
 from tests.market.tariffs.spot_samples import (
     JUNE,

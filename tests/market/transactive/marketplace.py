@@ -13,11 +13,11 @@ from chaincode.transactive.records import Bill, Residual
 from chaincode.transactive.terms import Terms
 from identity.certificates import Authority
 from identity.tls import TlsAuthority, TlsIdentity
-from market.communities.equipment import Equipment, HeatPumps, Turbines
-from market.communities.synthetic import synthetic_community
 from market.endpoint import Endpoint
 from market.homes.home import Community
 from market.homes.solver import HomeSolver
+from market.simulation.sample_homes.equipment import Equipment, HeatPumps, Turbines
+from market.simulation.sample_homes.synthetic import synthetic_community
 from market.studies.day.trading import ORGANISATION, SESSION, Members, enrol
 from market.transactive.agent import HomeAgent, HomeSessionResult
 from market.transactive.sessions import SessionCoordinator

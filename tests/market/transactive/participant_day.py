@@ -11,7 +11,7 @@ from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.home import Home
 from market.transactive.participant import Participant
-from tests.street_ledger import HOST, Kept, MemoryClient, Street, example_tariff
+from tests.chaincode.street_ledger import HOST, Kept, MemoryClient, Street, example_tariff
 
 SLOTS = range(1_700_006_400, 1_700_092_800, 3_600)
 TARIFF = example_tariff(3_600)

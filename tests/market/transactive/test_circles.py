@@ -18,8 +18,8 @@ from market.studies.day.ledgers import EngineName
 from market.transactive.participant import Participant, Standing
 from market.transactive.sessions import circle_seats
 from market.transactive.waiting import read_masked
+from tests.chaincode.street_ledger import HOST, Kept, MemoryClient, Street, example_tariff
 from tests.market.transactive.participant_day import SLOTS, TARIFF, Day
-from tests.street_ledger import HOST, Kept, MemoryClient, Street, example_tariff
 
 NAMES = [f"h{number:02d}" for number in range(19)]
 AGENTS = 16

@@ -24,8 +24,8 @@ from market.transactive.participant import Participant, Standing
 from market.transactive.session_keys import RosterRefused
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import read_masked
+from tests.chaincode.street_ledger import HOST, Kept, MemoryClient, Street
 from tests.market.transactive.participant_day import Killed, dying
-from tests.street_ledger import HOST, Kept, MemoryClient, Street
 
 NAMES = ("ann", "bob", "cleo", "dan", "eve", "finn")
 PARTIES = [f"town.{name}" for name in NAMES]

@@ -18,8 +18,8 @@ from market.transactive.masking import Masks
 from market.transactive.participant import OtherSlots, Standing
 from market.transactive.session_keys import RosterRefused, SessionKey
 from network.client import CommitUnknown
+from tests.chaincode.street_ledger import Kept, MemoryClient, example_tariff, lost_and_possible
 from tests.market.transactive.participant_day import NAMES, TARIFF, Day, Killed, dying, home_of
-from tests.street_ledger import Kept, MemoryClient, example_tariff, lost_and_possible
 
 
 async def test_agents_and_hosted_homes_find_the_joint_optimum_and_its_prices():

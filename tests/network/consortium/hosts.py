@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.needs import missing
 from tests.network.waiting import TIMEOUT_S
+from tests.support.needs import missing
 
 MISTAKE = 2
 NAMESPACE_FILES = Path("/etc/netns")

@@ -13,11 +13,11 @@ from pathlib import Path
 
 from chaincode.accounts.records import Account, Party, Transfer, Transferred
 from identity.credentials import ClientIdentity
-from market.replay.network import JumpingClock
 from market.service.duties.opening import prepare
 from market.service.market import Market
-from market.town.folder import Town
-from market.town.ledger import endpoint_of
+from market.simulation.replay.network import JumpingClock
+from market.storage.folder import Town
+from market.storage.ledger import endpoint_of
 from network.client import Client, CommitUnknown, NotSubmitted, Refused
 from network.consortium.gateways import gateway_addresses, gateway_roots
 from network.consortium.governance import administrator

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from identity.certificates import Authority
 from identity.credentials import ClientIdentity, load_pem, to_pem
-from market.town.membership import membership
+from market.storage.membership import membership
 from network.client import Client, Refused
 from network.cometbft.rpc import RpcClient
 from network.consortium import processes, status

@@ -15,13 +15,13 @@ from pathlib import Path
 
 import pytest
 
-from market.town.folder import Town
+from market.storage.folder import Town
 from network.cometbft.rpc import RpcClient
 from network.consortium import processes
 from network.consortium.layout import NetworkFolder
 from tests.docs.pages import ROOT, Page
-from tests.market.replay.days import TARIFF
 from tests.market.service.town import FIRST, HOMES
+from tests.market.simulation.replay.days import TARIFF
 from tests.network.consortium.hosts import hosts
 from tests.network.waiting import TIMEOUT_S, wait_for
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.needs import missing
+from tests.support.needs import missing
 
 BLOCK_BYTES = 4096
 _ENTRY = struct.Struct("=QQQQII")

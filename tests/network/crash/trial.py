@@ -24,9 +24,9 @@ from network.state.proofs import check_state
 from network.state.store import Store
 from network.transactions import DuplicateTransaction, SignedTransaction
 from network.transactions import decode as decode_transaction
-from tests.forks import Fork, ForkServer
 from tests.network.community import Community, Waiter
 from tests.network.crash.books import Books
+from tests.support.forks import Fork, ForkServer
 
 ACCOUNTS = tuple(f"home-{number}" for number in range(6))
 REPOSITORY = Path(__file__).parents[3]

@@ -18,8 +18,8 @@ from network.consortium import processes
 from network.consortium.hash_seed import seed_environment
 from network.consortium.layout import NodeFolder, StateSync
 from network.consortium.processes import Stopped, why_stopped, write_pid_file
-from tests.forks import Fork, ForkServer
 from tests.network.waiting import TIMEOUT_S, wait_for
+from tests.support.forks import Fork, ForkServer
 from wattloom.processes import ProcessIdentity
 
 REPOSITORY = Path(__file__).parents[3]

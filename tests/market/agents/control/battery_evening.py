@@ -10,8 +10,8 @@ from market.agents.batch import close_slots, plan_slot
 from market.agents.ledger import StandaloneLedger
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
-from market.at_home.alone.tariff import OwnFacts, OwnTariff
 from market.devices.guard import Guard
+from market.home_app.alone.tariff import OwnFacts, OwnTariff
 from market.households.devices import DeviceState
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source

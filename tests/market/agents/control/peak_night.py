@@ -10,9 +10,9 @@ from market.agents.batch import close_slots, plan_slot
 from market.agents.ledger import StandaloneLedger
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
-from market.at_home.alone.tariff import OwnFacts, OwnTariff, PricePeriod
 from market.devices.guard import Guard
 from market.devices.links import CAR, DeviceTraits
+from market.home_app.alone.tariff import OwnFacts, OwnTariff, PricePeriod
 from market.households.readings import Reading, Source
 
 DAY = date(2026, 1, 13)

@@ -12,7 +12,7 @@ from market.agents.control.risk import levels_at_mean_value
 from market.agents.ledger import StandaloneLedger
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
-from market.at_home.alone.tariff import OwnTariff, PricePeriod
+from market.home_app.alone.tariff import OwnTariff, PricePeriod
 from market.households.household import HomeBattery, Household
 from market.local_time import SlotCalendar
 

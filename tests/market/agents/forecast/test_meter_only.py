@@ -18,10 +18,10 @@ from market.agents.forecast.meter_only import (
 from market.agents.forecast.next_slot import need_scenarios_kwh
 from market.agents.forecast.outlook import refresh_forecasts
 from market.agents.store import MemoryStore
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar
+from market.meter_files.curves.quality import Quality
 
 CALENDAR = SlotCalendar(zone=ZoneInfo("Europe/Berlin"), slot_s=3_600)
 CONNECTIONS_KW = np.array([14.0, 1.2345] * 6)

@@ -16,10 +16,10 @@ from market.agents.ledger import Exchange
 from market.agents.orders.demand import OrderSlot, orders_by_readings, past_meters_wh, wanted_meters_wh
 from market.agents.simulated import SimulatedDevices
 from market.agents.store import MemoryStore
-from market.data.curves.quality import Quality
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from tests.market.agents.grid_promises import RESERVE, grid_of
 from tests.market.agents.support import AROUND, BATTERY, SUN_WH, at, ledger  # noqa: F401 - a fixture
 

@@ -22,7 +22,7 @@ from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar, time_zone
 from market.tariffs.files import read_tariff
 from tests.market.agents.support import MIDNIGHT, at
-from tests.market.replay.days import TARIFF
+from tests.market.simulation.replay.days import TARIFF
 
 SLOT_S = 900
 CALENDAR = SlotCalendar(time_zone("+01:00"), SLOT_S)

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from market.town.folder import Town
+from market.storage.folder import Town
 from tests.market.billing.bank.office import UTILITY, Office, sample_invoice
 from tests.market.service.town import make_town
 

@@ -24,7 +24,7 @@ from market.billing.letters.reminders import pdf_of
 from market.office.bank.reminders import write_reminders
 from market.office.documents.mailing import RETRY_AFTER_S, PostRoom
 from market.service.mailing import judge_mailings, keep_mailing
-from market.town.mail import NoMailServer
+from market.storage.mail import NoMailServer
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, issue
 from tests.market.billing.bank.statements import transfer
 from tests.market.portal.mail_server import mail_server
@@ -257,8 +257,8 @@ async def test_two_senders_do_not_send_at_once(office, inbox):
 SENDER = """
 import sys, msgspec, pathlib
 from market.office.documents.mailing import PostRoom
-from market.town.folder import Town
-from market.town.settings import MailSettings
+from market.storage.folder import Town
+from market.storage.settings import MailSettings
 town = Town(pathlib.Path(sys.argv[1]))
 mail = msgspec.json.decode(sys.argv[2], type=MailSettings)
 town.settings = msgspec.structs.replace(town.settings, mail=mail)

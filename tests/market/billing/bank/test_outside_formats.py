@@ -13,8 +13,8 @@ from market.billing.bank.camt import read_statements
 from market.billing.bank.delivery import StatementError
 from market.billing.bank.items import Receivables
 from market.office.documents.mailing import PostRoom
-from market.town import mail
-from market.town.settings import MailSettings
+from market.storage import mail
+from market.storage.settings import MailSettings
 from tests.market.billing.bank.office import CUSTOMERS, TODAY
 from tests.market.billing.bank.statements import IBAN, document, transfer
 from tests.market.portal.mail_server import mail_server

@@ -10,8 +10,8 @@ from market.billing.bank.files import write_bank_files
 from market.billing.bank.posting import COUNTED
 from market.billing.bank.revenue import MarketParties, revenue_nano
 from market.office.bank.service import catch_up
+from market.storage.issuing_limit import read_issuer
 from market.tariffs.invoice_lines import NANO_PER_CENT
-from market.town.issuing_limit import read_issuer
 from network.client import Refused
 from tests.market.billing.bank.office import AMOUNTS, TODAY, Office, collected, empty, issue, returned
 from tests.market.billing.bank.statements import transfer

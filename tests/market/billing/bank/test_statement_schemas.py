@@ -14,7 +14,7 @@ import pytest
 from xmlschema import XMLSchema, XMLSchemaValidationError
 
 from market.billing.bank.camt import read_statements
-from market.replay.practice import bank
+from market.simulation.replay.practice import bank
 from tests.market.billing.bank.office import ACCOUNTS, collected, returned
 from tests.market.billing.bank.statements import IBAN, document, transfer
 

@@ -24,7 +24,7 @@ from tests.market.billing.bank.office import AMOUNTS, TODAY, Office, empty, issu
 from tests.market.billing.bank.statements import detail, document, entry
 from tests.market.billing.bank.support import texts
 from tests.market.billing.papers import read_pdf
-from tests.needs import poppler
+from tests.support.needs import poppler
 
 IBAN, QR_IBAN = "CH5800791123000889012", "CH4431999123000889012"  # the examples of SIX's guidelines
 PLAIN = Utility(name="vZEV Sonnenhof", address=("Seestrasse 12a", "8002 Zürich"), iban=IBAN)

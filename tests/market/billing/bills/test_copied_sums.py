@@ -13,19 +13,19 @@ from chaincode.auction.records import OrderTerms, Side
 from chaincode.metering.records import Sums, SumsRef
 from market.billing.bills import settlement
 from market.billing.bills.statement import audit, check_bill
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.service.duties.bills import bill_day
-from market.town.folder import SETTINGS, Town
+from market.storage.folder import SETTINGS, Town
+from tests.calculations.joint_by_hand import net_debt
 from tests.chaincode.metering.stand_ins_by_hand import gains_by_hand, missed_abroad
-from tests.joint_by_hand import net_debt
 from tests.market.service import joint_homes, two_markets
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.duties.joint_markets import CHARTER
 from tests.market.service.joint_homes import homes_of, tariff_at
 from tests.market.service.town import FIRST, final_amount_nano, morning_after, start_s
-from tests.market.town.editing import with_kind
+from tests.market.storage.editing import with_kind
 
 pytestmark = pytest.mark.long
 

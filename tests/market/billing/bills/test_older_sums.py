@@ -12,11 +12,11 @@ import pytest
 from chaincode.metering import keys
 from chaincode.metering.records import Sums, SumsRef
 from market.billing.bills.statement import audit, check_bill
-from market.data.curves.quality import Quality
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.service.duties.bills import bill_day
-from market.town.proofs import latest_invoice
+from market.storage.proofs import latest_invoice
 from network.client import Refused
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.duties.support import changed

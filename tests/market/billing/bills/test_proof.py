@@ -1,7 +1,7 @@
 """A proof is made only of the right records, and one whose parts do not belong together is invalid.
 
 The ledger in memory signs nothing, so these tests take its state as verified.
-`tests/market/town/test_proofs.py` checks proofs with the validators' signatures.
+`tests/market/storage/test_proofs.py` checks proofs with the validators' signatures.
 """
 
 from datetime import date
@@ -22,7 +22,7 @@ from market.billing.bills.proven_day import ProvenDay
 from market.billing.bills.settlement import settle
 from market.billing.bills.split_proof import SplitProof, check_split_proof, split_bill_key
 from market.billing.bills.split_statement import PointStatement, SplitStatement
-from market.data.splits.points import PointDirection
+from market.meter_files.splits.points import PointDirection
 from network.client import Refused
 from network.proofs import StateProof, ValueProof
 from tests.market.billing.bills.billed_pair import GRID, HOMES, START_S

@@ -32,9 +32,9 @@ from market.billing.bills.statement import audit, check_bill
 from market.studies.auction.in_memory import MemoryMarket
 from market.tariffs.files import read_tariff
 from tests.market.billing.samples import write_tariff
-from tests.market.meter import town as meters
-from tests.market.meter.town import FACTORY
-from tests.market.meter.town import START_S as MADE_S
+from tests.market.smart_meter import town as meters
+from tests.market.smart_meter.town import FACTORY
+from tests.market.smart_meter.town import START_S as MADE_S
 
 DAY_S = 86_400
 START_S = 1_780_272_000

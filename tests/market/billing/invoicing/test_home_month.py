@@ -19,9 +19,9 @@ from market.billing.invoicing.corrected_prices import CorrectedPrices
 from market.billing.invoicing.home_month import bill_month
 from market.billing.invoicing.neighbour_energy import NeighbourEnergy, VatRates
 from market.billing.invoicing.slot_table import _month_table
+from market.storage.countries import ON_DEMAND_TARIFF
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import NANO_PER_CENT
-from market.town.countries import ON_DEMAND_TARIFF
 from tests.market.billing import metered_day
 from tests.market.billing.hamlet import FIRST, write_terms
 from tests.market.billing.metered_day import EVENING, NOON, billed_day

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from market.billing.invoicing.home_month import bill_month
-from market.replay.town import EXAMPLE_TARIFF
+from market.simulation.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from tests.market.billing.metered_day import EVENING, NOON, billed_day

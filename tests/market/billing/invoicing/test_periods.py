@@ -23,8 +23,8 @@ from market.local_time import day_start_s
 from market.tariffs.files import read_tariff
 from tests.market.billing.metered_day import example_tariff
 from tests.market.billing.papers import printed
-from tests.market.replay.days import TARIFF
 from tests.market.service.town import start_s
+from tests.market.simulation.replay.days import TARIFF
 
 UTILITY = Utility(name="Stadtwerke", address=("Main Street 1",), iban="AT483200000012345864")
 MORE = "fixed: [{name: Meter, per_month: 3}]\npeak: [{name: Peak, per_kw_month: 2}]\n"

@@ -15,7 +15,7 @@ from market.billing.pdf.particulars import missing_fonts
 from market.commands.bill.main import app
 from tests.market.billing.hamlet import CUSTOMERS
 from tests.market.billing.papers import printed, read_pdf, sample
-from tests.needs import poppler
+from tests.support.needs import poppler
 
 ARABIC, HEBREW, THAI = "محمد", "דוד", "น้ำใจ"
 NAMES = ("Γιώργος", "Дмитрий", ARABIC, HEBREW, "王秀英", "さくら", "김민준", "लक्ष्मी", THAI, "Nguyễn", "بڑے")

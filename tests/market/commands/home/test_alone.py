@@ -10,15 +10,15 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
-from market.at_home.alone.tariff import PricePeriod
-from market.at_home.folder import HomeFolder
-from market.at_home.page.server import Page
-from market.at_home.run import run_until
+from market.home_app.alone.tariff import PricePeriod
+from market.home_app.folder import HomeFolder
+from market.home_app.page.server import Page
+from market.home_app.run import run_until
 from market.households.readings import Reading, Source
-from tests.market.at_home.alone.price_source import running_price_source
-from tests.market.at_home.harness import pairing_code, wattloom_home
 from tests.market.commands.home.support import HOME, made, town, url  # noqa: F401 - fixtures
 from tests.market.devices.evcc_stand_in import running_evcc
+from tests.market.home_app.alone.price_source import running_price_source
+from tests.market.home_app.harness import pairing_code, wattloom_home
 from tests.market.portal.conftest import portal  # noqa: F401
 from wattloom.ports import LOOPBACK, free_ports
 
@@ -170,11 +170,11 @@ def test_a_home_pairs_later_with_its_devices_and_readings_and_runs_alone_again_a
         return store.readings(midnight_s, midnight_s + 1, source=Source.LIVE)[midnight_s]["home"].net_wh
 
     pair = ("init", path, "--portal", url, "--code", pairing_code(url, portal.accounts, HOME))
-    with patch("market.at_home.link.TIMEOUT_S", 0.1):
+    with patch("market.home_app.link.TIMEOUT_S", 0.1):
         assert wattloom_home(*pair, "--gateway", f"{LOOPBACK}:{free_ports(1)[0]}").exit_code == 1
     assert folder.settings() == alone
     assert own_day() == [100] * 96
-    with patch("market.at_home.link.TIMEOUT_S", 60):
+    with patch("market.home_app.link.TIMEOUT_S", 60):
         assert "this computer is the agent of town.home0001" in wattloom_home(*pair).output
     assert folder.settings() == replace(alone, portal=url)
     assert own_day() == [400] * 24

@@ -5,13 +5,13 @@ import pytest
 from typer.testing import CliRunner
 
 from market.agents.pairing import HomeEquipment
-from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
 from market.commands.home.device_picker import pick_devices
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.candidates import Candidate
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.setup import all_questions, answers_of
 from market.devices.settings import DevicesSettings, OtherBattery
+from market.home_app.settings import HomeError, HomeSettings, read_settings, settings_text
 from market.households.cooling import Comfort, Cooling
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery

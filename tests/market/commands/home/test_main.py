@@ -10,13 +10,13 @@ from unittest.mock import patch
 
 import pytest
 
-from market.at_home.folder import HomeFolder
+from market.home_app.folder import HomeFolder
 from market.households.consent import ON_JOINING
 from market.households.household import HomeBattery
 from market.households.readings import Source
-from tests.market.at_home.harness import pairing_code, wattloom_home
 from tests.market.commands.home.support import HOME, made, town, url  # noqa: F401 - fixtures
 from tests.market.devices.evcc_stand_in import running_evcc
+from tests.market.home_app.harness import pairing_code, wattloom_home
 from tests.market.portal.conftest import billed_town, copy_of, portal, with_ledger  # noqa: F401
 from tests.market.portal.support import put_days
 from wattloom.ports import LOOPBACK, free_ports
@@ -31,7 +31,7 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
     assert "the pairing code is wrong" in wattloom_home(*init, "7K2M-Q9XD-41TR").output
     code = pairing_code(url, portal.accounts, HOME)
     assert "is not paired yet" in wattloom_home("status", folder).output
-    with patch("market.at_home.link.TIMEOUT_S", 0.1):
+    with patch("market.home_app.link.TIMEOUT_S", 0.1):
         failed = wattloom_home(*init, code, "--gateway", f"{LOOPBACK}:{free_ports(1)[0]}")
     assert failed.exit_code == 1
     assert "Your utility still runs your agent" in failed.output
@@ -39,7 +39,7 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
 
     home = HomeFolder(folder)
     home.settings_file.write_text(home.settings_file.read_text().replace("gateways", "# gateways"))
-    with patch("market.at_home.link.TIMEOUT_S", 60):
+    with patch("market.home_app.link.TIMEOUT_S", 60):
         done = wattloom_home("init", folder, "--ask", typed=f"{code}\n\n")
     assert "this computer is the agent of town.home0001" in done.output
     assert home.settings().battery == before.battery
@@ -52,7 +52,7 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
     assert shown.exit_code == 1
     assert json.loads(shown.stdout)["is_running"] is False
 
-    with patch("market.at_home.utility.time") as clock:
+    with patch("market.home_app.utility.time") as clock:
         clock.time.return_value = time.time() - 3 * 3_600
         assert "clock is 3 hours behind" in wattloom_home("leave", folder).output
     left = wattloom_home("leave", folder)
@@ -68,7 +68,7 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
 @pytest.mark.long
 def test_init_links_evcc_and_the_utility_gets_back_a_battery_that_any_release_reads(portal, url, tmp_path):
     folder, code = tmp_path / "home", pairing_code(url, portal.accounts, HOME)
-    with running_evcc() as evcc, patch("market.at_home.link.TIMEOUT_S", 60):
+    with running_evcc() as evcc, patch("market.home_app.link.TIMEOUT_S", 60):
         options = "--portal", url, "--code", code, "--evcc", evcc.url, "--set", "battery.power_kw=4"
         done = wattloom_home("init", folder, *options)
     assert done.exit_code == 0, done.output
@@ -87,7 +87,7 @@ def test_init_links_evcc_and_the_utility_gets_back_a_battery_that_any_release_re
 def test_init_offers_the_live_balance_with_its_worth_and_gives_no_consent(portal, url, tmp_path):
     put_days(portal, portal.today() - timedelta(days=10), 8, balance_nano=500_000_000)
     folder, code = tmp_path / "home", pairing_code(url, portal.accounts, HOME)
-    with patch("market.at_home.link.TIMEOUT_S", 60):
+    with patch("market.home_app.link.TIMEOUT_S", 60):
         assert "live balance" not in wattloom_home("init", folder, "--portal", url, "--code", code).output
     with HomeFolder(folder).settings_file.open("a") as settings:
         settings.write('\n[devices]\nlink = "mqtt"\nmqtt = { host = "localhost" }\n')

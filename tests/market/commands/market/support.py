@@ -5,7 +5,7 @@ import shutil
 from datetime import date, datetime, timedelta, timezone
 
 from identity.tls import TlsAuthority
-from tests.fixed_dates import faketime_environment
+from tests.support.fixed_dates import faketime_environment
 from wattloom.clock_guard import TRUST_CLOCK
 
 ZONE, DAY, LAST = timezone(timedelta(hours=1)), timedelta(days=1), date(2025, 5, 31)

@@ -6,7 +6,7 @@ import sys
 from contextlib import closing, contextmanager
 from datetime import datetime
 
-from market.town.agenda import Duty
+from market.storage.agenda import Duty
 from tests.market.commands.market.support import COMMANDS, DAY, FakeClock, date_back
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import OPENS, ZONE, make_town, start_s

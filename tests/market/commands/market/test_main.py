@@ -3,7 +3,7 @@ from datetime import date
 from typer.testing import CliRunner
 
 from market.commands.market.main import app
-from market.town.folder import Town
+from market.storage.folder import Town
 from tests.market.service.town import make_town
 
 

@@ -19,12 +19,12 @@ import pytest
 
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.agenda import WAITS, Duty
-from market.town.folder import Town
+from market.storage.agenda import WAITS, Duty
+from market.storage.folder import Town
 from tests.market.commands.market.support import COMMANDS, DAY, LAST, ZONE, FakeClock
-from tests.market.replay.days import write_days
 from tests.market.service.by_hand import Hour, invoice_cents
 from tests.market.service.duties.invoiced_month import CUSTOMERS
+from tests.market.simulation.replay.days import write_days
 from tests.network.waiting import wait_for
 from wattloom.ports import free_address
 

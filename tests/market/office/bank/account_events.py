@@ -38,9 +38,9 @@ from market.office.invoice_runs.run import write_run
 from market.office.invoice_runs.single_documents import DocumentService
 from market.office.invoice_runs.tariff_entry import follow_tariff_file
 from market.service.run import run
-from market.town.agenda import WAITS, Duty
-from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, Town
+from market.storage.agenda import WAITS, Duty
+from market.storage.clock import ReplayClock
+from market.storage.folder import SETTINGS, Town
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, UTILITY
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.office.bank.account_model import (

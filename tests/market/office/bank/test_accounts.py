@@ -24,10 +24,10 @@ from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import open_views
-from market.town.agenda import DONE, Duty, events_of
-from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, Town
-from market.town.ledger import running_ledger
+from market.storage.agenda import DONE, Duty, events_of
+from market.storage.clock import ReplayClock
+from market.storage.folder import SETTINGS, Town
+from market.storage.ledger import running_ledger
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.office.invoice_runs.support import signed_in
@@ -114,7 +114,7 @@ async def invoiced(folder, monkeypatch, *, is_new=True):
         market = Market(town, records, ledger, clock, SilentHouses())
         stack.push_async_callback(market.close)
         await prepare(market)
-        for module in ("market.town.ledger", "market.commands.market.bank"):
+        for module in ("market.storage.ledger", "market.commands.market.bank"):
             monkeypatch.setattr(f"{module}.endpoint_of", lambda _: ledger)
         monkeypatch.setattr("market.office.bank.bank_files.TIMEOUT_S", 60.0)
         for day in DAYS:

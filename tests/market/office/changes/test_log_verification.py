@@ -14,11 +14,17 @@ from market.endpoint import Endpoint
 from market.office.changes.log_verification import HeadRecorder, LogTampered, read_heads, verify_log
 from market.office.customers import second_person
 from market.service.mailing import keep_logging
-from market.town.clock import ReplayClock
-from market.town.ledger import running_ledger
-from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay, FieldChange, LoggedChange
-from market.town.records.log_chain import Seal
+from market.storage.clock import ReplayClock
+from market.storage.ledger import running_ledger
+from market.storage.records import Records
+from market.storage.records.change_log import (
+    ChangeAuthor,
+    ChangeSubject,
+    ChangeWay,
+    FieldChange,
+    LoggedChange,
+)
+from market.storage.records.log_chain import Seal
 from network.client import Refused
 from tests.market.portal.support import files_with
 from tests.market.service.town import FIRST, make_town, opened, start_s

@@ -1,6 +1,6 @@
 """A community's list of members, as its billing program exports it."""
 
-from tests.market.data.splits.samples import point_id
+from tests.market.meter_files.splits.samples import point_id
 
 IBAN = "AT611904300234573201"
 EXPORT = (

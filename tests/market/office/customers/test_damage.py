@@ -7,9 +7,9 @@ from pathlib import Path
 import openpyxl
 import pytest
 
-from market.data.tables.table import DataError
+from market.meter_files.tables.table import DataError
 from market.office.cells import CellProblem
-from market.town.readings.file_import import take_file
+from market.storage.readings.file_import import take_file
 from tests.market.office.homes.importing import records, said, take, town  # noqa: F401 - fixtures
 from tests.market.office.support import ods
 from tests.market.service.town import FIRST

@@ -11,16 +11,16 @@ from typer.testing import CliRunner
 from identity.credentials import SigningKey
 from market.billing.customers import Customer, Language, Mandate
 from market.commands.market.main import app
-from market.data.tables.table import DataError
 from market.households.household import FormerMeter, HomeBattery
 from market.households.readings import Reading, Source
+from market.meter_files.tables.table import DataError
 from market.office.cells import CellProblem, read_day
 from market.office.customers.lookup import customers_of
 from market.office.homes.importing import FieldChange, export_homes, import_homes, one_row, template
 from market.office.homes.search import HomeState, find_homes
 from market.service.duties.erasure import erase_due
 from market.service.health.files import check_customers
-from market.town.records.changes import Transaction
+from market.storage.records.changes import Transaction
 from tests.market.office.homes.importing import IBAN, OTHER_IBAN, UTILITY, records, said, take, town  # noqa: F401 - fixtures
 from tests.market.service.town import FIRST, OPENS, start_s
 

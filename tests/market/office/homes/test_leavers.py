@@ -7,7 +7,7 @@ import pytest
 
 from market.office.cells import BadCells
 from market.office.customers.customer_cells import customer_from
-from tests.market.data.splits.samples import point_id
+from tests.market.meter_files.splits.samples import point_id
 from tests.market.office.official import HEADING, import_members, make_community
 
 LAST = date(2025, 3, 10)

@@ -16,8 +16,8 @@ from market.office.invoice_runs.late_invoicing import (
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.plan import price_late_corrections
 from market.office.invoice_runs.run import write_run
-from market.town.agenda import DONE, Duty, Event
-from market.town.readings.file_import import take_file
+from market.storage.agenda import DONE, Duty, Event
+from market.storage.readings.file_import import take_file
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s
 

@@ -4,13 +4,13 @@ from datetime import date, timedelta
 from unittest.mock import patch
 
 from market.billing.invoicing.documents import read_issued
-from market.data.curves.quality import Quality
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.portal.app import create_app
 from market.service.duties.monthly_invoices import write_held_back
-from market.town.agenda import Duty, events_of
-from market.town.folder import SETTINGS, Town
+from market.storage.agenda import Duty, events_of
+from market.storage.folder import SETTINGS, Town
 from tests.market.portal.conftest import PASSWORD
 from tests.market.service.duties.support import june, open_on
 from tests.market.service.town import morning_after, start_s, write_readings

@@ -31,7 +31,7 @@ from market.office.invoice_runs.run import preview_run
 from market.office.invoice_runs.single_documents import DocumentService
 from market.tariffs.tariff import TariffError
 from tests.market.billing.papers import lacking, pages_of, read_pdf
-from tests.market.data.splits.samples import community, point_id
+from tests.market.meter_files.splits.samples import community, point_id
 from tests.market.office.austria_by_hand import quarter_by_member
 from tests.market.office.austrian_quarter import HEADING, MEMBERS, SMALL, TARIFF, change, make
 from tests.market.office.official import INSTALLED_S, import_members, import_values, make_community

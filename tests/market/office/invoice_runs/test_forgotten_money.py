@@ -21,8 +21,8 @@ from market.office.invoice_runs.run import preview_run, write_run
 from market.service.health.moment import CheckMoment
 from market.service.health.payments import check_payments
 from market.service.run import run
-from market.town.agenda import DONE, Duty, events_of
-from market.town.proofs import latest_invoice
+from market.storage.agenda import DONE, Duty, events_of
+from market.storage.proofs import latest_invoice
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.office.invoice_runs.single_documents import account, run_on
 from tests.market.office.invoice_runs.support import JULY_5, gross, office_of, put_readings

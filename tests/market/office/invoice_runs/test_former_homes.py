@@ -33,7 +33,7 @@ async def test_money_that_no_invoice_evens_out_is_named_until_it_is_paid_in_or_b
         return [each.split("; ")[0] for each in run.warnings if "has left" in each], run.unpaid
 
     def connected(town, records, endpoint, *more):
-        monkeypatch.setattr("market.town.ledger.endpoint_of", lambda _: endpoint)  # for the command
+        monkeypatch.setattr("market.storage.ledger.endpoint_of", lambda _: endpoint)  # for the command
         return Market(town, records, endpoint, *more)
 
     monkeypatch.setattr("tests.market.service.town.Market", connected)

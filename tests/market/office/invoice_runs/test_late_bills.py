@@ -20,8 +20,8 @@ from market.office.homes.moves import MeterChange, Move, change_meter, move
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.service.duties.registration import gather
+from market.storage.clock import ReplayClock
 from market.tariffs.invoice_lines import to_cents
-from market.town.clock import ReplayClock
 from network.client import Refused
 from tests.market.backup.towns import connected, town_on_a_network
 from tests.market.earlier_rules import opening_days_under_any_rules

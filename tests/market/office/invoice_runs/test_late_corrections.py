@@ -21,8 +21,8 @@ from market.office.invoice_runs.late_invoicing import (
     marked_homes,
 )
 from market.service.duties.erasure import erase_due
-from market.town.late_marking import mark_late
-from market.town.proofs import latest_invoice
+from market.storage.late_marking import mark_late
+from market.storage.proofs import latest_invoice
 from tests.market.office.invoice_runs.late_clerk import AUGUST, DECEMBER, JUNE, SECOND, clerk_on
 from tests.market.office.invoice_runs.support import without_late_opening
 from tests.market.service.duties.invoiced_month import CUSTOMERS
@@ -199,7 +199,7 @@ async def test_a_yearly_invoice_has_late_readings_only_once_they_are_confirmed(t
 async def test_a_difference_from_before_the_upgrade_waits_until_somebody_looks_for_it(tmp_path, monkeypatch):
     async with clerk_on(tmp_path, AUGUST) as clerk:
         with monkeypatch.context() as earlier_release:
-            earlier_release.setattr("market.town.late_marking.mark_late", lambda *_: None)
+            earlier_release.setattr("market.storage.late_marking.mark_late", lambda *_: None)
             clerk.hand_in(FIRST, AT2=11_000)
             clerk.records.settle_day(start_s(FIRST), clerk.records.due_days()[start_s(FIRST)])
         assert await clerk.invoice() == {}

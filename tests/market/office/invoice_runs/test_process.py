@@ -17,9 +17,9 @@ from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import write_run
 from market.service.health.work import failing_duties
 from market.service.run import run
-from market.town.agenda import UNDER_WAY, WAITS, Duty, events_of
-from market.town.folder import SIMULATED
-from market.town.heartbeat import Heartbeat, file_of, write_note
+from market.storage.agenda import UNDER_WAY, WAITS, Duty, events_of
+from market.storage.folder import SIMULATED
+from market.storage.heartbeat import Heartbeat, file_of, write_note
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
 from tests.network.waiting import wait_for

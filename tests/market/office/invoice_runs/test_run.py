@@ -43,9 +43,9 @@ from market.service.health.moment import CheckMoment
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import open_views
-from market.town.agenda import Duty, NoteKind
-from market.town.clock import ReplayClock
-from market.town.ledger import running_ledger
+from market.storage.agenda import Duty, NoteKind
+from market.storage.clock import ReplayClock
+from market.storage.ledger import running_ledger
 from tests.market.billing.papers import read_pdf
 from tests.market.office.invoice_runs.support import (
     JULY_5,
@@ -285,7 +285,7 @@ async def test_a_preview_says_that_a_bank_file_is_due_without_a_new_invoice(tmp_
         await stop_over(market, 8, 9, 10, 11, 12)
         await market.clock.wait_until(start_s(date(2024, 7, 2)))
         await write_run(office_of(market))
-        monkeypatch.setattr("market.town.ledger.endpoint_of", lambda _: ledger)
+        monkeypatch.setattr("market.storage.ledger.endpoint_of", lambda _: ledger)
         portal = Portal(town, records, Views(views), accounts, clock.seconds, lambda: ledger)
         await asyncio.to_thread(bank_file_steps, portal)
 
@@ -331,7 +331,7 @@ async def test_a_clerk_previews_writes_finds_and_downloads_by_page_and_by_comman
         write_readings(town.inbox / "ann.csv", june(10), meters=["AT1"])
         await stop_over(market, 8, 9, 11, 12)
         await market.clock.wait_until(start_s(date(2024, 7, 2)))
-        monkeypatch.setattr("market.town.ledger.endpoint_of", lambda _: ledger)
+        monkeypatch.setattr("market.storage.ledger.endpoint_of", lambda _: ledger)
         portal = Portal(town, records, Views(views), accounts, clock.seconds, lambda: ledger)
         await asyncio.to_thread(clerks_steps, portal)
 

@@ -14,7 +14,7 @@ from market.billing.invoicing.whole_credits import CreditRule
 from market.office.bank.service import BankService
 from tests.market.billing.bank.statements import document, transfer
 from tests.market.billing.papers import lacking, read_pdf
-from tests.market.data.splits.samples import VIENNA, community, point_id
+from tests.market.meter_files.splits.samples import VIENNA, community, point_id
 from tests.market.office.official import HEADING, TARIFF, import_members, import_values, make_community
 from tests.market.office.support import run
 

@@ -16,9 +16,9 @@ from market.local_time import SlotCalendar
 from market.office.partners.shared_energy_tables import reconciliation, shared_csv
 from market.office.partners.utilities import CENT_NANO, month_after, name_line, read_itemised_month
 from network.client import Refused
+from tests.calculations.joint_by_hand import Tariff
 from tests.chaincode.metering.valley import Valley, charter_of, utility
 from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S
-from tests.joint_by_hand import Tariff
 
 DAY = datetime.fromtimestamp(DELIVERY_S, UTC).date()
 NEXT_MONTH = month_after(DAY)

@@ -9,8 +9,8 @@ import pytest
 
 from market.office.changes.change_log import follow_files
 from market.portal.people.accounts import Accounts, Role
-from market.town.agenda import events_of
-from market.town.folder import Town
+from market.storage.agenda import events_of
+from market.storage.folder import Town
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.customer_forms import confirm
 from tests.market.service.town import OPENS, make_town

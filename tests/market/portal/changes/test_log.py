@@ -19,9 +19,9 @@ from market.office.customers.lookup import customers_of
 from market.office.homes.importing import import_homes, one_row
 from market.portal.office.changes import logged_text
 from market.portal.people.accounts import Role
-from market.replay.simulated_meters import example_manufacturer
-from market.town.meter_enrolment import trust_manufacturer
-from market.town.records.change_log import ChangeSubject
+from market.simulation.replay.simulated_meters import example_manufacturer
+from market.storage.meter_enrolment import trust_manufacturer
+from market.storage.records.change_log import ChangeSubject
 from tests.market.portal.changes.conftest import NEW, OLD, PAGE, THIRD, change, edit, logged
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.support import exported, files_with
@@ -309,7 +309,7 @@ def test_staff_can_send_no_form_while_the_log_takes_no_entry(portal, staff, path
 
 def test_a_change_that_cannot_be_logged_is_not_made(portal, town):
     with (
-        patch("market.town.records.change_log.ChangeLog.add", side_effect=OSError("the disk is full")),
+        patch("market.storage.records.change_log.ChangeLog.add", side_effect=OSError("the disk is full")),
         pytest.raises(OSError, match="full"),
     ):
         import_homes(town, portal.records, one_row("ann", {"iban": NEW}), today=OPENS, now_s=0, apply=True)

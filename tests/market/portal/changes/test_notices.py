@@ -13,8 +13,8 @@ from market.office.changes.change_notices import GIVE_UP_S, send_notices
 from market.portal.people.accounts import Role
 from market.service.health.checks import town_checks
 from market.service.mailing import keep_logging
-from market.town.mail import NoMailServer, NotSent
-from market.town.records.change_log import NoticeState
+from market.storage.mail import NoMailServer, NotSent
+from market.storage.records.change_log import NoticeState
 from tests.market.portal.changes.conftest import (
     CUSTOMERS,
     NEW,

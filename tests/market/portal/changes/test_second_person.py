@@ -14,8 +14,8 @@ from market.office.customers import second_person
 from market.office.customers.lookup import customers_of
 from market.office.homes.importing import import_homes, one_row
 from market.portal.people.accounts import Accounts, Role
-from market.town.records.change_log import ChangeAuthor, ChangeWay
-from market.town.settings import AccountsSettings
+from market.storage.records.change_log import ChangeAuthor, ChangeWay
+from market.storage.settings import AccountsSettings
 from tests.market.backup.towns import june_town, live
 from tests.market.portal.changes.conftest import NEW, OLD, PAGE, THIRD, change, edit, logged
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH

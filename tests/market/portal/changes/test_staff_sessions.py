@@ -7,7 +7,7 @@ import pytest
 
 from market.portal.app import create_app
 from market.portal.people.accounts import Role
-from market.town.settings import SettingsError
+from market.storage.settings import SettingsError
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.providers import add_settings
 from tests.market.portal.support import signed_in

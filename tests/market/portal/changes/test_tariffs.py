@@ -8,12 +8,12 @@ import pytest
 import yaml
 from msgspec import structs
 
-from market.data.splits.points import PointDirection
+from market.meter_files.splits.points import PointDirection
 from market.office.changes.change_log import author_of
 from market.office.homes.members import point_changes
 from market.office.prices.editing import plan_text, save_plan
+from market.storage.records.points import MeteringPoint
 from market.tariffs.tariff import TariffError
-from market.town.records.points import MeteringPoint
 from tests.market.office.official import import_members, make_community, point_id
 from tests.market.portal.changes.conftest import OLD, PAGE, edit, logged, with_setting
 from tests.market.portal.customer_forms import confirm

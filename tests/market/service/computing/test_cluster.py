@@ -15,17 +15,17 @@ from prometheus_client import CollectorRegistry
 
 from market.households.devices import HeatPump, HomeCar
 from market.households.readings import Source
-from market.replay.run import replaying
-from market.replay.town import open_town
 from market.service.computing import cluster as connections
 from market.service.computing import cluster_workers, tls_errors
 from market.service.computing.executor import TIMEOUTS_S, MarketExecutor
 from market.service.duties.bills import bills_on_ledger
-from market.town.folder import Town
-from market.town.settings import SettingsError
-from tests.market.replay.days import write_days
+from market.simulation.replay.run import replaying
+from market.simulation.replay.town import open_town
+from market.storage.folder import Town
+from market.storage.settings import SettingsError
 from tests.market.service.computing.dask_cluster import DaskCluster, make_certificates
 from tests.market.service.town import make_town
+from tests.market.simulation.replay.days import write_days
 from wattloom.ports import free_ports
 from wattloom.supervision import Supervisor
 

@@ -5,8 +5,8 @@ from datetime import timedelta
 from chaincode.services.messages import Announce, CallReserve, OpenProgramme, SetPromise
 from chaincode.services.records import EventRef
 from market.households.household import Household
-from market.replay.grid import GridScript, HomeOptIn, ScriptedPromise, ScriptStep
 from market.service.duties.grid_services import refresh_baselines
+from market.simulation.replay.grid import GridScript, HomeOptIn, ScriptedPromise, ScriptStep
 from tests.chaincode.services.world import EVENING, RESERVE
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, make_town, morning_after, start_s

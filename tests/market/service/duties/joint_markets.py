@@ -8,8 +8,8 @@ import numpy as np
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.service.run import run
-from market.town.agenda import Duty
-from tests.joint_ledger import charter_of
+from market.storage.agenda import Duty
+from tests.chaincode.joint_ledger import charter_of
 from tests.market.service.duties.support import NAMES, NOON_S, energy_wh
 from tests.market.service.town import FIRST, OPENS, start_s
 from tests.market.service.two_markets import two_markets

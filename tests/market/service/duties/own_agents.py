@@ -9,9 +9,9 @@ from market.households.household import Household
 from market.service.duties.registration import usual_mandate
 from market.transactive.participant import Participant
 from market.transactive.waiting import await_session
+from tests.chaincode.street_ledger import Kept
 from tests.market.service.duties.support import NOON_S, energy_wh
 from tests.market.service.town import FIRST, ZONE
-from tests.street_ledger import Kept
 from wattloom import DAY_S
 
 

@@ -1,7 +1,7 @@
 """Markets with a fixed or a spot tariff, served day by day."""
 
 from market.service.run import run
-from market.town.agenda import Duty
+from market.storage.agenda import Duty
 from tests.market.service.duties.support import june
 from tests.market.service.town import start_s
 

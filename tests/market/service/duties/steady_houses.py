@@ -5,7 +5,7 @@ from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
 from market.households.readings import Source
 from market.service.duties.slots import live_slot
-from market.town.agenda import Duty, Event
+from market.storage.agenda import Duty, Event
 from tests.market.service.town import FIRST, ZONE, start_s
 
 ANN = Household(

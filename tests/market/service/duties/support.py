@@ -10,12 +10,12 @@ from sqlalchemy import delete
 
 from market.service.duties.archive import list_archives
 from market.service.duties.opening import open_days
-from market.town.folder import Town
-from market.town.records.tables import archived_leaves, archives
+from market.storage.folder import Town
+from market.storage.records.tables import archived_leaves, archives
 from network.client import Refused
-from tests.market.replay.days import TARIFF
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, HOMES, OPENS, make_town, morning_after, start_s, write_readings
+from tests.market.simulation.replay.days import TARIFF
 
 
 def lose_copies(records):

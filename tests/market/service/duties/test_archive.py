@@ -25,8 +25,8 @@ from market.service.duties.archive import archive_days, copy_again, unarchived_p
 from market.service.duties.erasure import _erase
 from market.service.duties.grid_services import audit_event
 from market.service.views import keeping_views, open_views
-from market.town.proofs import latest_invoice
-from market.town.settings import TEMPLATE
+from market.storage.proofs import latest_invoice
+from market.storage.settings import TEMPLATE
 from network.chain import merkle
 from tests.chaincode.metering.world import DELIVERY_S, HOUR_S, UTILITY, World
 from tests.identity.postgres import running_postgres
@@ -34,7 +34,7 @@ from tests.market.service.duties.grid_week import DAYS, EVENT, at, serve, small_
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.duties.support import lose_copies, refusal_of, wait_for
 from tests.market.service.town import FIRST, morning_after, opened, start_s
-from tests.market.town.support import prove, with_value
+from tests.market.storage.support import prove, with_value
 from tests.network.community import as_pruned_node
 from tests.releases.shell import attempt
 

@@ -18,11 +18,11 @@ from market.billing.bills.proof import check_proof
 from market.service.duties.archive import archive_days, list_archives
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.town.folder import SETTINGS, Town
-from market.town.ledger import clock_of, endpoint_of
-from market.town.membership import membership
-from market.town.proofs import prove_bills
-from market.town.settings_template import GATEWAY_CA
+from market.storage.folder import SETTINGS, Town
+from market.storage.ledger import clock_of, endpoint_of
+from market.storage.membership import membership
+from market.storage.proofs import prove_bills
+from market.storage.settings_template import GATEWAY_CA
 from network.client import Refused
 from network.consortium import processes
 from network.consortium.audit import audit_node
@@ -35,7 +35,7 @@ from network.state.store import Store
 from tests.market.service.duties.grid_week import DAYS, serve, small_town
 from tests.market.service.duties.support import refusal_of, wait_for
 from tests.market.service.town import ZONE, morning_after, opened, start_s
-from tests.market.town.editing import on_network
+from tests.market.storage.editing import on_network
 from tests.network.waiting import TIMEOUT_S
 
 

@@ -9,9 +9,9 @@ from market.households.household import Household
 from market.service.health.checks import town_checks
 from market.service.run import run
 from market.service.views import keeping_views
-from market.town.agenda import Duty
-from market.town.folder import SIMULATED
-from market.town.readings.inbox import import_inbox
+from market.storage.agenda import Duty
+from market.storage.folder import SIMULATED
+from market.storage.readings.inbox import import_inbox
 from tests.market.service.town import FIRST, HOMES, bill_of, make_town, opened, start_s, write_readings
 
 SECOND = FIRST + timedelta(days=1)

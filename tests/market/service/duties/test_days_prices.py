@@ -10,10 +10,10 @@ from market.office.invoice_runs.run import write_run
 from market.service.health.files import check_files
 from market.service.health.moment import CheckMoment
 from market.service.run import run
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
+from market.storage.proofs import latest_invoice
 from market.tariffs.stored_prices import Origin, Stage
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from market.town.proofs import latest_invoice
 from tests.market.service.duties.priced_days import at, fixed, serve, spot
 from tests.market.service.duties.support import june, state, town_of
 from tests.market.service.town import FIRST, ZONE, opened, write_readings

@@ -24,10 +24,10 @@ from market.portal.money.home_bills import day_bill
 from market.read_model.views import Views
 from market.service.duties.cap_switch import waits_for_partners
 from market.service.views import keeping_views, open_views
-from market.town.proofs import latest_invoice
+from market.storage.proofs import latest_invoice
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, make_town, morning_after, open_days_without_cap, opened, start_s
-from tests.market.town.support import METERS, prove
+from tests.market.storage.support import METERS, prove
 
 SLOT_S, TOP, FEED_IN = start_s(FIRST) + 8 * 3_600, 200_000, 60_000
 PEAK = "peak:\n  - {name: Power, per_kw_month: 0.5}\n"

@@ -11,8 +11,8 @@ from chaincode.api import Mandate
 from chaincode.auction.messages import OrderRef, PlaceOffer, PlaceOrder, RequestEnergy, SlotRef
 from chaincode.auction.records import OrderTerms, Request, Side, Slot
 from chaincode.registry.records import AgentKey, ClientId
-from market.data.curves.quality import Quality
 from market.households.readings import Reading, Source
+from market.meter_files.curves.quality import Quality
 from market.read_model.views import Views
 from market.service import market as market_module
 from market.service import run as service
@@ -21,11 +21,11 @@ from market.service.duties.order_amounts import read_exposures
 from market.service.duties.order_batches import delegated_mandates, send_batches
 from market.service.known_trades import KnownTrades
 from market.service.views import keeping_views, open_views
-from market.town.agenda import INCOMPLETE, Duty
-from market.town.folder import SETTINGS, Town
+from market.storage.agenda import INCOMPLETE, Duty
+from market.storage.folder import SETTINGS, Town
 from network.client import NotSubmitted
 from tests.market.service.town import FIRST, HOMES, FollowingClock, make_town, opened, start_s
-from tests.market.town.editing import with_kind
+from tests.market.storage.editing import with_kind
 from wattloom.supervision import running
 
 NOON_S = start_s(FIRST) + 12 * 3_600

@@ -19,7 +19,6 @@ from market.grid.baselines import digest_of
 from market.grid.operator import list_promises, read_board, read_event
 from market.read_model.records import MovementKind
 from market.read_model.views import Views
-from market.replay.grid import HomeOptIn, ScriptedPromise, ScriptStep
 from market.service.duties.grid_services import (
     audit_event,
     fix_baselines,
@@ -29,10 +28,11 @@ from market.service.duties.registration import gather
 from market.service.hosted_services import HostedServices
 from market.service.run import run
 from market.service.views import keeping_views, open_views
-from market.town.agenda import DONE, INCOMPLETE, Duty, Event
-from market.town.clock import ReplayClock
-from market.town.ledger import running_ledger
-from market.town.proofs import latest_invoice, prove_bills
+from market.simulation.replay.grid import HomeOptIn, ScriptedPromise, ScriptStep
+from market.storage.agenda import DONE, INCOMPLETE, Duty, Event
+from market.storage.clock import ReplayClock
+from market.storage.ledger import running_ledger
+from market.storage.proofs import latest_invoice, prove_bills
 from tests.chaincode.services.world import EVENING
 from tests.market.service.duties.grid_week import (
     CENT,

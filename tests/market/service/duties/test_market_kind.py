@@ -20,10 +20,10 @@ from market.read_model.views import Views
 from market.service.duties.opening import open_days
 from market.service.duties.spot_prices import set_prices
 from market.service.views import keeping_views, open_views
-from market.town.agenda import AHEAD
-from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, Town
-from market.town.settings import SettingsError, parse_settings
+from market.storage.agenda import AHEAD
+from market.storage.clock import ReplayClock
+from market.storage.folder import SETTINGS, Town
+from market.storage.settings import SettingsError, parse_settings
 from network.client import Client
 from tests.market.portal.mail_server import mail_server
 from tests.market.portal.support import signed_in

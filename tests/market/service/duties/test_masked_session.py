@@ -24,8 +24,8 @@ from market.service.health.files import check_home_keys
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.run import run
-from market.town.clock import ReplayClock
-from market.town.ledger import running_ledger
+from market.storage.clock import ReplayClock
+from market.storage.ledger import running_ledger
 from market.transactive import masking
 from market.transactive.participant import Standing
 from market.transactive.waiting import read_masked

@@ -16,13 +16,12 @@ from identity.parsing import parse
 from identity.tls import TlsAuthority, TlsIdentity, renew_tls
 from market.service.duties.opening import open_days, prepare
 from market.service.run import run
+from market.storage.agenda import WAITS
+from market.storage.clock import ReplayClock
+from market.storage.folder import SETTINGS, Town
+from market.storage.ledger import running_ledger
 from market.tariffs.files import read_tariff
-from market.town.agenda import WAITS
-from market.town.clock import ReplayClock
-from market.town.folder import SETTINGS, Town
-from market.town.ledger import running_ledger
 from network.client import AsyncClient
-from tests.market.replay.days import TARIFF
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.duties.support import bill, june, open_on, state, town_of
 from tests.market.service.town import (
@@ -33,6 +32,7 @@ from tests.market.service.town import (
     opened,
     start_s,
 )
+from tests.market.simulation.replay.days import TARIFF
 from wattloom import DAY_S
 
 pytestmark = pytest.mark.long

@@ -16,7 +16,7 @@ from market.service.duties import orders
 from market.service.duties.orders import place_orders
 from market.service.private_trading import desk_of
 from market.service.run import run
-from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult
+from market.storage.agenda import DONE, INCOMPLETE, Duty, DutyResult
 from network.client import list_all_async
 from tests.market.service.town import FIRST, make_town, opened, start_s
 

@@ -9,15 +9,15 @@ from market.billing.bills.key import SharingKey
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.office.prices.tariff_preview import enter_tariff
-from market.replay.town import EXAMPLE_TARIFF
+from market.simulation.replay.town import EXAMPLE_TARIFF
+from market.storage.folder import Town
+from market.storage.own_prices import PricesUnconfirmed, require_own_prices
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.sealed import seal
 from market.tariffs.unit_slips import doubtful_cents
-from market.town.folder import Town
-from market.town.own_prices import PricesUnconfirmed, require_own_prices
-from tests.market.replay.days import TARIFF
 from tests.market.service.duties.support import PLAIN_PRICES, bill, changed, june, open_on, state, town_of
 from tests.market.service.town import FIRST, morning_after, opened, start_s, write_readings, write_registers
+from tests.market.simulation.replay.days import TARIFF
 from tests.releases.shell import attempt
 
 EXAMPLE = EXAMPLE_TARIFF.read_text().replace("+02:00", "+01:00").replace("2026-01-01", "2024-01-01")

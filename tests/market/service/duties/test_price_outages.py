@@ -4,8 +4,8 @@ import pytest
 
 from market.service.duties.spot_prices import fetch_late_prices, set_prices
 from market.service.run import run
+from market.storage.agenda import WAITS, Duty
 from market.tariffs.stored_prices import Origin, Stage
-from market.town.agenda import WAITS, Duty
 from tests.market.service.duties.spot_market import TARIFF, at
 from tests.market.service.duties.support import june, town_of
 from tests.market.service.town import FIRST, ZONE, morning_after, opened, write_readings

@@ -9,7 +9,7 @@ from market.agents.alone import read_days, save_alone
 from market.agents.ledger import StandaloneLedger
 from market.households.readings import Source
 from market.service.duties.savings import keep_estimating
-from market.town.agenda import Duty, Event
+from market.storage.agenda import Duty, Event
 from tests.market.service.duties.steady_houses import ANN, SteadyHouses, live
 from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
 from wattloom.supervision import running

@@ -12,14 +12,14 @@ from chaincode.metering.prices import prices_of
 from market.commands.market.example import open_example
 from market.households.readings import Source
 from market.read_model.views import Views
-from market.replay.run import replay
-from market.replay.town import open_town
 from market.service.duties.opening import AHEAD, open_days
 from market.service.views import open_views
-from market.town.folder import Town
-from tests.market.replay.days import JUNE, write_days
+from market.simulation.replay.run import replay
+from market.simulation.replay.town import open_town
+from market.storage.folder import Town
 from tests.market.service.duties.support import changed
 from tests.market.service.town import FIRST, make_town, opened, start_s
+from tests.market.simulation.replay.days import JUNE, write_days
 from tests.releases.shell import ask, run, unpack
 
 

@@ -17,8 +17,8 @@ from market.commands.market.main import app
 from market.service.duties.registration import usual_mandate
 from market.service.duties.spot_prices import set_prices
 from market.service.run import run
+from market.storage.agenda import WAITS, Duty, Event
 from market.tariffs.stored_prices import Origin, StoredPrices
-from market.town.agenda import WAITS, Duty, Event
 from network.client import Refused
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.duties.spot_market import EUR_PER_MWH, TARIFF, at, publish

@@ -19,10 +19,10 @@ from market.service.health import checks, ledger
 from market.service.health.checks import town_checks
 from market.service.run import run
 from market.service.views import keeping_views
-from market.town.agenda import Duty, events_of
-from market.town.folder import SIMULATED, Town
-from market.town.heartbeat import Heartbeat, beating, file_of, write_note
-from market.town.ledger import endpoint_of
+from market.storage.agenda import Duty, events_of
+from market.storage.folder import SIMULATED, Town
+from market.storage.heartbeat import Heartbeat, beating, file_of, write_note
+from market.storage.ledger import endpoint_of
 from network.client import Client, Description
 from tests.identity.service.thread import IdentityThread
 from tests.market.holds.thread import HoldThread
@@ -278,7 +278,7 @@ def test_a_certificate_that_a_server_has_loaded_is_checked_even_after_its_file_i
 
 async def test_a_failed_built_in_timer_fails_a_check_and_shows_in_the_ledgers_status(town, monkeypatch):
     address = free_address()
-    monkeypatch.setattr("market.town.ledger.ANY_PORT", address)
+    monkeypatch.setattr("market.storage.ledger.ANY_PORT", address)
 
     def check_timers(market):
         options = {"ca_certificate": endpoint_of(town).ca_certificate, "clock": market.clock.seconds}

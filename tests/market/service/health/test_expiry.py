@@ -20,7 +20,7 @@ from network.client import Client
 from tests.market.billing.bank.office import UTILITY
 from tests.market.service.support import authorise, vote_for_limit
 from tests.market.service.town import OPENS, make_town, opened, start_s
-from tests.market.town.support import endpoint_of
+from tests.market.storage.support import endpoint_of
 from wattloom import DAY_S
 
 

@@ -18,9 +18,9 @@ from market.portal.notices.subscriptions import Subscription, Topic
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
-from market.town.folder import Town
-from market.town.membership import membership
-from market.town.settings import TEMPLATE
+from market.storage.folder import Town
+from market.storage.membership import membership
+from market.storage.settings import TEMPLATE
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
@@ -28,9 +28,9 @@ from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
 from tests.identity.postgres import running_postgres
 from tests.market.commands.market.support import FakeClock, date_back
 from tests.market.portal.mail_server import Inbox, _all_hung_up
-from tests.market.replay.days import TARIFF
 from tests.market.service.health.watched import small_disk, watching
 from tests.market.service.town import FIRST, HOMES, OPENS, ZONE, start_s, write_readings
+from tests.market.simulation.replay.days import TARIFF
 from wattloom.ports import free_address, free_ports
 
 pytestmark = pytest.mark.long

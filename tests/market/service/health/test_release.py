@@ -9,7 +9,7 @@ from market.service.duties.bills import bill_day
 from market.service.health.release import RUNS_TOO_OLD, declare_release, with_too_old
 from market.service.health.servers import RUNS, SERVICE
 from market.service.run import AGENDA
-from market.town.clock import ReplayClock
+from market.storage.clock import ReplayClock
 from network.client import Client, Refused, ReleaseTooOld, release
 from network.gateway import programs
 from tests.market.backup.towns import HOMES, connected, endpoint_at, live, town_on_a_network

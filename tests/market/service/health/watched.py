@@ -14,10 +14,10 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from market.portal.people.accounts import Accounts, Role
-from market.town.agenda import Duty
+from market.storage.agenda import Duty
 from tests.market.commands.market.support import COMMANDS
-from tests.needs import missing
 from tests.network.waiting import wait_for
+from tests.support.needs import missing
 from wattloom.ports import free_ports
 
 RULES = Path(__file__).parents[4] / "deploy/prometheus"

@@ -8,13 +8,13 @@ from datetime import timedelta
 from identity.client import IdentityClient
 from identity.credentials import load_roots
 from identity.wire import identity_pb2 as wire
-from market.meter.running import RunningMeter
-from market.replay.simulated_meters import certify_homes
 from market.service.health.meter_checks import check_meters
 from market.service.health.moment import CheckMoment
 from market.service.market import Market
 from market.service.meters.simulated import simulated_folder
-from market.town.folder import SIMULATED
+from market.simulation.replay.simulated_meters import certify_homes
+from market.smart_meter.running import RunningMeter
+from market.storage.folder import SIMULATED
 from tests.market.service.town import OPENS, make_town, opened, start_s
 
 

@@ -6,16 +6,16 @@ import pytest
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose
 from identity.certificates import Authority
 from market.households.household import Household
-from market.meter.running import open_meter
-from market.replay.simulated_meters import certify_homes, example_manufacturer
 from market.service.duties.opening import prepare
 from market.service.market import Market
 from market.service.meters.simulated import simulated_folder
-from market.town.clock import ReplayClock
-from market.town.folder import Town
-from tests.market.replay.days import TARIFF
+from market.simulation.replay.simulated_meters import certify_homes, example_manufacturer
+from market.smart_meter.running import open_meter
+from market.storage.clock import ReplayClock
+from market.storage.folder import Town
 from tests.market.service.town import OPENS, start_s
 from tests.market.service.two_markets import endpoint_at, towns
+from tests.market.simulation.replay.days import TARIFF
 from wattloom.ports import free_address
 
 pytestmark = pytest.mark.long

@@ -11,11 +11,11 @@ from chaincode.metering.records import Quality
 from identity.device_chains import verify_root
 from market.billing.bills.statement import audit
 from market.households.household import Household
-from market.meter.meter import Meter
-from market.meter.running import open_meter
 from market.service.meters.simulated import simulated_folder
-from market.town.folder import METER_ADMIN, SIMULATED
-from market.town.meter_enrolment import (
+from market.smart_meter.meter import Meter
+from market.smart_meter.running import open_meter
+from market.storage.folder import METER_ADMIN, SIMULATED
+from market.storage.meter_enrolment import (
     MeterRefused,
     enrol_meters,
     genuine_meter,

@@ -11,16 +11,16 @@ from identity.service import errors
 from identity.service.statements import reporting
 from identity.verify import verify_receipt
 from identity.wire import identity_pb2 as wire
-from market.meter.errors import MeterError
-from market.meter.meter import Meter
-from market.meter.reports import MeterReport, Readiness, ReceiptRequest, ReceiptState
-from market.meter.running import RunningMeter
 from market.service.meters import receipts
 from market.service.meters.receipts import ReceiptRequests
-from market.town.records.certified_meters import CertifiedMeter
+from market.smart_meter.errors import MeterError
+from market.smart_meter.meter import Meter
+from market.smart_meter.reports import MeterReport, Readiness, ReceiptRequest, ReceiptState
+from market.smart_meter.running import RunningMeter
+from market.storage.records.certified_meters import CertifiedMeter
 from tests.chaincode.existence import world
-from tests.market.meter.fleet import prepared, vouched
-from tests.market.meter.support import Backup, subject
+from tests.market.smart_meter.fleet import prepared, vouched
+from tests.market.smart_meter.support import Backup, subject
 
 NOON_S = 1_800_000_000
 LFDI = world.meter(0).lfdi

@@ -26,10 +26,10 @@ from market.office.homes.held_readings import list_held
 from market.office.homes.moves import MeterChange, Move, change_meter, move
 from market.service.contents import all_faults
 from market.service.duties import bills
-from market.town.folder import Town
-from market.town.meter_enrolment import enrol_meters, revoke_meter
-from market.town.periods import METERS
-from market.town.proofs import prove_bills
+from market.storage.folder import Town
+from market.storage.meter_enrolment import enrol_meters, revoke_meter
+from market.storage.periods import METERS
+from market.storage.proofs import prove_bills
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.meters.fitted import fitted, town_with_meter
 from tests.market.service.town import (

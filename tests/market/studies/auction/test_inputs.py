@@ -3,7 +3,7 @@ from datetime import UTC, datetime
 import numpy as np
 import pytest
 
-from market.data.tables.table import DataError, NotMeasured
+from market.meter_files.tables.table import DataError, NotMeasured
 from market.studies.auction.inputs import LOAD_TYPES, PV_KW, PV_TYPES, load_prices, load_profiles
 from tests.market.studies.auction.samples import write_homes
 

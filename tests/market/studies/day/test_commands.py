@@ -11,12 +11,12 @@ from unittest.mock import Mock
 import pytest
 from typer.testing import CliRunner
 
-from market.communities.synthetic import synthetic_community
-from market.coordination.questions import NotConverged
+from market.second_order.questions import NotConverged
+from market.simulation.sample_homes.synthetic import synthetic_community
 from market.studies.day import commands, planning, run
 from market.transactive.agent import HomeAgent
 from market.transactive.terms import offered_terms
-from tests.market.data.samples import homes_csv, weather_csv, write, write_pair
+from tests.market.meter_files.samples import homes_csv, weather_csv, write, write_pair
 
 EXIT_FAILED, EXIT_USAGE = 1, 2
 

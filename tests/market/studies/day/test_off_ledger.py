@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from chaincode.transactive.records import Phase
-from market.coordination import coordinator
 from market.homes.community_solver import solve_central
+from market.second_order import coordinator
 from market.studies.day.planning import plan_off_ledger
 from market.studies.day.trading import trade
 from tests.market.transactive.marketplace import cost_with_trading, marketplace, small_community

@@ -11,13 +11,13 @@ import numpy as np
 import pytest
 
 from chaincode.transactive.records import Phase
-from market.communities.folder import read_community
 from market.homes.community_solver import solve_central
+from market.simulation.sample_homes.folder import read_community
 from market.studies.day.report import as_json
 from market.studies.day.run import CoordinationName, run_day, tomorrow_s
 from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.verify import verify_ledger
-from tests.market.data.samples import SHARED, needs_shared_data
+from tests.market.meter_files.samples import SHARED, needs_shared_data
 from tests.market.transactive.marketplace import small_community
 
 

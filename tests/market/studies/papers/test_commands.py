@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from market.studies.papers import commands
 from market.studies.papers.experiment import run_experiment
-from tests.market.data.samples import SHARED, needs_shared_data, write_pair
+from tests.market.meter_files.samples import SHARED, needs_shared_data, write_pair
 from tests.market.studies.papers.samples import findings
 
 EXIT_USAGE = 2

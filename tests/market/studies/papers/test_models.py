@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from chaincode.transactive.terms import Form, RhoSchedule
-from market.data.tables.table import DataError, NotMeasured
 from market.homes.solver import HomeSolver
+from market.meter_files.tables.table import DataError, NotMeasured
 from market.studies.papers.models import (
     MODELS,
     ConfigurationError,
@@ -19,7 +19,14 @@ from market.studies.papers.models import (
     parse_configuration,
     random_community,
 )
-from tests.market.data.samples import SHARED, homes_csv, needs_shared_data, weather_csv, write, write_pair
+from tests.market.meter_files.samples import (
+    SHARED,
+    homes_csv,
+    needs_shared_data,
+    weather_csv,
+    write,
+    write_pair,
+)
 
 DEVICES = {
     "hvac-2020": {"must_run", "hvac", "pv", "wind"},

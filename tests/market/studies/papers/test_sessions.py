@@ -3,13 +3,13 @@ from datetime import date
 import numpy as np
 import pytest
 
-from market.data.tables.table import DataError
 from market.homes.solver import HomeSolver
+from market.meter_files.tables.table import DataError
 from market.studies.papers import sessions
 from market.studies.papers.models import load_model, random_community
 from market.studies.papers.sessions import WEEKS, experiment_communities, hold_session
 from market.transactive.agent import HomeAgent
-from tests.market.data.samples import SHARED, needs_shared_data, write_pair
+from tests.market.meter_files.samples import SHARED, needs_shared_data, write_pair
 
 
 def held(*, max_iterations):

@@ -1,0 +1,1 @@
+"""Tests of what users install: the wheel, its extras and its imports."""

@@ -1,0 +1,105 @@
+import pytest
+from clevercsv import Detector
+from clevercsv.potential_dialects import get_dialects
+
+from market.meter_files.tables import table
+from market.meter_files.tables.table import DataError, read_text
+from tests.market.meter_files.samples import read_lines, write
+
+
+def rows(file):
+    return [cells for _, cells in read_lines(file, read_text(file))]
+
+
+@pytest.mark.parametrize("name", ["data.csv", "data.csv.gz"])
+def test_plain_and_gzipped_files_read_alike(tmp_path, name):
+    file = write(tmp_path / name, ["a,b", "1,2", "", "3,4"])
+    assert rows(file) == [["a", "b"], ["1", "2"], ["3", "4"]]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252"])
+def test_every_encoding_of_offices_is_read(tmp_path, encoding):
+    file = tmp_path / "data.csv"
+    file.write_bytes("a;b\r\nKüche;1,5\r\n".encode(encoding))
+    assert rows(file) == [["a", "b"], ["Küche", "1,5"]]
+
+
+@pytest.mark.parametrize("sign", [",", ";", "\t", "|"])
+def test_cells_may_be_separated_by_any_usual_sign(tmp_path, sign):
+    file = write(tmp_path / "data.csv", [sign.join(cells) for cells in ("ab", ("1.5", '"2"'), ' "')])
+    assert [cells for _, cells in read_lines(file, read_text(file))][:2] == [["a", "b"], ["1.5", "2"]]
+
+
+def test_commas_in_numbers_separate_no_cells(tmp_path):
+    file = write(tmp_path / "data.csv", ["a;b", *["0,5;1,5"] * 9])
+    assert rows(file)[1] == ["0,5", "1,5"]
+
+
+def test_a_file_that_unpacks_beyond_the_limit_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(table, "MAX_BYTES", 1000)
+    file = write(tmp_path / "bomb.csv.gz", ["a,b", *["1,2"] * 1000])
+    with pytest.raises(DataError, match="longer than 1,000 bytes"):
+        rows(file)
+
+
+@pytest.mark.parametrize("content", [b"\x1f\x8bbroken", b"a,b\n\x00\x81,1\n", b"\xff\xfe\xff"])
+def test_broken_files_end_in_our_own_error(tmp_path, content):
+    file = tmp_path / "data.csv"
+    file.write_bytes(content)
+    with pytest.raises(DataError):
+        rows(file)
+
+
+def test_a_truncated_gzip_file_is_refused(tmp_path):
+    whole = write(tmp_path / "whole.csv.gz", ["a,b", *(f"{n},{n * n}" for n in range(500))]).read_bytes()
+    cut = tmp_path / "cut.csv.gz"
+    cut.write_bytes(whole[:-200])
+    with pytest.raises(DataError, match="cannot be read"):
+        rows(cut)
+
+
+def test_a_missing_file_and_a_folder_are_refused(tmp_path):
+    with pytest.raises(DataError, match="does not exist"):
+        rows(tmp_path / "none.csv")
+    with pytest.raises(DataError, match="is a folder; name a file in it"):
+        rows(tmp_path)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "cp1252"])
+@pytest.mark.parametrize("padding", range(4))
+def test_an_umlaut_near_the_end_of_a_long_file_is_read(tmp_path, monkeypatch, encoding, padding):
+    monkeypatch.setattr(table, "READ_BYTES", 100)
+    text = "id;name\n" + "1;Meier\n" * 998 + "2;" + "x" * (padding + 3) + "Müller\n"
+    file = tmp_path / "data.csv"
+    file.write_bytes(text.encode(encoding))
+    assert read_text(file) == text
+
+
+def test_a_long_file_that_changes_its_encoding_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(table, "READ_BYTES", 100)
+    file = tmp_path / "data.csv"
+    file.write_bytes(("1;Müller\n" * 100).encode() + "2;Müller\n".encode("cp1252"))
+    with pytest.raises(DataError, match="is not in UTF-8, UTF-16 or Windows-1252; save it as CSV in UTF-8"):
+        read_text(file)
+
+
+def test_commas_in_names_and_addresses_separate_no_cells(tmp_path):
+    file = write(tmp_path / "data.csv", ["name;street", *["Müller, Hans;Weg 1, Top 2"] * 9])
+    assert rows(file)[1] == ["Müller, Hans", "Weg 1, Top 2"]
+
+
+def test_the_separator_of_a_very_wide_table_is_found():
+    header = ";".join(f"home{number}" for number in range(20_000))
+    row = ";".join(f"{number % 13},{number % 100}" for number in range(20_000))
+    assert table.separator_of([header, *[row] * 199]) == ";"
+
+
+def test_rare_signs_are_not_tried_as_escape_characters(monkeypatch):
+    tried = []
+
+    def detect(_self, sample, delimiters):
+        tried.extend(get_dialects(sample, delimiters=delimiters))
+
+    monkeypatch.setattr(Detector, "detect", detect)
+    assert table.separator_of([f"a{sign};0,5{sign}'~\n" for sign in "§¶·¿¡†‡•…‰\\"]) == ";"
+    assert {dialect.escapechar for dialect in tried} == {""}

@@ -1,0 +1,1 @@
+"""Plug-ins for pytest, and what tests of every package need to start programs."""
