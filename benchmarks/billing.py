@@ -212,14 +212,14 @@ def run(homes: int = 1_000) -> list[dict[str, Any]]:
 def main(
     homes: Annotated[int, typer.Argument(min=3, help="Number of homes.")] = 1_000,
     against: Annotated[
-        Path | None, typer.Option(help="Checkout of another release with the same service, to measure too.")
+        Path | None, typer.Option(help="Checkout of another release whose own benchmark runs too.")
     ] = None,
 ) -> None:
     """Print the figures as JSON, a line for each release."""
     typer.echo(json.dumps(run(homes)[0]))
     if against is not None:
-        other = [sys.executable, "-P", __file__, str(homes)]
-        subprocess.run(other, env=os.environ | {"PYTHONPATH": str(against)}, check=True)
+        other = [sys.executable, "-P", "-m", "benchmarks.billing", str(homes)]
+        subprocess.run(other, env=os.environ | {"PYTHONPATH": str(against.resolve())}, check=True)
 
 
 if __name__ == "__main__":

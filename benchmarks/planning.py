@@ -20,6 +20,7 @@ import numpy as np
 import typer
 
 from benchmarks import savings
+from benchmarks.mixed_town import is_every_third, write_homes
 from market.agents.agent import Agent
 from market.agents.alone import relive_alone
 from market.agents.batch import begin_slot
@@ -68,19 +69,18 @@ def measure(file: Path, homes: int) -> dict[str, float]:
 def main(
     homes: Annotated[int, typer.Option(min=3, help="Number of homes.")] = 60,
     against: Annotated[
-        Path | None, typer.Option(help="Checkout to compare with; it needs benchmarks/savings.py.")
+        Path | None, typer.Option(help="Checkout of another release, whose own benchmark runs too.")
     ] = None,
     data: Annotated[Path | None, typer.Option(help="Meter file. Default: generated homes.")] = None,
 ) -> None:
     """Print a line of JSON, and one for the other release."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         if data is None:
-            from benchmarks.mixed_town import is_every_third, write_homes  # the other checkout may lack it
-
             write_homes(data := Path(scratch, "homes.csv"), homes, days=LOAD_DAYS + 2, has_sun=is_every_third)
         print(json.dumps(measure(data, homes)), flush=True)
         if against is not None:
-            command = [sys.executable, "-P", __file__, "--homes", str(homes), "--data", str(data)]
+            command = [sys.executable, "-P", "-m", "benchmarks.planning"]
+            command += ["--homes", str(homes), "--data", str(data)]
             subprocess.run(command, env=os.environ | {"PYTHONPATH": str(against.resolve())}, check=True)
 
 

@@ -6,7 +6,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
 import psutil
@@ -61,15 +60,12 @@ def running(
 def calling(
     source: Path, function: str, *arguments: str | int, log: Path
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """Call a function in a new process, with these benchmarks and all other packages from `source`."""
+    """Call a function in a new process, with the benchmarks and all other packages from `source`."""
     module = function.rpartition(".")[0]
     # With `-m`, each worker process of the service would import the benchmark too.
     command = [sys.executable, "-P", "-c", f"import {module}; {function}(*{arguments!r})"]
-    with TemporaryDirectory(prefix="wattloom-bench-") as overlay:
-        Path(overlay, HERE.name).symlink_to(HERE)
-        environment = os.environ | {"PYTHONPATH": os.pathsep.join([overlay, str(source)])}
-        with running(command, log, environment) as process:
-            yield process
+    with running(command, log, os.environ | {"PYTHONPATH": str(source)}) as process:
+        yield process
 
 
 def call(source: Path, function: str, *arguments: str | int, log: Path) -> None:
