@@ -9,6 +9,7 @@ from werkzeug.exceptions import RequestEntityTooLarge
 from market.billing.bills.key import BillingError
 from market.office.approval_requests.store import ApprovalNeeded
 from market.office.customers.lookup import customers_in_file, homes_customers
+from market.office.customers.search import customers_version
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import ConsoleError
@@ -103,12 +104,20 @@ def customer_name(home: str) -> str:
     """Return the name of a home's customer; empty if it has none, or the account may not see it."""
     if not CUSTOMER_DATA.is_met_by(the_account().permissions):
         return ""
-    if "customers" not in g:
-        try:
-            g.customers = homes_customers(the_portal().town, the_portal().records)
-        except BillingError:  # a mistake in customers.yaml must not close pages that do without it
-            g.customers = the_portal().records.customers()
-    return str(g.customers[home].name) if home in g.customers else ""
+    if "customer_names" not in g:
+        portal = the_portal()
+        version = customers_version(portal.town, portal.records)
+        g.customer_names = portal.by_size.until_changed("customer names", version, _read_customer_names)
+    return str(g.customer_names.get(home, ""))
+
+
+def _read_customer_names() -> dict[str, str]:
+    portal = the_portal()
+    try:
+        customers = homes_customers(portal.town, portal.records)
+    except BillingError:  # a mistake in customers.yaml must not close pages that do without it
+        customers = portal.records.customers()
+    return {home: str(customer.name) for home, customer in customers.items()}
 
 
 @bp.app_template_global()

@@ -97,6 +97,17 @@ def test_further_requests_of_the_api_read_only_the_documents_and_customers_asked
     assert customers.call_count == 0
 
 
+def test_further_pages_that_name_customers_read_none_of_them(office, monkeypatch):
+    staff = signed_in(office, Role.STAFF)
+    staff.get("/office/homes/home7/move")
+    customers = count_calls(monkeypatch, office.portal.records, "customers")
+    assert ">Eva<" in staff.get("/office/homes/home7/move").text
+    assert customers.call_count == 0
+
+    office.portal.records.put_households((), customers={"home7": Customer(name="Eva Neu")})
+    assert ">Eva Neu<" in staff.get("/office/homes/home7/move").text
+
+
 def test_a_payment_a_new_name_and_a_new_invoice_show_at_once(office):
     staff = signed_in(office, Role.STAFF)
     assert found_accounts(staff, "Bob") == {"bob": 1_300}
