@@ -6,6 +6,7 @@ a link. A message can be pickled and encoded as JSON, so it can be stored or sen
 """
 
 import errno
+import re
 import shlex
 import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -15,6 +16,7 @@ from datetime import date, datetime
 from typing import Any, Final
 
 SEPARATOR: Final = "; "
+PLACEHOLDER: Final = re.compile(r"%\((\w+)\)s|%%")
 
 
 @dataclass(slots=True, init=False)
@@ -89,7 +91,10 @@ class Message:
         days = {name: say_day(day) for name, day in self.days.items()}
         parts = {name: say_part(part) for name, part in self.parts.items()}
         values = self.values | days | parts
-        return sentence % values if values else sentence
+        if not values:
+            return sentence
+        # The operator `%` would raise an error for a damaged message from a file or another process.
+        return PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]) if found[1] else "%", sentence)
 
     def remedies(self) -> list[Remedy]:
         """Return the remedies of the message's parts, and then its own."""

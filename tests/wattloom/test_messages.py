@@ -26,6 +26,18 @@ def test_a_percent_sign_in_a_value_or_a_finished_text_stays_text():
     assert str(prefixed("a.csv", message_of(ValueError("100% wrong")))) == "a.csv: 100% wrong"
 
 
+def test_a_damaged_message_from_a_file_is_shown_as_far_as_it_can_be():
+    stored = msgspec.json.encode(Message("%(a)s is 5%% of %(b)s, or %(a)999999999s or 5%", a="it"))
+    assert str(msgspec.json.decode(stored, type=Message)) == "it is 5% of %(b)s, or %(a)999999999s or 5%"
+
+
+def test_an_error_of_the_system_is_named_without_its_number(tmp_path):
+    with pytest.raises(FileNotFoundError) as missing:
+        (tmp_path / "a.csv").read_text()
+    assert str(message_of(missing.value)) == f"{tmp_path}/a.csv: No such file or directory"
+    assert str(message_of(ConnectionRefusedError(111, "Connect call failed"))) == "Connection refused"
+
+
 def test_an_error_as_a_value_keeps_its_sentence_and_its_remedy():
     outer = Message("nothing was imported: %(reason)s", reason=WattloomError(TOO_HIGH))
     assert outer.parts == {"reason": TOO_HIGH}
