@@ -37,7 +37,10 @@ def time_zone(name: str) -> tzinfo:
         return ZoneInfo(name)
     except (KeyError, OSError, ValueError) as failure:
         raise UnknownTimeZone(
-            f"unknown time zone {name!r}; write a name such as Europe/Berlin, or an offset such as +05:30"
+            Message(
+                "unknown time zone %(name)s; write a name such as Europe/Berlin, or an offset such as +05:30",
+                name=repr(name),
+            )
         ) from failure
 
 

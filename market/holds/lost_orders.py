@@ -31,6 +31,7 @@ from market.holds.rule import free_nano
 from network.client import Refused, list_all_async
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.logs import log
+from wattloom.messages import Message, Text
 
 KEPT_TERMS: Final = 6
 """Number of terms for which the node keeps orders; together they cover three months."""
@@ -94,14 +95,16 @@ class SignedOrders:
     def check(self) -> Check:
         """Return a health check that names the payers who have not yet been charged for lost orders."""
         if not (lost := self._lost):
-            return LOST_ORDERS.ok("the ledger has all orders that the node has signed")
+            return LOST_ORDERS.ok(Message("the ledger has all orders that the node has signed"))
         owed_nano: dict[str, int] = {}
         for order in lost:
             payer = self._holders.get(order.payer) or order.payer
             owed_nano[payer] = owed_nano.get(payer, 0) + order.order.total_nano
         named = [f"{payer} ({nano / 1e9:.2f})" for payer, nano in owed_nano.items()]
-        more = f" and {len(named) - NAMED} more" if len(named) > NAMED else ""
-        return LOST_ORDERS.warning(f"purses are not paid for by {', '.join(named[:NAMED])}{more}")
+        payers: Text = ", ".join(named[:NAMED])
+        if len(named) > NAMED:
+            payers = Message("%(names)s and %(count)s more", names=payers, count=len(named) - NAMED)
+        return LOST_ORDERS.warning(Message("purses are not paid for by %(payers)s", payers=payers))
 
     async def _put_back(self, lost: RestoreOrder) -> bool:
         if await self._is_signed(lost):  # another process was first, or the wallet has ordered again

@@ -7,6 +7,7 @@ pages that it sees from being reused, so one that is never closed makes the file
 
 import errno
 import gc
+import os
 import resource
 import shlex
 import shutil
@@ -14,7 +15,6 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import IO
 from weakref import WeakSet
 
 import lmdb
@@ -248,7 +248,7 @@ class Store:
 
     def _release(self) -> None:
         if self._claim is not None:
-            self._claim.close()
+            os.close(self._claim)
             self._claim = None
 
 
@@ -317,12 +317,13 @@ def is_being_written(path: Path) -> bool:
         return False
 
 
-def _claim(path: Path) -> IO[bytes]:
-    """Make the folder private and take its writer lock; return the file that holds the lock."""
+def _claim(path: Path) -> int:
+    """Make the folder private and take its writer lock; return the descriptor that holds the lock."""
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         path.chmod(0o700)
-        return lock_file(path / "writer.lock", mode=0o600)
+        with lock_file(path / "writer.lock", mode=0o600) as lock:
+            return os.dup(lock.fileno())  # the garbage collector must not release the lock of an open store
     except BlockingIOError:
         raise StorageInUse(path, "another process is writing it; stop that one first") from None
     except OSError as error:

@@ -333,28 +333,51 @@ def read_blocks(file: Path, text: Iterable[str], *, sign: str = "", before: int 
             cells = joined.removesuffix("\n").replace("\n", sign).split(sign)
             block = Block(range(before + 1, before + 1 + len(some)), FlatRows(cells, counts.pop() + 1))
         else:
-            block = _quoted(file, chain(some, lines), sign, before=before, least=len(some))
+            block = _quoted(file, chain(some, lines), sign, before=before, least=len(some), width=width)
         before = block.lines[-1]
         yield block
 
 
-def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: int) -> Block:
+def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: int, width: int) -> Block:
     """Parse at least `least` lines with the full CSV rules, which allow line breaks inside quotes."""
-    reader = csv.reader(lines, delimiter=sign, skipinitialspace=True)
+    has_ended = False
+
+    def noting_the_end() -> Iterator[str]:
+        nonlocal has_ended
+        for line in lines:  # noqa: UP028 - `yield from` would close the file with this generator
+            yield line
+        has_ended = True
+
+    reader = csv.reader(noting_the_end(), delimiter=sign, skipinitialspace=True)
     numbers = []
     rows = []
+    first_line = before + 1
     try:
         for row in reader:
-            require_few_columns(file, before + reader.line_num, len(row))
+            last_line = before + reader.line_num
+            # The reader takes all lines after a stray quote for one cell, up to the next quote or the end.
+            if last_line > first_line and (has_ended or _has_rows_in_cell(row, sign, width)):
+                remedy = Message("delete the quote, or close it within its cell")
+                raise DataError(
+                    file=file, line=first_line, problem=Message("has a stray quote"), remedy=remedy
+                )
+            require_few_columns(file, last_line, len(row))
             rows.append(row)
-            numbers.append(before + reader.line_num)
+            numbers.append(last_line)
+            first_line = last_line + 1
             if reader.line_num >= least:
                 break
     except csv.Error as failure:
         problem = Message("cannot be read: a quote is not closed, or a cell is too long")
         remedy = Message("check that it is a whole CSV file")
-        raise DataError(file=file, line=before + reader.line_num, problem=problem, remedy=remedy) from failure
+        raise DataError(file=file, line=first_line, problem=problem, remedy=remedy) from failure
     return Block(numbers, rows)
+
+
+def _has_rows_in_cell(row: Sequence[str], sign: str, width: int) -> bool:
+    """Tell whether a cell has inner lines with a row's number of separators, unlike those of an address."""
+    inner_lines = (line for cell in row for line in cell.splitlines()[1:-1])
+    return width > 2 and any(line.count(sign) == width - 1 for line in inner_lines)
 
 
 def lines_of(blocks: Iterable[Block]) -> Iterator[Line]:

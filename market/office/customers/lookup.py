@@ -25,7 +25,7 @@ from market.office.customers.second_person import (
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.tariffs.tariff import Tariff
-from wattloom.messages import Message, system_reason
+from wattloom.messages import Message, Remedy, system_reason
 
 CUSTOMERS: Final = "customers.yaml"
 """The file with the utility's invoice details and hand-kept customers; no invoice is written without it."""
@@ -44,6 +44,7 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
             Message(
                 "%(path)s: does not exist; write the utility's name, address and IBAN into it",
                 path=town.path / CUSTOMERS,
+                remedy=Remedy("or enter them in the console", page="office.community.show"),
             )
         )
     stored = records.customers()

@@ -22,6 +22,7 @@ from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
 from market.storage.records.changes import Transaction
 from market.storage.refusals import ChangeRefused, NameTaken, RefusalReason
+from wattloom.messages import day_and_time
 
 DAY: Final = timedelta(days=1)
 
@@ -311,7 +312,7 @@ def _change(
 def _slot_start_s(at: datetime, calendar: SlotCalendar) -> int:
     """Return `at` as Unix seconds; raise `ChangeRefused` if it is ambiguous or not the start of a slot."""
     first, second = (at if at.tzinfo else at.replace(tzinfo=calendar.zone, fold=fold) for fold in (0, 1))
-    shown = f"{at:%Y-%m-%d %H:%M}"
+    shown = day_and_time(at)
     if first.utcoffset() != second.utcoffset():
         raise ChangeRefused(RefusalReason.CLOCKS_CHANGE, time=shown, example=f"{first:%Y-%m-%dT%H:%M%z}")
     at_s = int(first.timestamp())

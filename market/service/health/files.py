@@ -132,6 +132,7 @@ METER_FILES: Final = CheckDefinition(
     "meter_files",
     "The homes in these files: they are not billed until their readings come.",
     "Mend each file in readings/refused as its .txt says, hand it in again, and delete the .txt.",
+    task=Remedy("read the notes, and import the mended files", page="office.readings.show"),
 )
 
 

@@ -49,7 +49,7 @@ def needs_translation(sentence):
 
 
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
-    folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.office)]
+    folders = [Path(each.__file__).parent for each in (market.portal, market.home_app.page, market.office)]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
     sentences = {each for each in sentences if needs_translation(each)}
     sentences |= sentences_of_messages() | descriptions_of_fields()

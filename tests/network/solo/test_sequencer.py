@@ -238,7 +238,7 @@ def test_a_fault_of_the_machine_stops_the_ledger_and_loses_nothing(folder, commu
         engine.follow(lambda _: None, stopped.set)
         kept = submit(engine, note(community, "kept"))
         engine.enqueue(engine.check(note(community, function="trials:break_machine").raw))
-        assert stopped.wait(10)
+        assert stopped.wait(120)  # the log draws a long traceback first
         with pytest.raises(EngineStopped):
             engine.enqueue(engine.check(note(community, "late").raw))
     with running(folder, rules=WITH_TRIALS) as engine:

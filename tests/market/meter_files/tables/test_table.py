@@ -17,6 +17,22 @@ def test_plain_and_gzipped_files_read_alike(tmp_path, name):
     assert rows(file) == [["a", "b"], ["1", "2"], ["3", "4"]]
 
 
+@pytest.mark.parametrize("quoted_lines", [[3], [9], [3, 7]])
+def test_a_stray_quote_is_refused_at_its_line_because_it_would_swallow_rows(tmp_path, quoted_lines):
+    lines = ["meter,time,kwh", *(f"AT1,2026-05-04 0{hour}:00,0.5" for hour in range(9))]
+    for number in quoted_lines:
+        lines[number - 1] = '"' + lines[number - 1]
+    with pytest.raises(DataError, match=f"line {quoted_lines[0]}: has a stray quote"):
+        rows(write(tmp_path / "data.csv", lines))
+
+
+def test_an_address_may_have_several_lines_also_in_the_last_row(tmp_path):
+    file = write(
+        tmp_path / "homes.csv", ["home,name,address", 'ann,Ann,"Hof 1', "Stiege 2, Top 3", '1010 Wien"']
+    )
+    assert rows(file)[1] == ["ann", "Ann", "Hof 1\nStiege 2, Top 3\n1010 Wien"]
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252"])
 def test_every_encoding_of_offices_is_read(tmp_path, encoding):
     file = tmp_path / "data.csv"
