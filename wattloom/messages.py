@@ -144,6 +144,8 @@ def raised_message(error: BaseException) -> Message | None:
 
 def system_reason(error: OSError) -> Message:
     """Return why a file or a connection has failed, without the error's number or the file's name."""
+    if own := raised_message(error):
+        return own
     if isinstance(error, socket.gaierror):
         return Message("the host name is unknown")
     if isinstance(error, TimeoutError):

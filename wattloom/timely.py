@@ -52,7 +52,7 @@ def answer_in_time(sock: socket.socket) -> Iterator[None]:
     finally:
         timer.cancel()
         if is_late.is_set():  # the data read so far is truncated, even if it looks complete
-            raise TimeoutError("its answer is too slow")
+            raise TimeoutError(Message("its answer is too slow"))
 
 
 class HttpClient:
@@ -155,7 +155,7 @@ class _Limited(io.RawIOBase):
 
     def readinto(self, buffer: Any) -> int | None:  # noqa: ANN401 - any writable buffer
         if time.monotonic() > self._until_s:
-            raise TimeoutError("its answer is too slow")
+            raise TimeoutError(Message("its answer is too slow"))
         return self._raw.readinto(buffer)
 
     def close(self) -> None:

@@ -109,7 +109,7 @@ class Installation:
         self.interpreter = interpreter or (sys.executable if source == ROOT else python_for_releases())
         self.source, self.folder = source, clock.file.parent
         self._loaded = self.folder / f"loaded-from-{source.name}.txt"
-        path = STARTUP, source, install_simulated_link(self.folder / "plug-ins")
+        path = STARTUP, source, install_simulated_link(self.folder / f"plug-ins-of-{source.name}", source)
         self.environment = os.environ | {
             "PYTHONPATH": os.pathsep.join(map(str, path)),
             "TEST_CLOCK_OFFSET": str(clock.file),

@@ -45,7 +45,7 @@ def test_list_and_check_say_that_a_published_tariff_has_ended():
 )
 def test_the_end_of_a_tariff_is_reported_from_60_days_before(today, verb):
     warnings = ends_soon(read_tariff("de-leipzig-2026"), today)
-    assert [each.split()[2] for each in warnings] == ([verb] if verb else [])
+    assert [str(each).split()[2] for each in warnings] == ([verb] if verb else [])
 
 
 @pytest.mark.parametrize(("day", "is_warned"), [("2025-10-31", False), ("2025-12-01", True)])

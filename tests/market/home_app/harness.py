@@ -79,12 +79,14 @@ def pairing_code(url, accounts, home):
         return re.search(r'id="pairing-code">([\w-]+)<', page.read().decode())[1]
 
 
-def install_simulated_link(folder):
-    """Make a folder that, on Python's path, adds the plug-in `simulated`."""
+def install_simulated_link(folder, source=ROOT):
+    """Make a folder that, on Python's path, adds the plug-in `simulated` of a checkout."""
+    [file] = source.glob("tests/market/*/simulated_link.py")
+    module = f"tests.market.{file.parent.name}.simulated_link"
     info = folder / "simulated_link-1.dist-info"
     info.mkdir(parents=True, exist_ok=True)
     (info / "METADATA").write_text("Metadata-Version: 2.1\nName: simulated-link\nVersion: 1\n")
-    entry = "[wattloom.devices]\nsimulated = tests.market.at_home.simulated_link:SimulatedLink\n"
+    entry = f"[wattloom.devices]\nsimulated = {module}:SimulatedLink\n"
     (info / "entry_points.txt").write_text(entry)
     return folder
 

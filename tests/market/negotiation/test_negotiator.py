@@ -6,6 +6,7 @@ from contextlib import AsyncExitStack
 
 import pytest
 
+from identity.errors import KeyFileError
 from market.negotiation import backbone_pb2 as wire
 from market.negotiation import negotiator
 from market.negotiation.errors import (
@@ -279,7 +280,7 @@ async def test_a_home_that_cannot_keep_messages_says_so_and_loses_none(tmp_path)
             folder.write_text("in the way")
             async with Negotiator(backbone, NegotiationKey.generate()) as buyer:
                 await buyer.offer(key.place.hex(), Side.BUYER, terms(200))
-            with pytest.raises(NotADirectoryError):
+            with pytest.raises(KeyFileError, match="negotiations: cannot be made"):
                 await next_message(seller)
         folder.unlink()
         async with Negotiator(backbone, key, folder=folder) as seller:

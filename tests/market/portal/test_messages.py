@@ -8,6 +8,7 @@ import pytest
 from market.portal.language import catalogue
 from market.portal.people.accounts import Role
 from market.storage.agenda import DONE, Duty, DutyResult, Event
+from market.tariffs.tariff import PRICES_PAGE
 from tests.market.portal.message_sources import modules_with_messages
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, Remedy
@@ -64,7 +65,8 @@ def test_every_remedy_names_a_page_of_the_portal(app):
         for call in ast.walk(ast.parse(file.read_text("utf-8")))
         if isinstance(call, ast.Call) and getattr(call.func, "id", "") == "Remedy"
         for word in call.keywords
-        if word.arg == "page"
+        if word.arg == "page" and isinstance(word.value, ast.Constant)
     }
+    pages.add(PRICES_PAGE)
     assert "office.held_readings.show" in pages
     assert pages <= app.view_functions.keys()

@@ -383,4 +383,5 @@ def test_a_home_with_an_unknown_tariff_stays_outside_and_its_invoice_waits(tmp_p
     [day] = bill_day(tariff, "sharing", [Home("Typo")], at_noon(1_000))
     customer = Customer(name="Ann", tariffs=Home("Typo").choices, until=JUNE)
     assert day.statement.outside
-    assert "has no tariff Typo" in bill_home(Month(JUNE, tariff, ()), "ann", customer, [day], None)[0]
+    reasons = bill_home(Month(JUNE, tariff, ()), "ann", customer, [day], None)
+    assert "has no tariff Typo" in str(reasons[0])

@@ -143,7 +143,7 @@ def test_the_server_asks_for_the_code_of_its_folder_and_ends_beside_a_silent_cli
 
 @pytest.mark.long
 def test_the_page_loads_nothing_of_the_utility():
-    program = "import sys, market.at_home.page.server; print(*sys.modules)"
+    program = "import sys, market.home_app.page.server; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     heavy = {
         "market.service",
