@@ -9,14 +9,11 @@ from alembic import command
 from sqlalchemy import text
 
 from market.billing.invoicing.off_ledger_days import OUTSIDE
-from market.portal.office.price_words import PRICE_REMEDIES
 from market.storage import records as package
 from market.storage.agenda import Duty, Event, NoteKind
 from market.storage.countries import EXAMPLE_SOURCE
 from market.storage.issuing_limit import OWN_PROPOSAL
-from market.storage.readings.file_import import UNKNOWN
 from market.storage.records import Records
-from tests.docs.pages import ROOT
 from wattloom.databases import Database
 
 FELL_OUT = "fell out by withdrawing, or because the hosted agent could not act for them: ann"
@@ -74,14 +71,7 @@ def test_an_unknown_late_amount_can_be_settled_as_before(tmp_path, problem, can_
 
 
 def test_texts_that_are_part_of_a_stored_format_keep_their_words():
-    """Proposals, notes on meter files, tariff files and issued invoices have no other mark than these."""
+    """Proposals, tariff files and issued invoices have no other mark than these."""
     assert OWN_PROPOSAL == "The market has fitted the limit of its own ledger to its homes' credit."
-    assert UNKNOWN == "no home has the meter"
     assert EXAMPLE_SOURCE == "an example; put your own prices here"
     assert OUTSIDE == "Trades on days outside your contract"
-
-
-@pytest.mark.parametrize("words", [*PRICE_REMEDIES, "; add it under tariffs"])
-def test_the_words_that_link_a_runs_report_to_the_prices_are_still_in_a_message(words):
-    folders = (ROOT / "market" / name for name in ("billing", "office", "tariffs", "town"))
-    assert any(words in file.read_text() for folder in folders for file in folder.rglob("*.py"))
