@@ -333,12 +333,12 @@ def read_blocks(file: Path, text: Iterable[str], *, sign: str = "", before: int 
             cells = joined.removesuffix("\n").replace("\n", sign).split(sign)
             block = Block(range(before + 1, before + 1 + len(some)), FlatRows(cells, counts.pop() + 1))
         else:
-            block = _quoted(file, chain(some, lines), sign, before=before, least=len(some), width=width)
+            block = _quoted(file, chain(some, lines), sign, before=before, least=len(some))
         before = block.lines[-1]
         yield block
 
 
-def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: int, width: int) -> Block:
+def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: int) -> Block:
     """Parse at least `least` lines with the full CSV rules, which allow line breaks inside quotes."""
     has_ended = False
 
@@ -356,7 +356,7 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
         for row in reader:
             last_line = before + reader.line_num
             # The reader takes all lines after a stray quote for one cell, up to the next quote or the end.
-            if last_line > first_line and (has_ended or _has_rows_in_cell(row, sign, width)):
+            if last_line > first_line and (has_ended or _has_rows_in_cell(row, sign)):
                 remedy = Message("delete the quote, or close it within its cell")
                 raise DataError(
                     file=file, line=first_line, problem=Message("has a stray quote"), remedy=remedy
@@ -374,10 +374,10 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
     return Block(numbers, rows)
 
 
-def _has_rows_in_cell(row: Sequence[str], sign: str, width: int) -> bool:
+def _has_rows_in_cell(row: Sequence[str], sign: str) -> bool:
     """Tell whether a cell has inner lines with a row's number of separators, unlike those of an address."""
     inner_lines = (line for cell in row for line in cell.splitlines()[1:-1])
-    return width > 2 and any(line.count(sign) == width - 1 for line in inner_lines)
+    return len(row) > 2 and any(line.count(sign) == len(row) - 1 for line in inner_lines)
 
 
 def lines_of(blocks: Iterable[Block]) -> Iterator[Line]:

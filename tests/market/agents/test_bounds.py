@@ -157,7 +157,7 @@ def test_a_stored_home_opens_whatever_its_numbers(capacity_kwh, read_kwh):
     home = replace(ANN, battery=HomeBattery(capacity_kwh=capacity_kwh, power_kw=2))
     read = decode_household(msgspec.json.encode(home))
     assert read == replace(ANN, battery=HomeBattery(capacity_kwh=read_kwh, power_kw=2))
-    assert steerable(read)[1].startswith("battery.capacity_kwh")
+    assert str(steerable(read)[1]).startswith("battery.capacity_kwh")
 
 
 def test_a_stored_wish_or_connection_beyond_its_type_is_clipped():

@@ -140,7 +140,7 @@ async def test_a_market_without_a_journal_notices_its_losses_too(tmp_path, on_de
 
     if lost == "read model":
         with closing(town.records()) as records, closing(open_views(town)) as empty:
-            assert lag_of(town, records, Views(empty)) == "the read model is missing or empty"
+            assert str(lag_of(town, records, Views(empty))) == "the read model is missing or empty"
     elif lost == "blocks":
         shutil.rmtree(town.ledger().data_path)
         with pytest.raises(LedgerFolderError, match="has lost its blocks"):

@@ -53,7 +53,7 @@ def test_a_node_far_behind_its_peers_catches_up_and_reports_no_old_signatures():
 def test_false_or_small_leads_do_not_make_a_node_catch_up(claims):
     survey = surveyed(dict.fromkeys(OTHERS, HEIGHT) | claims)
     assert not survey.is_catching_up
-    assert describe_signing(survey.validators) == "all 4 sign"
+    assert str(describe_signing(survey.validators)) == "all 4 sign"
 
 
 def test_a_node_without_a_connection_does_not_say_that_all_sign():

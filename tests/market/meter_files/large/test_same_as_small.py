@@ -40,6 +40,13 @@ CELLS = [
 ROWS = st.lists(st.sampled_from(CELLS), min_size=2, max_size=2) | st.lists(st.sampled_from(CELLS), max_size=3)
 
 
+def lines_or_error(blocks):
+    try:
+        return list(lines_of(blocks))
+    except table.DataError as error:
+        return str(error)
+
+
 @settings(max_examples=400, deadline=None)
 @given(
     st.lists(st.tuples(ROWS, st.sampled_from(["\n", "\r\n", "\r"])), max_size=8),
@@ -52,8 +59,8 @@ def test_any_text_is_split_into_the_same_cells_and_lines(rows, unfinished, block
         patch.object(table, "BLOCK_CELLS", 1),
         patch.object(large_tables, "BLOCK_CHARACTERS", block_characters),
     ):
-        plain = list(lines_of(read_blocks(Path("meters.csv"), io.StringIO(text, newline=""))))
-        fast = list(lines_of(read_large_blocks(Path("meters.csv"), [], io.StringIO(text, newline=""))))
+        plain = lines_or_error(read_blocks(Path("meters.csv"), io.StringIO(text, newline="")))
+        fast = lines_or_error(read_large_blocks(Path("meters.csv"), [], io.StringIO(text, newline="")))
     assert fast == plain
 
 

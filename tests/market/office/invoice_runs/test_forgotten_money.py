@@ -90,7 +90,7 @@ async def test_new_readings_of_a_day_with_private_trades_are_left_to_the_clerk(t
         billed = [dataclasses.replace(ann, statement=bought), bob]
         outdated, [warning] = _outdated_days(office_of(market), [day], billed)
     assert outdated == {("bob", day)}
-    assert warning.startswith("ann, 2024-06-08: new readings are not billed")
+    assert str(warning).startswith("ann, 2024-06-08: new readings are not billed")
 
 
 async def test_a_summary_has_the_amounts_after_set_off_and_its_preview_agrees(tmp_path, capsys):

@@ -201,7 +201,7 @@ def test_the_first_files_that_hold_what_is_asked_for_are_read(first_day, homes, 
 def test_where_no_file_has_the_days_every_file_s_reason_is_reported():
     with pytest.raises(NotMeasured) as refusal:
         measured_community("hvac-2020", SHARED, first_day=date(2020, 1, 1))
-    assert refusal.value.problem.count("has no rows of 2020-01-01") == 4
+    assert str(refusal.value.problem).count("has no rows of 2020-01-01") == 4
 
 
 @needs_shared_data
