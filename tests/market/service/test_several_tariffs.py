@@ -230,7 +230,7 @@ async def test_agents_at_home_check_their_bills_on_any_tariff_and_find_a_false_o
             for day in answer.get("days", ()):
                 day["own_tariff_nano"] = [nano // 2 for nano in day["own_tariff_nano"]]
 
-        assert "own tariff differ" in (await rig.report(tmp_path / "ann", halve)).faults[0]
+        assert "own tariff differ" in str((await rig.report(tmp_path / "ann", halve)).faults[0])
         for home in ("ann", "dan"):
             report = await rig.report(tmp_path / home)
             assert (report.days, report.faults) == ({FIRST: Outcome.CHECKED}, [])

@@ -45,7 +45,7 @@ def test_the_probe_reports_a_late_plan_and_a_home_that_stays_unsteered(monkeypat
     clock = Mock(wraps=time, **{"time.return_value": 800})
     monkeypatch.setattr(live_probe, "time", clock)
     monkeypatch.setattr(live_probe, "EstimateWatch", lambda: Mock(figures=dict))
-    agent = Mock(plan=Mock(from_s=0), targets=Mock(start_s=0, end_s=900), telemetry=Mock(at_s=800))
+    agent = Mock(plan=Mock(from_s=0), targets=Mock(start_s=0, end_s=900), telemetry=Mock(at_s=800, notes=()))
     probe = live_probe.Probe()
     probe._linked = [agent]
     probe._steer(Mock(), agent)
