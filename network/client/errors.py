@@ -119,5 +119,5 @@ class ReleaseTooOld(UnexpectedAnswer):
 class ProofRefused(ClientError):
     """A gateway's proof does not lead to the trusted validators' signatures."""
 
-    def __init__(self, detail: str) -> None:
+    def __init__(self, detail: str = "") -> None:
         super().__init__(Message("a gateway's proof is not valid"), detail=detail)

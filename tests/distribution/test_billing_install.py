@@ -17,7 +17,7 @@ LOADED_LATE = (
 IMPORT_ALL = """
 import importlib, pkgutil, sys
 
-for part in ("backup", "billing", "data", "office", "portal", "town"):
+for part in ("backup", "billing", "meter_files", "office", "portal", "storage"):
     package = importlib.import_module(f"market.{part}")
     for module in pkgutil.walk_packages(package.__path__, f"market.{part}."):
         # The first runs when it is imported. The others need the extras `portal` and `assess`.
