@@ -178,7 +178,8 @@ def test_files_that_are_no_table_of_homes_are_refused(take):
     ):
         with pytest.raises(CellProblem, match=sentence):
             take(content)
-    assert "not closed" in take('meter,name,note\n1,A,"5 inch\n2,B,\n3,C,\n').faults[0].sentence
+    with pytest.raises(DataError, match="line 2: has a stray quote"):
+        take('meter,name,note\n1,A,"5 inch\n2,B,\n3,C,\n')
 
 
 def test_what_may_be_right_is_taken_with_a_warning(take):
