@@ -279,10 +279,10 @@ def _shown(given: object) -> Text:
 def _wanted(kind: kinds.Type) -> Message:
     """Say what a field takes: the `description` of its `Meta`, or else its type in words."""
     if isinstance(kind, kinds.Metadata):
-        told = message_of((kind.extra_json_schema or {}).get("description", ""))
-        if told and isinstance(kind.type, kinds.IntType | kinds.FloatType):
-            return Message("%(wanted)s (%(description)s)", wanted=_wanted(kind.type), description=told)
-        return told or _wanted(kind.type)
+        description = message_of((kind.extra_json_schema or {}).get("description", ""))
+        if description and isinstance(kind.type, kinds.IntType | kinds.FloatType):
+            return Message("%(wanted)s (%(description)s)", wanted=_wanted(kind.type), description=description)
+        return description or _wanted(kind.type)
     if isinstance(kind, kinds.UnionType):
         choices = [_wanted(each) for each in kind.types if not isinstance(each, kinds.NoneType)]
         return reduce(

@@ -384,7 +384,8 @@ class Agent:
     def _noted(self, error: Exception, known: Text) -> Text:
         """Return a fault's message, and log it only if it is new."""
         if isinstance(error, DeviceError):
-            message, reason = message_of(error), str(error)
+            message = message_of(error)
+            reason = str(error)
         else:  # only the log quotes a library
             message = Message(
                 "%(kind)s while the devices were read or steered; the agent's log has the details",

@@ -65,7 +65,8 @@ def describe_set_point(device: str, set_point_w: float) -> Message:
     """Say what a set point asks for, such as "pause the car"."""
     if not set_point_w:
         return Message("hold the battery") if device == BATTERY else Message("pause the car")
-    label, power_kw = device_label(device), figure(abs(set_point_w) / 1_000, ".1f")
+    label = device_label(device)
+    power_kw = figure(abs(set_point_w) / 1_000, ".1f")
     if set_point_w > 0:
         return Message("charge %(device)s with %(power_kw)s kW", device=label, power_kw=power_kw)
     return Message("discharge %(device)s with %(power_kw)s kW", device=label, power_kw=power_kw)

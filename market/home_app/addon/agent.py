@@ -51,7 +51,8 @@ class AgentThread:
         try:
             asyncio.run(self._until_stopped())
         except (WattloomError, OSError) as error:
-            self.problem, self.is_refused = message_of(error), isinstance(error, NotAdmitted)
+            self.problem = message_of(error)
+            self.is_refused = isinstance(error, NotAdmitted)
             log.error(str(error))
         except Exception as error:  # the pages must go on, and say so
             self.problem = Message(

@@ -127,11 +127,14 @@ class HomePrices:
         try:
             prices = self._source.of_day(day).tolist()
         except NoPrice as error:
-            kept.problem, kept.message = str(error), message_of(error)
+            kept.problem = str(error)
+            kept.message = message_of(error)
         else:
             oldest = day - timedelta(days=LOOK_BACK_DAYS + 1)
             recent = {each: row for each, row in kept.nano_per_wh.items() if each >= oldest}
-            kept.nano_per_wh, kept.problem, kept.message = recent | {day: prices}, "", None
+            kept.nano_per_wh = recent | {day: prices}
+            kept.problem = ""
+            kept.message = None
         self._store.put_note(NOTE, kept)
 
 
