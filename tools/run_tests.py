@@ -10,8 +10,10 @@ import json
 import math
 import os
 import platform
+import shutil
 import subprocess
 import sys
+import tempfile
 import time
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -151,7 +153,10 @@ def file_of(test: str) -> str:
 def run_group(
     group: Group, arguments: Sequence[str], folder: Path, results: Results, deadline_s: float
 ) -> None:
-    """Run one pytest process. If it crashes, or fails outside a test, that counts as a failure."""
+    """Run one pytest process. If it crashes, or fails outside a test, that counts as a failure.
+
+    Its temporary files are kept only if a test has failed.
+    """
     unfinished = {
         "test": f"the group {group.name}",
         "outcome": "failed",
@@ -164,10 +169,13 @@ def run_group(
     log = folder / f"{group.name}.log"
     plan = folder / f"{group.name}.json"
     plan.write_text(json.dumps({"files": group.files, "done": [*results.cpu_s_by_test], "until": deadline_s}))
+    # In pytest's default folder, processes that end together race to delete the files of earlier ones.
+    scratch = tempfile.mkdtemp(prefix="pytest-")
     reader, writer = os.pipe()
     command = [sys.executable, "-m", "pytest", "-p", "tests.support.live_results", f"--results-fd={writer}"]
     command += [
         f"--plan={plan}",
+        f"--basetemp={scratch}",
         f"--junitxml={folder / group.name}.xml",
         "--tb=short",
         "--continue-on-collection-errors",
@@ -191,6 +199,8 @@ def run_group(
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
     results.cpu_s_by_lane[group.name] = usage.ru_utime + usage.ru_stime
+    if collected.isdisjoint(list(results.failed)):
+        shutil.rmtree(scratch, ignore_errors=True)
     if process.returncode not in expected_codes:
         details = f"pytest ended with code {process.returncode}; see {log}"
         if process.returncode != pytest.ExitCode.INTERRUPTED:

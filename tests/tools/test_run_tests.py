@@ -33,6 +33,7 @@ def test_skips_silently(): pytest.skip()
 def run(tmp_path, monkeypatch):
     monkeypatch.chdir(ROOT)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
 
     def run(source, *, before="", keyword="", is_required=False, **options):
         (tmp_path / "pytest.ini").touch()
@@ -67,6 +68,16 @@ def test_failures_are_printed_with_their_tracebacks_before_one_summary(run, caps
 @pytest.mark.parametrize("source", ["import no_such_module", "import os\ndef test_dies(): os._exit(1)"])
 def test_a_failed_import_or_a_crash_is_a_failure(run, source):
     assert len(run(source).failed) == 1
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_group_has_its_own_temporary_folder_which_is_kept_after_a_failure(run, tmp_path, fails):
+    note = tmp_path / "note"
+    source = f"def test_writes(tmp_path): open({str(note)!r}, 'w').write(str(tmp_path)); assert not {fails}"
+    run(source)
+    folder = Path(note.read_text())
+    assert folder.parent.parent == tmp_path.resolve()
+    assert folder.parent.exists() == fails
 
 
 def test_no_test_starts_after_the_deadline_and_the_rest_is_counted(run, capsys):
