@@ -19,10 +19,12 @@ import threading
 import unicodedata
 import zipfile
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from copy import copy
 from itertools import chain, islice, repeat
 from pathlib import Path
+from types import MappingProxyType
 from typing import IO, Final, NamedTuple, Self, cast
 
 from market.meter_files.findings import FileFindings
@@ -95,6 +97,20 @@ class DataError(WattloomError):
         error.args = (prefixed(file.name, message),)
         return error
 
+    def with_remedy(self, remedy: Text) -> Self:
+        """Return the same error with another remedy."""
+        other = copy(self)
+        DataError.__init__(
+            other,
+            file=self.file,
+            problem=self.problem,
+            remedy=remedy,
+            line=self.line,
+            column=self.column,
+            part=self.part,
+        )
+        return other
+
     def __reduce__(self) -> tuple[object, ...]:
         """Pickle the error by its attributes, so that it can leave a worker process."""
         return type(self).__new__, (type(self), *self.args), vars(self)
@@ -124,6 +140,8 @@ class Unclear(DataError):
     findings: FileFindings | None = None
     concerns_one_day: bool = False
     """Whether a single day's values have raised the question, so that the other days may be clear."""
+    choices: Mapping[str, list[str]] = MappingProxyType({})
+    """The values that would answer the question by themselves, by the name of their field in `Answers`."""
 
 
 class NoReadings(DataError):
@@ -340,15 +358,14 @@ def read_blocks(file: Path, text: Iterable[str], *, sign: str = "", before: int 
 
 def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: int) -> Block:
     """Parse at least `least` lines with the full CSV rules, which allow line breaks inside quotes."""
-    has_ended = False
+    lines_of_row = list[str]()
 
-    def noting_the_end() -> Iterator[str]:
-        nonlocal has_ended
-        for line in lines:  # noqa: UP028 - `yield from` would close the file with this generator
+    def noting_lines() -> Iterator[str]:
+        for line in lines:
+            lines_of_row.append(line)
             yield line
-        has_ended = True
 
-    reader = csv.reader(noting_the_end(), delimiter=sign, skipinitialspace=True)
+    reader = csv.reader(noting_lines(), delimiter=sign, skipinitialspace=True)
     numbers = []
     rows = []
     first_line = before + 1
@@ -356,7 +373,7 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
         for row in reader:
             last_line = before + reader.line_num
             # The reader takes all lines after a stray quote for one cell, up to the next quote or the end.
-            if last_line > first_line and (has_ended or _has_rows_in_cell(row, sign)):
+            if last_line > first_line and (_is_malformed(lines_of_row, sign) or _has_rows_in_cell(row, sign)):
                 remedy = Message("delete the quote, or close it within its cell")
                 raise DataError(
                     file=file, line=first_line, problem=Message("has a stray quote"), remedy=remedy
@@ -365,6 +382,7 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
             rows.append(row)
             numbers.append(last_line)
             first_line = last_line + 1
+            lines_of_row.clear()
             if reader.line_num >= least:
                 break
     except csv.Error as failure:
@@ -372,6 +390,15 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
         remedy = Message("check that it is a whole CSV file")
         raise DataError(file=file, line=first_line, problem=problem, remedy=remedy) from failure
     return Block(numbers, rows)
+
+
+def _is_malformed(lines: Sequence[str], sign: str) -> bool:
+    """Tell whether a row's quote is never closed, or is closed in the middle of a cell."""
+    try:
+        next(csv.reader(lines, delimiter=sign, skipinitialspace=True, strict=True))
+    except csv.Error:
+        return True
+    return False
 
 
 def _has_rows_in_cell(row: Sequence[str], sign: str) -> bool:

@@ -297,8 +297,6 @@ def _place_of(heading: str, header: Sequence[str]) -> int | None:
 def _row(
     line: int, cells: list[str], columns: Sequence[str], direction: int | None, area_at: int | None
 ) -> Row:
-    if any("\n" in cell and max(map(cell.count, ",;\t")) >= len(columns) for cell in cells):
-        return Row(line, {}, CellProblem("a quotation mark is not closed, and hides other rows; remove it"))
     if any(cells[len(columns) :]):
         return Row(
             line, {}, CellProblem("has more cells than the heading; put text with a comma in quotation marks")

@@ -17,7 +17,7 @@ def test_plain_and_gzipped_files_read_alike(tmp_path, name):
     assert rows(file) == [["a", "b"], ["1", "2"], ["3", "4"]]
 
 
-@pytest.mark.parametrize("quoted_lines", [[3], [9], [3, 7]])
+@pytest.mark.parametrize("quoted_lines", [[3], [9], [3, 4], [3, 7]])
 def test_a_stray_quote_is_refused_at_its_line_because_it_would_swallow_rows(tmp_path, quoted_lines):
     lines = ["meter,time,kwh", *(f"AT1,2026-05-04 0{hour}:00,0.5" for hour in range(9))]
     for number in quoted_lines:
