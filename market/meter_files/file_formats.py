@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from datetime import date
+from datetime import date, tzinfo
 from functools import partial
 from itertools import chain, islice
 from pathlib import Path
@@ -76,6 +76,7 @@ def record_file(
     days: int = 1,
     leave_out_faults: bool = False,
     weather: bool = False,
+    expected_zone: tzinfo | None = None,
 ) -> Recording:
     """Read a file's energy or weather series; with `day`, only `days` days from it, plus a margin.
 
@@ -85,6 +86,7 @@ def record_file(
     """
     around = None if day is None else range(_number(day) - 1, _number(day) + days + 2)
     recording = Recording(file, answers, days=around, leave_out_faults=leave_out_faults, weather=weather)
+    recording.expected_zone = expected_zone
     with reading(file):
         _record_parts(recording, parts_of(file, _intake(recording)))
         choose_series(recording)

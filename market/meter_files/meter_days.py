@@ -63,6 +63,7 @@ def read_days(
             leave_out_faults=True,
             connections_kw=connections_kw,
             keeps_high_power=keeps_high_power,
+            expected_zone=zone,
         )
 
     found = None

@@ -120,19 +120,23 @@ def read_meter_file(
     leave_out_faults: bool = False,
     connections_kw: Mapping[str, float] | None = None,
     keeps_high_power: bool = False,
+    expected_zone: tzinfo | None = None,
 ) -> MeterFile:
     """Read a meter file of one or more homes; with `day`, read only about `days` days from that day on.
 
     With `leave_out_faults` a home whose values cannot be used is left out, unless it is the only one.
     `connections_kw` has the registered connections, by which `plausibility` judges the homes that it names.
     With `keeps_high_power`, values far above these are no fault, because the caller holds them for a clerk.
+    A question about the time zone offers `expected_zone`.
 
     Raises
     ------
     NotMeasured : the file has nothing of these days
     DataError : something in the file is not clear, or not possible
     """
-    recording = record_file(file, answers, day=day, days=days, leave_out_faults=leave_out_faults)
+    recording = record_file(
+        file, answers, day=day, days=days, leave_out_faults=leave_out_faults, expected_zone=expected_zone
+    )
     recording.keeps_high_power = keeps_high_power
     require_series(recording, day)
     zone = zone_of(recording)

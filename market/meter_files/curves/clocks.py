@@ -51,16 +51,21 @@ def zone_of(recording: Recording, every: Iterable[RawSeries] | None = None) -> t
         offsets -= {0}
     if len(offsets) > 1:
         hours = ", ".join(str(fixed_offset(offset)) for offset in sorted(offsets))
-        raise recording.ask(None, None, Message("its times are in %(offsets)s", offsets=hours), ZONE_OPTION)
+        problem = Message("its times are in %(offsets)s", offsets=hours)
+        raise recording.ask(None, None, problem, _likely_zone_option(recording))
     return fixed_offset(offsets.pop())
 
 
 def ask_for_zone(recording: Recording, line: int) -> Unclear:
     """Return the question about times without an offset. A database's export is often in UTC."""
-    options = [zone_option(recording.expected_zone) if recording.expected_zone else ZONE_OPTION]
-    if recording.is_one_of_several and UTC_OPTION not in options:
+    options = [_likely_zone_option(recording)]
+    if (recording.is_one_of_several or recording.expected_zone) and UTC_OPTION not in options:
         options.append(UTC_OPTION)
     return recording.ask(line, None, Message("the time has no offset from UTC"), options)
+
+
+def _likely_zone_option(recording: Recording) -> str:
+    return zone_option(recording.expected_zone) if recording.expected_zone else ZONE_OPTION
 
 
 def zone_option(zone: tzinfo) -> str:
@@ -95,7 +100,7 @@ def _zone_like(recording: Recording, series: RawSeries) -> ZoneInfo:
         ):
             return zone
     problem = Message("its offsets from UTC change as in no time zone")
-    raise recording.ask(series.lines[0], None, problem, ZONE_OPTION)
+    raise recording.ask(series.lines[0], None, problem, _likely_zone_option(recording))
 
 
 def instants(raw: RawSeries, zone: tzinfo, label: Label | None) -> Times:

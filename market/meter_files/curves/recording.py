@@ -348,6 +348,7 @@ class Recording:
             remedy = Message("say it: %(command)s %(answer)s", command=command, answer=answers)
         question = self.error(Unclear, line, column, problem, remedy)
         question.findings = self.findings
+        question.choices = _choices(options)
         return question
 
     def question(
@@ -500,6 +501,17 @@ class Recording:
 def typed(answer: Text) -> str:
     """Return what the user types for an answer. An answer that is a message also explains its option."""
     return answer if isinstance(answer, str) else " ".join(options_in(answer))
+
+
+def _choices(options: Sequence[Text]) -> dict[str, list[str]]:
+    """Return the values of the alternatives that are a single option with one word, by the option's field."""
+    choices = dict[str, list[str]]()
+    for option in options:
+        match option.split() if isinstance(option, str) else ():
+            case [flag, value]:
+                field_name = flag.removeprefix("--").replace("-", "_")
+                choices.setdefault(field_name, []).append(value)
+    return choices
 
 
 def _alternatives(answers: Sequence[Text]) -> Message:

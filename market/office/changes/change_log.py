@@ -147,13 +147,22 @@ def log_upload(records: Records, by: ChangeAuthor, size_bytes: int, name: str = 
     log_action(records, by, ChangeSubject.READINGS, "", {}, texts)
 
 
-def log_readings(records: Records, by: ChangeAuthor, name: str, homes: Collection[str], days: int) -> None:
-    """Log the import of a meter file.
+def log_readings(
+    records: Records,
+    by: ChangeAuthor,
+    name: str,
+    homes: Collection[str],
+    days: int,
+    answers: Collection[str] = (),
+) -> None:
+    """Log the import of a meter file, with the answers that decided how it was read.
 
     A file for a single home is often named after its meter, so its entry is filed under that home.
     """
     home = next(iter(homes)) if len(homes) == 1 else ""
     texts = {"meter_file": name.encode(errors="replace").decode(), "changed_days": str(days)}
+    if answers:
+        texts["read_as"] = ", ".join(answers)
     log_action(records, by, ChangeSubject.READINGS, home, {}, texts)
 
 

@@ -31,6 +31,7 @@ def openapi() -> Response:
         Problem,
         *(kind for each in stated for kind in (each.body, each.result) if _is_record(kind)),
     ]
+    kinds += [field.type for each in stated for field in _query_fields(each)]
     references, shared = schemas_of(kinds)
     schemas = dict(zip(kinds, references, strict=True))
     paths = dict[str, dict[str, Any]]()
@@ -55,13 +56,8 @@ def _operation(rule: Rule, stated: Operation, schemas: Schemas) -> dict[str, Any
         for name in sorted(rule.arguments)
     ]
     in_query = [
-        {
-            "name": each.name,
-            "in": "query",
-            "required": each.required,
-            "schema": msgspec.json.schema(each.type),
-        }
-        for each in (msgspec.structs.fields(stated.query) if stated.query else ())
+        {"name": each.name, "in": "query", "required": each.required, "schema": schemas[each.type]}
+        for each in _query_fields(stated)
     ]
     content = _content(stated.result, schemas)
     responses = {
@@ -78,6 +74,10 @@ def _operation(rule: Rule, stated: Operation, schemas: Schemas) -> dict[str, Any
         body = "application/octet-stream" if stated.body is bytes else stated.body
         described["requestBody"] = {"required": True, "content": _content(body, schemas)}
     return described
+
+
+def _query_fields(stated: Operation) -> tuple[msgspec.structs.FieldInfo, ...]:
+    return msgspec.structs.fields(stated.query) if stated.query else ()
 
 
 def _content(kind: type | str, schemas: Schemas) -> dict[str, Any]:

@@ -12,12 +12,13 @@ from market.portal.api.operations import ApiError, FieldProblem, as_json, operat
 from market.portal.context import the_portal
 from market.portal.office.readings import import_upload
 from market.portal.office.uploads import LARGEST_MB, Upload, safe_name
+from market.storage.readings.answers import UploadAnswers
 from market.storage.readings.file_import import held_warning
 
 bp = Blueprint("meter_files", __name__)
 
 
-class MeterFileQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class MeterFileQuery(UploadAnswers, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The query of an upload."""
 
     name: Annotated[str, Meta(min_length=1, max_length=200, description="The file's name, such as may.csv.")]
@@ -55,9 +56,11 @@ def _allow_files() -> None:
 def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
     """Import the meter file in the request's body, of at most 16 MB, in any format that the console takes.
 
+    The other parameters count where the file leaves them open; `time_zone` is a name such as Europe/Vienna.
     The status is 422 if no reading was imported. With 200, `left_out` may still name parts of the file.
     """
-    taken = import_upload(Upload(safe_name(query.name), body))
+    answers = msgspec.convert(query.given, UploadAnswers)
+    taken = import_upload(Upload(safe_name(query.name), body), answers)
     if not taken.is_taken:
         reasons = [FieldProblem("", str(each)) for each in (*taken.left_out, *taken.warnings)]
         raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, "No reading of this file was imported.", reasons)

@@ -211,6 +211,7 @@ def column_name(column: str) -> str:
         "link": gettext("Open link"),
         "invited_by": gettext("Invited by"),
         "meter_file": gettext("Meter file"),
+        "read_as": gettext("Read as"),
         "uploaded_bytes": gettext("Bytes uploaded"),
         "late_correction": gettext("Late correction"),
         "changed_days": gettext("Days changed"),

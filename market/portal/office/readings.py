@@ -9,10 +9,13 @@ from flask.typing import ResponseReturnValue
 
 from market.office.changes.change_log import log_action, log_readings, log_upload
 from market.portal.answers import PageResponse, show
+from market.portal.console.words import ConsoleError
 from market.portal.context import Portal, the_author, the_portal
+from market.portal.language import gettext
 from market.portal.office.split import import_split
 from market.portal.office.uploads import LARGEST_MB, Upload, uploaded
 from market.portal.people.access import may_open
+from market.storage.readings.answers import UploadAnswers
 from market.storage.readings.file_import import ImportedFile
 from market.storage.readings.held import unread_files
 from market.storage.readings.inbox import dismiss_note, file_notes, hand_in
@@ -65,7 +68,8 @@ def take() -> ResponseReturnValue:
     """Import a meter file."""
     if the_portal().town.settings.is_official:
         return import_split()
-    taken = import_upload(upload := uploaded())
+    upload = uploaded()
+    taken = import_upload(upload, _answers())
     said = [*taken.left_out, *taken.warnings][:MAX_MESSAGES]
     figures, messages = _figures()
     page = render_template(
@@ -73,20 +77,54 @@ def take() -> ResponseReturnValue:
         figures=figures,
         file_messages=messages,
         largest_mb=LARGEST_MB,
-        name=upload.name,
+        upload=upload,
         taken=taken,
         said=said,
     )
     return page, 200 if taken.is_taken else 422
 
 
-def import_upload(upload: Upload) -> ImportedFile:
+def _answers() -> UploadAnswers:
+    """Return the answers that the form gives to earlier questions about its file."""
+    try:
+        return msgspec.convert(request.form.to_dict(), UploadAnswers)
+    except msgspec.ValidationError:
+        raise ConsoleError(gettext("Choose one of the answers.")) from None
+
+
+@bp.app_template_global()
+def answer_name(field: str, value: str) -> str:
+    """Return the label of a possible answer to a question about a meter file."""
+    names = {
+        ("time_zone", "UTC"): gettext("The times are in UTC"),
+        ("label", "start"): gettext("A time is the start of its interval"),
+        ("label", "end"): gettext("A time is the end of its interval"),
+        ("unit", "kWh"): gettext("Energy in kWh"),
+        ("unit", "Wh"): gettext("Energy in Wh"),
+        ("unit", "kW"): gettext("Mean power in kW"),
+        ("unit", "W"): gettext("Mean power in W"),
+        ("dates", "day-first"): gettext("The day comes first: 05/01 is 5 January"),
+        ("dates", "month-first"): gettext("The month comes first: 05/01 is 1 May"),
+        ("direction", "use"): gettext("The home has used this energy"),
+        ("direction", "generation"): gettext("The home has generated this energy"),
+        ("direction", "net"): gettext("Positive values were drawn from the grid, and negative ones fed in"),
+    }
+    if (field, value) in names:
+        return names[field, value]
+    if value.startswith(("+", "-")):
+        return gettext("The times are in UTC%(offset)s all year", offset=value)
+    return gettext("The times are local times of %(zone)s", zone=value)
+
+
+def import_upload(upload: Upload, answers: UploadAnswers) -> ImportedFile:
     """Import a meter file, and log that the request's author has handed it in."""
     portal = the_portal()
     announce = partial(log_upload, portal.records, the_author(), len(upload.data))
-    taken = hand_in(portal.town, portal.records, upload.name, upload.data, announce=announce)
+    taken = hand_in(portal.town, portal.records, upload.name, upload.data, answers=answers, announce=announce)
     if taken.understood or taken.unknown_meters:  # it was read, or is kept
-        log_readings(portal.records, the_author(), upload.name, taken.homes, len(taken.days))
+        log_readings(
+            portal.records, the_author(), upload.name, taken.homes, len(taken.days), answers.given.values()
+        )
     return taken
 
 

@@ -37,6 +37,7 @@ from market.storage.periods import (
     keep_readings,
     own_meters,
 )
+from market.storage.readings.answers import NO_ANSWERS, UploadAnswers, UploadQuestion
 from market.storage.readings.directions import (
     Direction,
     has_direction,
@@ -95,6 +96,8 @@ class ImportedFile:
     netted_wh : the part of that energy which the tariff nets
     late_days : by home, the days whose readings it has changed after the ledger's deadline
     held : the homes that have readings of its days which wait for a clerk, because they are too high
+    question : the first thing that is left open, if the sender can answer it
+    answers : what the sender has said about the file
     """
 
     understood: str
@@ -111,6 +114,8 @@ class ImportedFile:
     held: set[str] = field(default_factory=set)
     unknown_meters: Sequence[str] = ()
     partial_days: set[int] = field(default_factory=set)
+    question: UploadQuestion | None = None
+    answers: UploadAnswers = NO_ANSWERS
 
     @property
     def is_taken(self) -> bool:
@@ -161,6 +166,7 @@ def take_file(
     *,
     uploaded_by: str = "",
     layouts: Sequence[Path] = (),
+    answers: UploadAnswers = NO_ANSWERS,
     replaces: bool = True,
     clock_s: int = 0,
 ) -> ImportedFile:
@@ -170,6 +176,7 @@ def take_file(
     ----------
     uploaded_by : the home that sent the file, if any; then only its meters count, and as estimates
     layouts : layout files that take precedence over the stored ones
+    answers : what the sender has said; it takes precedence over the market's settings
     replaces : False for an old file, which must not undo later corrections
     clock_s : the service's time, which may be ahead of its journal while it catches up
 
@@ -183,7 +190,7 @@ def take_file(
         raise DataError(file=file, problem=Message("is a member's own"), remedy=remedy)
     if town.settings.is_official:
         return _take_split(town, records, file)
-    read = _read_file(town, records, file, layouts, uploaded_by)
+    read = _read_file(town, records, file, layouts, answers, uploaded_by)
     imported = ImportedFile(read.found.understood, layout=read.found.findings.layout)
     wanted_s, imported.left_out = _wanted_days(town, file, read.days, _market_s(town, records, clock_s))
     _require_created_in_past(read)
@@ -216,13 +223,20 @@ def take_file(
 
 
 def _read_file(
-    town: Town, records: Records, file: Path, layouts: Sequence[Path], uploaded_by: str
+    town: Town,
+    records: Records,
+    file: Path,
+    layouts: Sequence[Path],
+    answers: UploadAnswers,
+    uploaded_by: str,
 ) -> _ReadFile:
     """Read a file, and check its values against the homes' connections; raise `DataError` or `ReaderAway`."""
     by_meter = homes_by_meter(each for each in records.households() if uploaded_by in ("", each.home))
     connections_kw = {meter: max(each.connection_kw for each in homes) for meter, homes in by_meter.items()}
     try:
-        found, days = _read(town, file, layouts, ByMeter(connections_kw), is_homes_own=bool(uploaded_by))
+        found, days = _read(
+            town, file, layouts, answers, ByMeter(connections_kw), is_homes_own=bool(uploaded_by)
+        )
     except DataError as fault:
         raise _advised(town, fault) from None
     return _ReadFile(file, uploaded_by, found, days, by_meter)
@@ -319,9 +333,9 @@ def _reading_of(town: Town, read: _ReadFile, meter: str, day: MeterDay) -> Readi
 def _report_unused_meters(town: Town, read: _ReadFile, imported: ImportedFile) -> None:
     """Report faulty and unknown meters; raise `DataError` if all of the file's meters are unknown."""
     found, by_meter, uploaded_by = read.found, read.by_meter, read.uploaded_by
-    imported.left_out += [
-        message_of(_advised(town, fault)) for meter, fault in found.faults.items() if meter in by_meter
-    ]
+    faults = [fault for meter, fault in found.faults.items() if meter in by_meter]
+    imported.left_out += [message_of(_advised(town, fault)) for fault in faults]
+    imported.question = next(filter(None, map(UploadQuestion.of, faults)), None)
     meters = [*(home.home_id for home in found.homes), *found.faults]
     unknown = [meter for meter in meters if meter not in by_meter]
     if not unknown:
@@ -688,6 +702,7 @@ def _read(
     town: Town,
     file: Path,
     layouts: Sequence[Path],
+    answers: UploadAnswers,
     connections_kw: Mapping[str, float],
     *,
     is_homes_own: bool,
@@ -697,7 +712,7 @@ def _read(
         read_days,
         file,
         layouts=(*layouts, *filter(Path.is_dir, [town.path / LAYOUTS])),
-        defaults=town.settings.readings.answers,
+        defaults=answers.over(town.settings.readings.answers),
         connections_kw=connections_kw,
         zone=town.settings.zone,
         slot_s=town.settings.slot_s,
@@ -724,15 +739,7 @@ def _advised(town: Town, fault: DataError) -> DataError:
         )
     if not advice:
         return fault
-    remedy = join_messages([fault.remedy, advice])
-    return DataError(
-        file=fault.file,
-        line=fault.line,
-        column=fault.column,
-        part=fault.part,
-        problem=fault.problem,
-        remedy=remedy,
-    )
+    return fault.with_remedy(join_messages([fault.remedy, advice]))
 
 
 def _layout_advice(town: Town, text: Text) -> Text:

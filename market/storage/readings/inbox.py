@@ -23,6 +23,7 @@ from market.meter_files.reader_process import ReaderAway, read_apart
 from market.meter_files.tables.table import DataError
 from market.storage.folder import Town
 from market.storage.periods import homes_by_meter
+from market.storage.readings.answers import NO_ANSWERS, UploadAnswers, UploadQuestion
 from market.storage.readings.file_import import LONGEST_NAMED, MAX_NAMED, ImportedFile, take_file
 from market.storage.readings.held import NOTE as NOTE
 from market.storage.readings.held import REFUSED as REFUSED
@@ -217,6 +218,7 @@ def hand_in(
     name: str,
     content: bytes | IO[bytes],
     *,
+    answers: UploadAnswers = NO_ANSWERS,
     announce: Callable[[], None] = lambda: None,
 ) -> ImportedFile:
     """Import an uploaded meter file at once; keep a refused file only if `take_again` may import it.
@@ -233,7 +235,7 @@ def hand_in(
         else:
             _copy(content, file)
         try:
-            imported = _take_waiting(town, records, file, keeps_faulty=False)
+            imported = _take_waiting(town, records, file, answers=answers, keeps_faulty=False)
         except ReaderAway as away:
             file.unlink()
             return ImportedFile("", left_out=[prefixed(_plain(name), away)])
@@ -266,12 +268,12 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
             for each in file_notes(town, sys.maxsize)[0]
             if _is_due(each.content, known, has_new_meters=has_new_meters, is_upgrade=is_upgrade)
         ]
-        kept = (each.path.with_suffix("") for each in found)
-        waiting = list(filter(Path.is_file, kept))  # a link may lead nowhere by now
+        answers_by_file = {each.path.with_suffix(""): each.content.answers for each in found}
+        waiting = list(filter(Path.is_file, answers_by_file))  # a link may lead nowhere by now
         for file in reversed(_oldest_first(town, _ages(waiting))):
             check_stop()
             try:
-                _take_waiting(town, records, file, is_old=True)
+                _take_waiting(town, records, file, answers=answers_by_file[file], is_old=True)
             except OSError as fault:  # its note stays, and the next morning tries again
                 log.warning("a file cannot be taken again", file=file.name, reason=fault.strerror)
             else:
@@ -325,6 +327,7 @@ def _take_waiting(
     records: Records,
     file: Path,
     *,
+    answers: UploadAnswers = NO_ANSWERS,
     is_old: bool = False,
     keeps_faulty: bool = True,
     clock_s: int = 0,
@@ -339,12 +342,18 @@ def _take_waiting(
     is_unread = True
     try:
         imported = take_file(
-            town, records, file, uploaded_by=uploaded_by, replaces=not is_old, clock_s=clock_s
+            town,
+            records,
+            file,
+            uploaded_by=uploaded_by,
+            answers=answers,
+            replaces=not is_old,
+            clock_s=clock_s,
         )
         is_unread = False
     except DataError as fault:
         is_unread = not isinstance(fault, UnknownMeters)
-        imported = ImportedFile("", left_out=[message_of(fault)])
+        imported = ImportedFile("", left_out=[message_of(fault)], question=UploadQuestion.of(fault))
         imported.unknown_meters = fault.meters if isinstance(fault, UnknownMeters) else ()
     # Otherwise this file would stop the import of the other files every morning.
     except (ArithmeticError, ValueError, LookupError) as failure:
@@ -355,6 +364,7 @@ def _take_waiting(
             error=type(failure).__name__,
         )
         imported = ImportedFile("", left_out=[problem])
+    imported.answers = answers
     if imported.is_taken:
         _move(file, town.inbox / DONE, imported, origin, uploaded_by)
         log.info("readings taken", file=file.name, homes=len(imported.homes), days=len(imported.days))
@@ -433,6 +443,7 @@ def _write_note(file: Path, to: Path, imported: ImportedFile, origin: Path, uplo
         unknown_meters=[meter[:LONGEST_NAMED] for meter in imported.unknown_meters[:MAX_NAMED]],
         has_more_unknown=len(imported.unknown_meters) > MAX_NAMED,
         has_other_faults=has_other_faults,
+        answers=imported.answers,
     )
     save_note(to, sentences, content)
 

@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 
 from market.meter_files.tables.table import shortened, with_short_values
+from market.storage.readings.answers import NO_ANSWERS, UploadAnswers
 from market.storage.readings.held import NOTE
 from wattloom.messages import Message, Text, message_of, with_values
 
@@ -33,6 +34,7 @@ class NoteContent(msgspec.Struct, frozen=True, kw_only=True):
     uploaded_by : the home that has sent the file; empty for a file from the grid operator
     unknown_meters : the first meters that no home has; `has_more_unknown` tells whether there are others
     has_other_faults : whether readings were left out for another reason than an unknown meter
+    answers : what its sender has said, which counts when the file is imported again
     """
 
     messages: list[Message] = []
@@ -40,6 +42,7 @@ class NoteContent(msgspec.Struct, frozen=True, kw_only=True):
     unknown_meters: list[str] = []
     has_more_unknown: bool = False
     has_other_faults: bool = False
+    answers: UploadAnswers = NO_ANSWERS
 
 
 class _StoredNote(msgspec.Struct, frozen=True):

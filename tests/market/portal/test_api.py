@@ -59,6 +59,11 @@ def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invo
             script.post(f"{api}/meter-files?name=day.csv", data=iter([day, b"\n" * (16 << 20)])).status_code
             == 413
         )
+        local_day = day.replace(b"+01:00", b"")
+        assert upload(local_day).status_code == 422
+        answered = upload(local_day, params={"time_zone": office.town.settings.time_zone}).json()
+        assert (answered["homes"], answered["changed_days"]) == (2, [])
+        assert upload(local_day, params={"time_zone": "Mars"}).status_code == 400
         refused = upload(b"no meter file")
         assert refused.status_code == 422
         assert "day.csv" in refused.json()["fields"][0]["message"]

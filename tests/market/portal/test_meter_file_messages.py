@@ -7,10 +7,13 @@ from contextlib import closing
 
 import pytest
 
+from market.households.household import Household
+from market.households.readings import Source
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.storage.readings.inbox import take_again
 from tests.market.meter_files.standards.samples import day, nem12, stream
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service.duties.support import june, town_of
@@ -47,8 +50,7 @@ def table(header, cells, *more):
         ),
         pytest.param(
             table("slot_start,home_id,kWh", "AT1,0.5"),
-            "sagt nicht, ob der Haushalt die Energie verbraucht oder erzeugt hat; geben Sie an, was "
-            "zutrifft: --direction use, oder --direction generation; ergänzen Sie es bei",
+            "sagt nicht, ob der Haushalt die Energie verbraucht oder erzeugt hat",
             id="a question",
         ),
         pytest.param(
@@ -85,3 +87,69 @@ def test_the_stored_note_on_an_unknown_meter_is_german_and_links_to_its_remedies
     assert 'meter=AT77">Legen Sie seinen Haushalt an</a>' in page
     assert ">Wenn der Zähler eines Haushalts getauscht wurde, tragen Sie das ein</a>" in page
     assert str(portal.town.inbox) not in page
+
+
+def vague_table(meter):
+    """Return a day whose time zone, unit and direction are open. Its values repeat 100 to 103."""
+    rows = [f"{FIRST} {hour:02d}:00,{meter},{100 + hour % 4}" for hour in range(24)]
+    return "\n".join(["slot_start,meter,value", *rows, ""])
+
+
+def answer_questions(staff, content, answers):
+    """Upload a file, and answer each question; return the last page, and the choices that were offered."""
+    form = hidden_fields(staff.get(READINGS)) | {"file": (io.BytesIO(content.encode()), "grid.csv")}
+    page = staff.post(READINGS, data=form)
+    offered = {}
+    while choices := re.findall(r'type="radio" name="(\w+)" value="([^"]*)"', page.text):
+        field = choices[0][0]
+        assert field not in offered
+        assert "wattloom " not in page.text, "a clerk needs no shell"
+        offered[field] = [value for _, value in choices]
+        form = hidden_fields(page) | {field: answers[field]}
+        page = staff.post(READINGS, data=form, content_type="multipart/form-data")
+    return page, offered
+
+
+def stored_wh(portal, home):
+    days = portal.records.readings(start_s(FIRST), start_s(FIRST) + 1, source=Source.METER)
+    return days[start_s(FIRST)][home].net_wh
+
+
+@pytest.mark.parametrize(
+    ("is_utc", "direction", "first_hours_wh"),
+    [(False, "use", [100, 101, 102, 103]), (True, "generation", [0, -100, -101, -102])],
+)
+def test_a_clerk_answers_the_questions_about_a_file_on_the_page(
+    portal, sign_in, is_utc, direction, first_hours_wh
+):
+    zone = portal.town.settings.time_zone
+    answers = {"time_zone": "UTC" if is_utc else zone, "unit": "Wh", "direction": direction}
+    staff = sign_in("", Role.STAFF)
+    page, offered = answer_questions(staff, vague_table("AT1"), answers)
+    assert offered == {
+        "time_zone": [zone, "UTC"],
+        "unit": ["kWh", "Wh", "kW", "W"],
+        "direction": ["use", "generation"],
+    }
+    assert "grid.csv is imported" in page.text
+    assert stored_wh(portal, "ann")[:4] == first_hours_wh
+    assert f"{answers['time_zone']}, Wh, {direction}" in staff.get("/office/changes").text
+
+
+def test_the_answers_still_count_when_the_home_of_an_unknown_meter_is_added(portal, sign_in):
+    answers = {"time_zone": portal.town.settings.time_zone, "unit": "Wh", "direction": "use"}
+    answer_questions(sign_in("", Role.STAFF), vague_table("AT77"), answers)
+    portal.town.add_homes([Household(home="cid", meter="AT77", since=FIRST)], now_s=start_s(june(4)))
+    assert take_again(portal.town, portal.records) == ["grid.csv"]
+    assert stored_wh(portal, "cid") == [100, 101, 102, 103] * 6
+
+
+@pytest.mark.parametrize("answer", [{"time_zone": "Mars/Olympus"}, {"time_zone": ""}, {"unit": "litres"}])
+def test_an_answer_that_was_not_offered_is_refused(portal, sign_in, answer):
+    staff = sign_in("", Role.STAFF)
+    file = io.BytesIO(vague_table("AT1").encode())
+    page = staff.post(
+        READINGS, data=hidden_fields(staff.get(READINGS)) | {"file": (file, "grid.csv")} | answer
+    )
+    assert "Choose one of the answers." in page.text
+    assert portal.records.last_read_days() == {}
