@@ -166,7 +166,7 @@ class Utility(Record, frozen=True, kw_only=True):
                 raise WrongField("creditor_id", what) from error
 
 
-class Customer(Record, frozen=True, kw_only=True):
+class Customer(Record, frozen=True, kw_only=True, weakref=True):
     """A customer's details as they appear on the home's invoices.
 
     Fields

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
+from weakref import WeakValueDictionary
 
 import msgspec
 from msgspec.structs import replace
@@ -60,6 +61,7 @@ class Records(
         super().__init__(databases.Database(url, migrations=MIGRATIONS))
         self._decoded: dict[bytes, Household] = {}
         self._decoded_until_s = 0.0
+        self._customers_in_use = WeakValueDictionary[bytes, Customer]()
         if must_exist and self._database.is_empty():
             self.close()
             reason = Message(
@@ -143,7 +145,15 @@ class Records(
     def customers(self, home: str | None = None) -> dict[str, Customer]:
         """Return the customers that were imported or edited, or that of one home; see `office.customers`."""
         rows = self._database.rows(select(customers) if home is None else _CUSTOMER, home=home)
-        return {row.home: msgspec.json.decode(row.customer, type=Customer) for row in rows}
+        return {row.home: self._customer_of(row.customer) for row in rows}
+
+    def _customer_of(self, stored: bytes) -> Customer:
+        """Decode a customer, unless this process still uses the same one. Checking its IBAN is slow."""
+        customer = self._customers_in_use.get(stored)
+        if customer is None:
+            customer = msgspec.json.decode(stored, type=Customer)
+            self._customers_in_use[stored] = customer
+        return customer
 
     def change_household(self, home: str, **fields: object) -> Household:
         """Change some fields of a home, without overwriting concurrent changes of other fields."""

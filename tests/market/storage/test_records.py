@@ -1,10 +1,12 @@
 """The cache of decoded homes."""
 
 import sys
+import weakref
 from contextlib import closing
 
 import pytest
 
+from market.billing.customers import Customer
 from market.households.household import Household
 from market.storage.records import Records
 
@@ -27,6 +29,16 @@ def test_only_a_changed_home_is_decoded_again(records, other_process):
     other_process.change_household("bob", connection_kw=20.0)
     assert records.households_of(["bob"])["bob"].connection_kw == 20
     assert records.households_of(["anna"])["anna"] is before["anna"]
+
+
+def test_a_customer_is_decoded_once_and_stays_in_memory_only_while_it_is_used(records, other_process):
+    other_process.put_households([], customers={"anna": Customer(name="Anna"), "bob": Customer(name="Bob")})
+    before = records.customers()
+    other_process.put_households([], customers={"bob": Customer(name="Robert")})
+    assert records.customers()["anna"] is before["anna"]
+    assert records.customers()["bob"].name == "Robert"
+    anna = weakref.ref(before.pop("anna"))
+    assert anna() is None
 
 
 def test_an_erased_home_is_not_kept_in_memory(records):
