@@ -101,13 +101,17 @@ def local_hours(starts_s: Sequence[int], zone: tzinfo) -> Ints:
     return np.array([local_time(start_s, zone).hour for start_s in starts_s], dtype=np.int64)
 
 
+def runs_of_days(days: Iterable[date]) -> list[list[date]]:
+    """Divide sorted days into runs of consecutive ones."""
+    groups = groupby(enumerate(days), lambda at: at[1].toordinal() - at[0])
+    return [[day for _, day in run] for _, run in groups]
+
+
 def named_days(days: Iterable[date]) -> list[Message]:
     """Return each run of consecutive days, such as 2026-03-04 to 2026-03-06."""
-    groups = groupby(enumerate(days), lambda at: at[1].toordinal() - at[0])
-    runs = ([day for _, day in run] for _, run in groups)
     return [
         Message("%(first)s to %(last)s", first=run[0], last=run[-1]) if len(run) > 1 else joined(run)
-        for run in runs
+        for run in runs_of_days(days)
     ]
 
 

@@ -13,6 +13,7 @@ from network.chain.encoding import PrivateKeyForm, PublicKeyForm, Timestamp, bas
 from network.chain.errors import ValidatorKeyRejected
 from network.chain.header import BlockID
 from network.chain.validators import CommitSig, Flag, address, precommit_sign_bytes
+from wattloom.messages import Message, message_of
 
 SEED_BYTES = 32
 
@@ -59,7 +60,7 @@ class ValidatorKey:
         try:
             files.write_new(path, text.encode(), mode=files.PRIVATE)
         except KeyFileError as error:
-            raise ValidatorKeyRejected(str(error)) from error
+            raise ValidatorKeyRejected(message_of(error)) from error
 
     def sign(self, message: bytes) -> bytes:
         """Return the 64-byte signature of these bytes."""
@@ -88,9 +89,9 @@ def _read(path: Path) -> _Document:
     try:
         return msgspec.json.decode(files.read_private(path), type=_Document)
     except KeyFileError as error:
-        raise ValidatorKeyRejected(str(error)) from error
+        raise ValidatorKeyRejected(message_of(error)) from error
     except msgspec.MsgspecError as error:
-        raise ValidatorKeyRejected(f"{path} is not a validator key file: {error}") from error
+        raise ValidatorKeyRejected(Message("%(file)s is not a validator key file", file=path)) from error
 
 
 def _unbase64(path: Path, key: PublicKeyForm | PrivateKeyForm) -> bytes:

@@ -13,6 +13,7 @@ from wattloom.clock_guard import ClockGuard
 from wattloom.errors import WattloomError
 from wattloom.formats import FolderFormat
 from wattloom.health import Part
+from wattloom.messages import Message, prefixed
 
 if TYPE_CHECKING:
     from network.chain.validator_key import ValidatorKey
@@ -71,10 +72,18 @@ class LedgerFolder:
         except FileNotFoundError:
             inner = LedgerFolder(self.path / "ledger")  # where a market keeps its own
             is_inside = inner.genesis_path.is_file()
-            remedy = f"name {inner.path}" if is_inside else "make one with `wattloom ledger init`"
-            raise LedgerFolderError(f"{self.path} holds no ledger (no genesis.json): {remedy}") from None
+            if is_inside:
+                remedy = Message("name %(folder)s", folder=inner.path)
+            else:
+                remedy = Message("make one with `wattloom ledger init`")
+            problem = Message(
+                "%(folder)s holds no ledger (no genesis.json): %(what_to_do)s",
+                folder=self.path,
+                what_to_do=remedy,
+            )
+            raise LedgerFolderError(problem) from None
         except ChainError as error:
-            raise LedgerFolderError(f"{self.genesis_path}: {error}") from error
+            raise LedgerFolderError(prefixed(self.genesis_path, error)) from error
 
     def validator_key(self) -> "ValidatorKey":
         """Read the validator's signing key; raise `LedgerFolderError` where the genesis has another."""
@@ -83,7 +92,10 @@ class LedgerFolder:
         key = ValidatorKey.load(self.validator_key_path)
         if key.public_key not in (validator.public_key for validator in self.genesis().validators):
             raise LedgerFolderError(
-                f"{self.validator_key_path} is not the key of this ledger's validator: put that one back"
+                Message(
+                    "%(file)s is not the key of this ledger's validator: put that one back",
+                    file=self.validator_key_path,
+                )
             )
         return key
 

@@ -16,6 +16,7 @@ from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
+from market.portal.money.page import month_name
 from market.portal.people.access import guests_too
 from network.client import ClientError
 from wattloom.logs import log
@@ -85,6 +86,7 @@ def _words(found: UtilitiesMonth) -> dict[str, object]:
     return {
         "before": f"{before:%Y-%m}",
         "after": f"{after:%Y-%m}",
+        "name_of": lambda month: month_name(office.parse_month(month)),
         "office": office,
         "reconciliation": partial(reconciliation, gettext=gettext),
     }

@@ -13,6 +13,7 @@ from flask.typing import ResponseReturnValue
 from chaincode.api import NotFound
 from chaincode.metering.records import PeriodRef
 from chaincode.metering.split_records import OfficialSplit, SplitBill, SplitBillRef
+from market.local_time import runs_of_days
 from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger
 from market.portal.context import own_household, the_account, the_portal
@@ -82,9 +83,9 @@ def hours_of(levels: Sequence[SurplusLevel], level: str) -> list[str]:
 
 
 @bp.app_template_global()
-def day_ranges(ranges: Sequence[str]) -> str:
-    """Format days as `name_days` gives them, in the reader's language and without the year."""
-    ends = ([date.fromisoformat(day) for day in each.split(" to ")] for each in ranges)
+def day_ranges(days: Sequence[date]) -> str:
+    """Format sorted days as ranges, in the reader's language and without the year."""
+    ends = (sorted({run[0], run[-1]}) for run in runs_of_days(days))
     named = ([format_skeleton("MMMd", day, locale=locale()) for day in each] for each in ends)
     return ", ".join(" \N{EN DASH} ".join(each) for each in named)
 

@@ -75,6 +75,7 @@ class SharedMonth(msgspec.Struct, frozen=True, kw_only=True):
     ------
     received, given : None without a metering point of that direction
     provisional, missing : days with such values, as ranges
+    provisional_days, missing_days : the same days one by one
     cost_cents : as an invoice has it, with fees and VAT; negative: income; None: the tariff has no price
     saving : None for staff and auditors, since it would tell the member's prices
     bill : as the ledger has it; None before the month is billed, and while the ledger is away
@@ -86,6 +87,8 @@ class SharedMonth(msgspec.Struct, frozen=True, kw_only=True):
     given: SharedFlow | None
     provisional: list[str]
     missing: list[str]
+    provisional_days: list[date]
+    missing_days: list[date]
     cost_cents: int | None
     saving: SharedSaving | None
     bill: SplitBill | None
@@ -121,12 +124,16 @@ def shared_months(
                 taxed = self_billed(figures, customers.homes[home], customers.utility, first)
                 figures = figures if isinstance(taxed, list) else taxed
                 cost_cents, digest = figures.invoice.total_cents, statement.bill().digest
+        provisional_days = _days(month, Quality.ESTIMATED)
+        missing_days = _days(month, Quality.MISSING)
         yield SharedMonth(
             month=first,
             received=_flow(month, stored, PointDirection.CONSUMPTION),
             given=_flow(month, stored, PointDirection.GENERATION),
-            provisional=_days(month, Quality.ESTIMATED),
-            missing=_days(month, Quality.MISSING),
+            provisional=name_days(provisional_days),
+            missing=name_days(missing_days),
+            provisional_days=provisional_days,
+            missing_days=missing_days,
             cost_cents=cost_cents,
             saving=None if own is None else _saving(month, cost_cents, own, common),
             bill=bill,
@@ -144,8 +151,8 @@ def _fee_shares(portal: Portal, customers: Customers, tariff: Tariff, first: dat
     return FeeShares.of(Month(first, tariff, (), member_days=days), customers.homes, erased)
 
 
-def _days(month: SplitMonth, quality: Quality) -> list[str]:
-    return name_days(sorted({day for each in month.values for day in each.days_of(quality, month.calendar)}))
+def _days(month: SplitMonth, quality: Quality) -> list[date]:
+    return sorted({day for each in month.values for day in each.days_of(quality, month.calendar)})
 
 
 def _flow(

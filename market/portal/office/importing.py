@@ -24,7 +24,9 @@ from market.portal.people.permissions import PRICES
 from market.portal.remedy_links import link_to
 from market.storage.readings.inbox import take_again
 from wattloom.messages import (
+    Message,
     Remedy,
+    join_messages,
 )
 
 bp = Blueprint("importing", __name__)
@@ -282,9 +284,8 @@ def column_name(column: str) -> str:
 
 
 def _unreadable(fault: DataError) -> str:
-    return gettext(
-        "cannot be read (%(reason)s); save it again as CSV or xlsx", reason=translated(fault.problem)
-    )
+    remedy = Message("save it again as CSV or xlsx") if fault.line is None else fault.remedy
+    return translated(join_messages([fault.within_file(), remedy]))
 
 
 @bp.app_template_global()
