@@ -24,7 +24,7 @@ from market.tariffs.cautions import coarse_peak_caution, current_cautions
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.files import published_name, published_names, read_tariff
 from market.tariffs.invoice_lines import Invoice, InvoiceLine, make_invoice
-from market.tariffs.marketable import has_times_without_gain, require_marketable
+from market.tariffs.marketable import require_marketable, times_without_gain
 from market.tariffs.mistakes import doubts, ends_soon, spot_unit_doubts
 from market.tariffs.narrowing import find_narrowing, spot_prices_in_files
 from market.tariffs.sources import PriceSource
@@ -132,11 +132,7 @@ def check(
         warnings += current_cautions(found, tariff)
     if published_name(tariff):
         warnings += ends_soon(found, datetime.now(found.zone).date())
-    if found.spot is None and has_times_without_gain(found):
-        warnings.append(
-            "at some times feed-in and the charges on neighbours' energy together are above the utility's "
-            "price, so neighbours share nothing then"
-        )
+    warnings += times_without_gain(found)
     if as_json:
         days = {"valid_from": found.valid_from, "valid_until": found.valid_until}
         facts = {"tariff": found.name, "charges": len(found.charges), **days, "warnings": warnings}

@@ -122,11 +122,17 @@ def require_no_shared_fees(tariff: Tariff) -> None:
         )
 
 
-def has_times_without_gain(tariff: Tariff) -> bool:
-    """Tell whether a tariff has times at which neighbours can gain nothing by sharing."""
-    return any(
-        (prices.feed_in + prices.neighbours > prices.utility).any() for _, prices in weekly_prices(tariff)
-    )
+def times_without_gain(tariff: Tariff) -> list[Message]:
+    """Return a warning if a tariff without spot prices has times at which sharing gains nothing."""
+    losses = (prices.feed_in + prices.neighbours > prices.utility for _, prices in weekly_prices(tariff))
+    if tariff.spot is not None or not any(each.any() for each in losses):
+        return []
+    return [
+        Message(
+            "at some times feed-in and the charges on neighbours' energy together are above the utility's "
+            "price, so neighbours share nothing then"
+        )
+    ]
 
 
 def weekly_prices(tariff: Tariff) -> Iterator[tuple[date, SlotPrices]]:

@@ -96,7 +96,7 @@ class PricePlan:
 
     def changes(self) -> Iterator[PriceChange]:
         """Yield each changed price once, on the first day of the change; VAT counts as a price."""
-        yield from self._tariff_changes()
+        yield from price_changes(self.before, self.tariff)
         old = single_prices(self.before or self.tariff, self.key_before)
         for key, history in single_prices(self.tariff, self.key).items():
             first, listed = self.tariff.valid_from, None
@@ -107,31 +107,25 @@ class PricePlan:
                 first = min(end, date.max - timedelta(days=1)) + timedelta(days=1)
                 listed = (was, now)
 
-    def _tariff_changes(self) -> Iterator[PriceChange]:
-        before, after = self.before, self.tariff
-        names = {each.name: None for tariff in (after, before) if tariff for each in tariff.tariffs or ()}
-        for name in ("", *names):
-            owners = [each.find(name) if name else each for each in (before, after) if each]
-            parts = {
-                part
-                for part in PRICE_FIELDS
-                for each in owners
-                if isinstance(getattr(each, part, None), tuple)
-            }
-            old, new = (
-                each.named(name if each.find(name) else "") if each else None for each in (before, after)
-            )
-            days = {
-                day for each in (old, new) if each for day in change_days(each) if day >= after.valid_from
-            }
-            listed = dict[PriceKey, object]()
-            for day in sorted(days):
-                was, now = (prices_on(each, day) if each else {} for each in (old, new))
-                for key in (key for key in {**now, **was} if key.part in parts):
-                    pair = was.get(key), now.get(key)
-                    if pair[0] != pair[1] and pair != listed.get(key):
-                        yield PriceChange(tariff=name, key=key, first=day, before=pair[0], after=pair[1])
-                    listed[key] = pair
+
+def price_changes(before: Tariff | None, after: Tariff) -> Iterator[PriceChange]:
+    """Yield each price in the lines of two tariffs that differs, on the first day of the difference."""
+    names = {each.name: None for tariff in (after, before) if tariff for each in tariff.tariffs or ()}
+    for name in ("", *names):
+        owners = [each.find(name) if name else each for each in (before, after) if each]
+        parts = {
+            part for part in PRICE_FIELDS for each in owners if isinstance(getattr(each, part, None), tuple)
+        }
+        old, new = (each.named(name if each.find(name) else "") if each else None for each in (before, after))
+        days = {day for each in (old, new) if each for day in change_days(each) if day >= after.valid_from}
+        listed = dict[PriceKey, object]()
+        for day in sorted(days):
+            was, now = (prices_on(each, day) if each else {} for each in (old, new))
+            for key in (key for key in {**now, **was} if key.part in parts):
+                pair = was.get(key), now.get(key)
+                if pair[0] != pair[1] and pair != listed.get(key):
+                    yield PriceChange(tariff=name, key=key, first=day, before=pair[0], after=pair[1])
+                listed[key] = pair
 
 
 def single_prices(tariff: Tariff, key: SharingKey) -> dict[PriceKey, list[tuple[date, Price | None]]]:

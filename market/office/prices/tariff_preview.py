@@ -38,7 +38,7 @@ from market.storage.records.change_log import ChangeAuthor
 from market.tariffs.cautions import coarse_peak_warning
 from market.tariffs.history import with_added_tariffs
 from market.tariffs.invoice_lines import Delivered, make_invoice
-from market.tariffs.marketable import require_marketable
+from market.tariffs.marketable import require_marketable, times_without_gain
 from market.tariffs.mistakes import doubts, ends_soon
 from market.tariffs.narrowing import YEAR_DAYS, Narrowing, find_narrowing, spot_prices_in_files
 from market.tariffs.stored_prices import Stage
@@ -157,6 +157,7 @@ def enter_tariff(
     changes = list(_changes(kept, tariff, first))
     coarse = coarse_peak_warning(tariff, town.settings.slot_s, first, date.max)
     warnings = [*doubts(tariff), *ends_soon(tariff, today), *([coarse.message()] if coarse else [])]
+    warnings += times_without_gain(tariff)
     note_warnings(warnings)
     preview = TariffPreview(
         name=tariff.name,

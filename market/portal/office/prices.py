@@ -38,6 +38,7 @@ from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.office.price_words import TEMPLATE_GLOBALS, as_typed, faults_of, form_cells
 from market.storage.own_prices import is_example
 from market.tariffs.errors import TariffError
+from market.tariffs.marketable import times_without_gain
 from market.tariffs.mistakes import doubts, ends_soon
 from market.tariffs.price_lines import VAT, PriceKey, prices_of
 from market.tariffs.tariff import Tariff
@@ -153,6 +154,8 @@ def _preview(plan: PricePlan) -> str:
     portal = the_portal()
     narrowing = narrowing_in(portal.town, portal.records, plan.tariff, portal.today())
     warnings = [*doubts(plan.tariff), *ends_soon(plan.tariff, portal.today())]
+    if portal.town.mode.supplies_grid_energy:
+        warnings += times_without_gain(plan.tariff)
     return _again(
         faults={},
         plan=plan,

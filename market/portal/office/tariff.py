@@ -10,8 +10,9 @@ from flask.typing import ResponseReturnValue
 from market.billing.bills.key import BillingError
 from market.office.cells import BadCells
 from market.office.invoice_runs.tariff_entry import read_next
-from market.office.prices.editing import clerks_form, clerks_text
+from market.office.prices.editing import PriceChange, clerks_form, clerks_text, price_changes
 from market.office.prices.tariff_preview import enter_tariff
+from market.office.prices.tariff_text import parse_tariff
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.office.price_words import faults_of, form_cells
@@ -57,6 +58,7 @@ def enter() -> ResponseReturnValue:
     try:
         if "first" in request.form:
             text = clerks_text(portal.town, request.form, portal.today())
+        form_changes = _form_changes(text)
         preview = enter_tariff(
             portal.town,
             portal.records,
@@ -80,10 +82,19 @@ def enter() -> ResponseReturnValue:
         **_form(),
         text=text,
         preview=preview,
+        form_changes=form_changes,
         warnings=warnings,
         is_stale=is_stale,
     )
     return page, 409 if is_stale else 200
+
+
+def _form_changes(text: str) -> list[PriceChange] | None:
+    """Return the prices that the form changes; None if the user has edited the text, and knows its keys."""
+    if "first" not in request.form and "by_form" not in request.form:
+        return None
+    town = the_portal().town
+    return list(price_changes(town.stated_tariff(), parse_tariff(text.encode(), town.settings.tariff)))
 
 
 def _form() -> dict[str, object]:

@@ -198,12 +198,25 @@ def test_the_form_changes_a_price_from_its_day_and_keeps_the_other_lines(town, s
     assert faults(staff.post("/office/tariff", data=form | {"first": str(june(11))})) == ["first"]
     night = {"new1_of": "energy_cents", "new1_price": "12.3456", "new1_from": "22:00", "new1_until": "06:00"}
     shown = staff.post("/office/tariff", data=form | night | {"first": str(june(20)), "fee": "2"})
-    assert "The tariff is entered." in confirm(staff, shown).text
+    entered = confirm(staff, shown)
+    assert "The tariff is entered." in entered.text
+    for answer in shown, entered:
+        assert [row[-2:] for row in rows_of(answer, "changes")] == [
+            ["\N{EN DASH}", "12.3456 ct/kWh"],
+            ["1.00 EUR per month", "2.00 EUR per month"],
+        ]
     tariff = town.stated_tariff()
     assert tariff.prices([at(19, 23), at(20, 12), at(20, 23)]).utility.tolist() == [200_000, 200_000, 123_456]
     assert str(tariff.peak[0].least_kw) == "2.5"
     fees = {(each.per_month, str(each.valid_from)) for each in tariff.fixed}
     assert fees == {(1, "None"), (2, "2024-06-20"), (3, "2024-07-01")}, "the planned change stays"
+
+
+def test_the_preview_warns_of_a_feed_in_price_above_the_price_of_energy(staff):
+    warning = "so neighbours share nothing then"
+    assert warning not in staff.post("/office/tariff", data={"text": NEW}).text
+    dear = NEW + "feed_in: [{cents_per_kwh: 31}]\n"
+    assert warning in staff.post("/office/tariff", data={"text": dear}).text
 
 
 def test_a_billed_price_is_corrected_beside_the_ledger(town, portal, staff):
