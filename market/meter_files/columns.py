@@ -16,7 +16,7 @@ class Channel(StrEnum):
 
 
 class FlowDirection(StrEnum):
-    """Whether a home used energy or generated it; `NET` is use if positive, and generation if negative."""
+    """Whether a home used energy or generated it; `net` is use if positive, and generation if negative."""
 
     USE = "use"
     GENERATION = "generation"

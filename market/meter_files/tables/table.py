@@ -367,17 +367,18 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
 
     reader = csv.reader(noting_lines(), delimiter=sign, skipinitialspace=True)
     numbers = []
-    rows = []
+    rows = list[list[str]]()
     first_line = before + 1
     try:
         for row in reader:
             last_line = before + reader.line_num
             # The reader takes all lines after a stray quote for one cell, up to the next quote or the end.
-            if last_line > first_line and (_is_malformed(lines_of_row, sign) or _has_rows_in_cell(row, sign)):
-                remedy = Message("delete the quote, or close it within its cell")
-                raise DataError(
-                    file=file, line=first_line, problem=Message("has a stray quote"), remedy=remedy
-                )
+            if last_line > first_line:
+                usual_cells = len(rows[-1] if rows else row)
+                if _is_malformed(lines_of_row, sign) or _are_rows(lines_of_row, sign, cells=usual_cells):
+                    problem = Message("has a stray quote")
+                    remedy = Message("delete the quote, or close it within its cell")
+                    raise DataError(file=file, line=first_line, problem=problem, remedy=remedy)
             require_few_columns(file, last_line, len(row))
             rows.append(row)
             numbers.append(last_line)
@@ -401,10 +402,10 @@ def _is_malformed(lines: Sequence[str], sign: str) -> bool:
     return False
 
 
-def _has_rows_in_cell(row: Sequence[str], sign: str) -> bool:
-    """Tell whether a cell has inner lines with a row's number of separators, unlike those of an address."""
-    inner_lines = (line for cell in row for line in cell.splitlines()[1:-1])
-    return len(row) > 2 and any(line.count(sign) == len(row) - 1 for line in inner_lines)
+def _are_rows(lines: Sequence[str], sign: str, *, cells: int) -> bool:
+    """Tell whether all lines, or an inner one, have a whole row's separators, unlike those of an address."""
+    is_row = [line.count(sign) == cells - 1 for line in lines]
+    return cells > 2 and (all(is_row) or any(is_row[1:-1]))
 
 
 def lines_of(blocks: Iterable[Block]) -> Iterator[Line]:

@@ -13,7 +13,7 @@ from market.portal.context import the_portal
 from market.portal.office.readings import import_upload
 from market.portal.office.uploads import LARGEST_MB, Upload, safe_name
 from market.storage.readings.answers import UploadAnswers
-from market.storage.readings.file_import import held_warning
+from market.storage.readings.file_import import ImportedFile, held_warning
 
 bp = Blueprint("meter_files", __name__)
 
@@ -62,8 +62,9 @@ def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
     answers = msgspec.convert(query.given, UploadAnswers)
     taken = import_upload(Upload(safe_name(query.name), body), answers)
     if not taken.is_taken:
-        reasons = [FieldProblem("", str(each)) for each in (*taken.left_out, *taken.warnings)]
-        raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, "No reading of this file was imported.", reasons)
+        raise ApiError(
+            HTTPStatus.UNPROCESSABLE_ENTITY, "No reading of this file was imported.", _reasons(taken)
+        )
     held = [held_warning(the_portal().town, taken.held)] if taken.held else []
     result = MeterFileResult(
         understood=taken.understood,
@@ -75,3 +76,11 @@ def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
         warnings=[str(each) for each in (*taken.warnings, *held)],
     )
     return as_json(result)
+
+
+def _reasons(refused: ImportedFile) -> list[FieldProblem]:
+    """Return why a file was refused, or else the parameter that would answer its question."""
+    if refused.question is None:
+        return [FieldProblem("", str(each)) for each in (*refused.left_out, *refused.warnings)]
+    problem, field, choices = refused.question
+    return [FieldProblem(field, f"{problem}; set {field} in the query to {' or '.join(choices)}")]

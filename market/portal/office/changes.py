@@ -101,6 +101,16 @@ def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table wit
                 "command": gettext("by command"),
                 "link": gettext("by a link"),
             }
+        case "read_as":
+            words = {
+                "start": gettext("Start"),
+                "end": gettext("End"),
+                "day-first": gettext("day before month"),
+                "month-first": gettext("month before day"),
+                "use": gettext("Consumption"),
+                "generation": gettext("Generation"),
+                "net": gettext("import less export"),
+            }
         case "role":
             words = {each.value: role_name(each) for each in Role}
         case "permissions":

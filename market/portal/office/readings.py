@@ -80,6 +80,7 @@ def take() -> ResponseReturnValue:
         upload=upload,
         taken=taken,
         said=said,
+        changed_days=[the_portal().local(start_s).date() for start_s in sorted(taken.days)],
     )
     return page, 200 if taken.is_taken else 422
 
@@ -90,6 +91,19 @@ def _answers() -> UploadAnswers:
         return msgspec.convert(request.form.to_dict(), UploadAnswers)
     except msgspec.ValidationError:
         raise ConsoleError(gettext("Choose one of the answers.")) from None
+
+
+@bp.app_template_global()
+def question_about(field: str) -> str:
+    """Return the question that a field of `UploadAnswers` answers."""
+    questions = {
+        "time_zone": gettext("The file names no usable time zone. Which one do its times have?"),
+        "label": gettext("Do the file's times name the start or the end of their intervals?"),
+        "unit": gettext("Which unit do the file's values have?"),
+        "dates": gettext("In which order do the file's dates have the day and the month?"),
+        "direction": gettext("What do the values measure? The answer counts for all meters in the file."),
+    }
+    return questions[field]
 
 
 @bp.app_template_global()

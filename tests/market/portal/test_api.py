@@ -60,7 +60,9 @@ def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invo
             == 413
         )
         local_day = day.replace(b"+01:00", b"")
-        assert upload(local_day).status_code == 422
+        [question] = upload(local_day).json()["fields"]
+        assert question["field"] == "time_zone"
+        assert question["message"].endswith(f"in the query to {office.town.settings.time_zone} or UTC")
         answered = upload(local_day, params={"time_zone": office.town.settings.time_zone}).json()
         assert (answered["homes"], answered["changed_days"]) == (2, [])
         assert upload(local_day, params={"time_zone": "Mars"}).status_code == 400

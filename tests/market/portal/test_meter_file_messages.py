@@ -124,6 +124,7 @@ def test_a_clerk_answers_the_questions_about_a_file_on_the_page(
 ):
     zone = portal.town.settings.time_zone
     answers = {"time_zone": "UTC" if is_utc else zone, "unit": "Wh", "direction": direction}
+    days = "2 Jun \N{EN DASH} 3 Jun" if is_utc else "2 Jun"
     staff = sign_in("", Role.STAFF)
     page, offered = answer_questions(staff, vague_table("AT1"), answers)
     assert offered == {
@@ -133,7 +134,12 @@ def test_a_clerk_answers_the_questions_about_a_file_on_the_page(
     }
     assert "grid.csv is imported" in page.text
     assert stored_wh(portal, "ann")[:4] == first_hours_wh
-    assert f"{answers['time_zone']}, Wh, {direction}" in staff.get("/office/changes").text
+    assert f"changed on these days: {days}<" in page.text
+    assert "Energy in Wh." in page.text
+    assert (
+        f"{answers['time_zone']}, Wh, {'Generation' if is_utc else 'Consumption'}"
+        in staff.get("/office/changes").text
+    )
 
 
 def test_the_answers_still_count_when_the_home_of_an_unknown_meter_is_added(portal, sign_in):

@@ -26,6 +26,20 @@ def test_a_stray_quote_is_refused_at_its_line_because_it_would_swallow_rows(tmp_
         rows(write(tmp_path / "data.csv", lines))
 
 
+@pytest.mark.parametrize(
+    "pair",
+    [
+        ['AT5;Emil;"Weg 5;de', 'AT6;Fritz;Weg 6";de'],
+        ['AT5;Emil;Weg 5;"', 'AT6;Fritz;Weg 6;"'],
+        ['AT5;Emil;Weg 5;"de', 'AT6";Fritz;Weg 6;de'],
+    ],
+)
+def test_a_quote_that_the_next_row_closes_is_refused(tmp_path, pair):
+    file = write(tmp_path / "homes.csv", ["meter;name;address;language", "AT4;Dora;Weg 4;de", *pair])
+    with pytest.raises(DataError, match="line 3: has a stray quote"):
+        rows(file)
+
+
 def test_an_address_may_have_several_lines_also_in_the_last_row(tmp_path):
     file = write(
         tmp_path / "homes.csv", ["home,name,address", 'ann,Ann,"Hof 1', "Stiege 2, Top 3", '1010 Wien"']
