@@ -7,7 +7,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Amount, Debt, Party
-from chaincode.api import ChaincodeError, Int64Array, InvalidArgument, Page
+from chaincode.api import ChaincodeError, Int64Array, InvalidArgument, NotFound, Page
 from chaincode.api.records import encode
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, PlaceOrder, SetTariff
@@ -305,6 +305,19 @@ def test_a_copy_of_older_sums_gets_the_version_before_the_new_ones_and_changes_n
     assert stored == [*request.copies, request.sums]
     assert valley.claims_wh() == {"north": -10_000, "south": 10_000}
     assert list(valley.missed_by_others("south").sales_wh) == [10_000]
+
+
+def test_a_home_gets_no_version_of_the_sums_that_its_bill_does_not_name():
+    valley = Valley(PAIR, rules_version=9)
+    valley.bill(FAILED, ("north", "south"))
+    valley.submit(utility("north"), "metering:state_sums", with_copy(valley))
+    home = caller(next(each for each in PAIR if each.startswith("north.")), "home")
+    first, newest = (SumsRef(organisation="north", slot_start_s=DELIVERY_S, version=each) for each in (1, 3))
+
+    stated = valley.evaluate(utility("north"), "metering:read_sums", first, Sums)
+    assert valley.evaluate(home, "metering:read_sums", first, Sums) == stated
+    with pytest.raises(NotFound):
+        valley.evaluate(home, "metering:read_sums", newest, Sums)
 
 
 def test_a_copy_is_checked_like_other_sums():

@@ -20,10 +20,10 @@ def example_tariff():
     return read_tariff(EXAMPLE_TARIFF)
 
 
-def billed_day(tariff, *homes, price=250_000, private_price=None, day=2, **changes):
+def billed_day(tariff, *homes, price=250_000, private_price=None, day=2, key=None, **changes):
     """Return each home's bill of one day, from its metered, traded and privately traded Wh by hour."""
     opened = make_period(
-        tariff, SharingKey(), first=date(2026, 3, day), days=1, slot_s=3_600, organisation="t"
+        tariff, key or SharingKey(), first=date(2026, 3, day), days=1, slot_s=3_600, organisation="t"
     )
     fields = {name: getattr(opened, name) for name in opened.__struct_fields__ if name != "gain_cap"}
     period, told = Period(organisation="t", utility="t.utility", **fields | {"by_meter": True} | changes), []

@@ -185,6 +185,7 @@ async def test_a_payout_of_next_week_is_not_listed_as_paid(runs):
 async def test_a_credit_note_says_that_it_waits_for_the_debit_of_its_invoice(runs):
     [note] = await runs.write(("ann", -1_300, 1))
     assert (note.balance.collecting_cents, note.balance.after_debit_cents) == (2_600, 1_300)
+    assert note.balance.earlier_open_cents == 0
     [debit] = (each for each in read_orders(runs.folder) if each.number == 1)
     announced = f"The direct debit of 26.00 EUR on {ENGLISH.day(debit.day)} stays as announced."
     for text in (printed(note), payment_text(note, ENGLISH)):
@@ -199,6 +200,28 @@ async def test_credit_notes_share_a_pending_debit_and_get_what_they_announce(off
     assert announced == [(2_000, 0), (600, -400)]
     await office.book(collected())
     assert [office.item(number).open_cents for number in (6, 7)] == [-2_000, -600]
+
+
+async def test_a_further_charge_does_not_raise_what_is_paid_back_after_a_debit(office, runs):
+    note, _ = await runs.write(("ann", -3_000, 1), ("ann", 200, 1))
+    assert (note.balance.pending_debit.refund_cents, note.pay_cents) == (2_600, -200)
+    assert note.balance.used_credit_cents == 200
+    await office.book(collected())
+    assert office.item(6).open_cents == -2_600
+
+
+async def test_an_invoice_that_a_credit_pays_has_no_credit_to_use(office, runs):
+    await office.book(collected())
+    invoice, note = await runs.write(("ann", 5_000), ("ann", -2_000, 1))
+    assert (invoice.balance.used_credit_cents, note.balance.used_credit_cents) == (0, 2_000)
+
+
+async def test_a_relative_pays_what_is_left_of_a_case_while_its_payout_is_under_way(office, runs):
+    await office.book(transfer(5_200, "Invoice 4", **TOM))
+    await runs.write(("tom", -1_000, 4))
+    await runs.write(("tom", 500, 4))
+    await office.book(transfer(500, "Invoice 4", name="Eva Berger"), name="S-2")
+    assert office.item(7).open_cents == 0
 
 
 async def test_the_documents_of_one_run_share_their_balance_and_the_next_run_begins_with_it(office, runs):

@@ -8,10 +8,16 @@ from datetime import date, timedelta
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 
+from chaincode.api import Int64Array
 from chaincode.metering import keys
-from chaincode.metering.records import Sums, SumsRef
-from market.billing.bills.statement import audit, check_bill
+from chaincode.metering.records import PeriodRef, PoolSums, Sums, SumsRef
+from chaincode.metering.stand_ins import SELLERS, Position
+from market.billing.bills import older_sums
+from market.billing.bills.key import BillingError
+from market.billing.bills.settlement import settle
+from market.billing.bills.statement import audit, check_bill, find_sums
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.meter_files.curves.quality import Quality
@@ -189,6 +195,34 @@ async def test_a_late_meter_stays_private_in_a_market_of_three_homes(tmp_path):
 
         await deliver(market, names, scale=2)  # all have changed, so the difference hides each neighbour
         assert await readable_sums(market, "ann") != {total_of(["ann", "sun"])}
+
+
+async def test_no_bill_names_older_sums_unless_its_statement_is_stored(tmp_path):
+    async with opened(town_of(tmp_path / "town")) as market:
+        await deliver(market, without("bob"))
+        statements = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+        bills = {each.party_id: await bill_of(market, each.home) for each in statements}
+        earlier = older_sums.EarlierBills(bills, {each.party_id: each for each in statements})
+        corrected = replace(statements[0], metered_wh=Int64Array(2 * wh for wh in statements[0].metered_wh))
+        with pytest.raises(BillingError, match="must name the new sums"):
+            await settle(market.utility, [corrected, *statements[1:]], rules_version=9, earlier=earlier)
+        assert (await bill_of(market, statements[0].home)).version == 1
+
+
+async def test_sums_that_cannot_be_read_do_not_count_as_missing(tmp_path):
+    async with opened(town_of(tmp_path / "town")) as market:
+        await deliver(market, NAMES)
+        period = PeriodRef(organisation="town", slot_start_s=start_s(FIRST))
+        assert await find_sums(market.utility, period, 2) is None
+        with pytest.raises(Refused, match="INVALID_ARGUMENT"):
+            await find_sums(market.utility, period, -1)
+
+
+def test_room_for_a_home_never_lowers_the_spare_energy_of_a_pool():
+    rows = dict.fromkeys(PoolSums.__struct_fields__, Int64Array([0, 0, 0]))
+    pool = PoolSums(**rows | {"spare_wh": Int64Array([200, 5_000, 0])})
+    own = [Position(side=SELLERS, kept_wh=1_000, missed_wh=0, spare_wh=3_000, margin=0)] * 3
+    assert list(older_sums._with_spare(pool, own, SELLERS).spare_wh) == [3_000, 5_000, 0]
 
 
 async def test_a_home_proves_only_the_sums_of_its_own_bill(tmp_path):
