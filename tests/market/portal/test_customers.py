@@ -205,4 +205,4 @@ def test_open_amounts_follow_new_invoices(staff, town, tmp_path):
 def test_a_german_page_says_in_german_why_a_file_cannot_be_read(staff):
     page = preview(staff, "PK\3\4 cut off", headers={"Accept-Language": "de"})
     assert page.status_code == 422
-    assert "(ist ein beschädigtes ZIP-Archiv)" in page.text
+    assert ": ist ein beschädigtes ZIP-Archiv; speichern Sie die Datei neu" in page.text

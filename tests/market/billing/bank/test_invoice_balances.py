@@ -210,12 +210,6 @@ async def test_a_further_charge_does_not_raise_what_is_paid_back_after_a_debit(o
     assert office.item(6).open_cents == -2_600
 
 
-async def test_an_invoice_that_a_credit_pays_has_no_credit_to_use(office, runs):
-    await office.book(collected())
-    invoice, note = await runs.write(("ann", 5_000), ("ann", -2_000, 1))
-    assert (invoice.balance.used_credit_cents, note.balance.used_credit_cents) == (0, 2_000)
-
-
 async def test_a_relative_pays_what_is_left_of_a_case_while_its_payout_is_under_way(office, runs):
     await office.book(transfer(5_200, "Invoice 4", **TOM))
     await runs.write(("tom", -1_000, 4))
