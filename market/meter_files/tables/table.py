@@ -374,8 +374,9 @@ def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: 
             last_line = before + reader.line_num
             # The reader takes all lines after a stray quote for one cell, up to the next quote or the end.
             if last_line > first_line:
-                usual_cells = len(rows[-1] if rows else row)
-                if _is_malformed(lines_of_row, sign) or _are_rows(lines_of_row, sign, cells=usual_cells):
+                widths = {len(row), len(rows[-1]) if rows else 0}  # the row before it may be blank
+                hides_rows = any(_are_rows(lines_of_row, sign, cells=width) for width in widths)
+                if hides_rows or _is_malformed(lines_of_row, sign):
                     problem = Message("has a stray quote")
                     remedy = Message("delete the quote, or close it within its cell")
                     raise DataError(file=file, line=first_line, problem=problem, remedy=remedy)

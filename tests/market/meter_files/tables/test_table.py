@@ -40,6 +40,12 @@ def test_a_quote_that_the_next_row_closes_is_refused(tmp_path, pair):
         rows(file)
 
 
+def test_a_quote_that_the_next_row_closes_is_refused_after_a_blank_line(tmp_path):
+    lines = ["meter;name;address;language", "", 'AT5;Emil;"Weg 5;de', 'AT6;Fritz;Weg 6";de']
+    with pytest.raises(DataError, match="line 3: has a stray quote"):
+        rows(write(tmp_path / "homes.csv", lines))
+
+
 def test_an_address_may_have_several_lines_also_in_the_last_row(tmp_path):
     file = write(
         tmp_path / "homes.csv", ["home,name,address", 'ann,Ann,"Hof 1', "Stiege 2, Top 3", '1010 Wien"']
