@@ -64,6 +64,8 @@ class UploadQuestion(NamedTuple):
     def of(cls, fault: DataError) -> Self | None:
         """Return the question behind a fault; None if an upload cannot answer it."""
         offered = fault.choices if isinstance(fault, Unclear) else {}
+        if "read" in offered:  # the right answer may concern one column or meter, and not the whole file
+            return None
         for field in UploadAnswers.__struct_fields__:
             if field in offered:
                 return cls(fault.within_file(), field, offered[field])

@@ -142,6 +142,14 @@ def test_a_clerk_answers_the_questions_about_a_file_on_the_page(
     )
 
 
+def test_no_direction_is_offered_for_a_whole_file_whose_columns_may_differ(portal, sign_in):
+    content = table("slot_start,home_id,kWh,Wh", "AT1,0.5,200")
+    page, offered = answer_questions(sign_in("", Role.STAFF), content, {"direction": "use"})
+    assert offered == {}
+    assert "grid.csv is refused" in page.text
+    assert portal.records.last_read_days() == {}
+
+
 def test_the_answers_still_count_when_the_home_of_an_unknown_meter_is_added(portal, sign_in):
     answers = {"time_zone": portal.town.settings.time_zone, "unit": "Wh", "direction": "use"}
     answer_questions(sign_in("", Role.STAFF), vague_table("AT77"), answers)
