@@ -7,6 +7,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from chaincode.api import Int64Array
+from wattloom.messages import Text, figure
 
 Array = NDArray[np.float64]
 
@@ -60,6 +61,11 @@ def to_wh(energy_kwh: Array) -> NDArray[np.int64]:
 def from_wh(values: Iterable[int]) -> Array:
     """Return whole watt-hours as kWh."""
     return np.fromiter(values, dtype=np.float64) / WH_PER_KWH
+
+
+def money_figure(cents: int) -> Text:
+    """Return an amount as a value of a message, so that a page shows its own language's decimal mark."""
+    return figure(Decimal(cents) / 100, ".2f")
 
 
 def money(cents: int) -> str:

@@ -15,10 +15,11 @@ from sqlalchemy.exc import ArgumentError, DBAPIError, NoSuchModuleError, Operati
 from sqlalchemy.schema import CreateSchema
 
 from wattloom import logs, postgres
+from wattloom.database_errors import driver_reason
 from wattloom.errors import WattloomError
 from wattloom.file_locks import locked
 from wattloom.formats import keep_copy, newer_format, tell_migrated
-from wattloom.health import Check, CheckDefinition, first_line
+from wattloom.health import Check, CheckDefinition
 from wattloom.messages import Message, Text
 
 if TYPE_CHECKING:
@@ -103,7 +104,7 @@ class Database:
                 copy = None if found in (None, self._formats[0]) else self._keep_copy(connection, found)
                 command.upgrade(self.alembic_config(connection), "head")
         except (SQLAlchemyError, sqlite3.Error) as error:
-            raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
+            raise DatabaseUnusable(url=self.url, reason=_reason_for(error)) from error
         if copy is not None:
             tell_migrated(f"database {_shown(self.url)}", found, self._formats[0], copy)
 
@@ -113,7 +114,7 @@ class Database:
             with self.reading() as connection:
                 return self._format_of(connection)
         except (SQLAlchemyError, sqlite3.Error) as error:
-            raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
+            raise DatabaseUnusable(url=self.url, reason=_reason_for(error)) from error
 
     def is_empty(self) -> bool:
         """Tell whether the database has no tables; raise `DatabaseUnusable`. No SQLite file is created."""
@@ -123,7 +124,7 @@ class Database:
             with self.reading() as connection:
                 return not inspect(connection).get_table_names()
         except (SQLAlchemyError, sqlite3.Error) as error:
-            raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
+            raise DatabaseUnusable(url=self.url, reason=_reason_for(error)) from error
 
     def require_writable(self) -> None:
         """Commit a write that changes nothing, in the same way as real writes; raise `DatabaseUnusable`."""
@@ -131,7 +132,7 @@ class Database:
             with self.writing() as connection:
                 connection.execute(_TRIAL_WRITE)
         except (SQLAlchemyError, sqlite3.Error) as error:
-            reason = _first_line(error)
+            reason = _reason_for(error)
             if postgres.is_read_only(getattr(error, "orig", None)):
                 reason = Message("only reads; name the primary server, or let it write again")
             raise DatabaseUnusable(url=self.url, reason=reason) from error
@@ -249,7 +250,7 @@ class Database:
         try:
             engine = create_engine(self.url, connect_args=_connect_args(self.url), **options)
         except (ArgumentError, NoSuchModuleError) as error:
-            raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
+            raise DatabaseUnusable(url=self.url, reason=_reason_for(error)) from error
         if self._is_sqlite:
             event.listen(engine, "connect", _prepare_sqlite)
         else:
@@ -279,7 +280,7 @@ def read_once(url: str, question: Executable) -> Sequence[Row[Any]]:
             is_made = inspect(connection).has_table("alembic_version")
             return connection.execute(question).all() if is_made else []
     except SQLAlchemyError as error:
-        raise DatabaseUnusable(url=url, reason=_first_line(error)) from error
+        raise DatabaseUnusable(url=url, reason=_reason_for(error)) from error
     finally:
         engine.dispose()
 
@@ -382,5 +383,5 @@ def _locked_log(log: Path | None) -> Iterator[None]:
         yield
 
 
-def _first_line(error: Exception) -> Message:
-    return first_line(getattr(error, "orig", None) or error)
+def _reason_for(error: Exception) -> Message:
+    return driver_reason(getattr(error, "orig", None) or error)

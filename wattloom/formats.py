@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from wattloom.atomic_files import replacing
+from wattloom.database_errors import driver_reason
 from wattloom.errors import MachineFault, WattloomError
 from wattloom.logs import log
 from wattloom.messages import Message
@@ -109,7 +110,12 @@ class SqliteFormat:
         except BaseException as error:
             db.close()  # which rolls back
             if isinstance(error, sqlite3.Error):
-                raise FormatRefused(f"{path} cannot be opened, and is unchanged: {error}") from error
+                problem = Message(
+                    "%(file)s cannot be opened, and is unchanged: %(reason)s",
+                    file=path,
+                    reason=driver_reason(error),
+                )
+                raise FormatRefused(problem) from error
             raise
         return db
 

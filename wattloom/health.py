@@ -13,8 +13,9 @@ import msgspec
 from msgspec.structs import replace
 
 from wattloom import DAY_S
+from wattloom.database_errors import driver_reason
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Remedy, Text, message_of, raised_message
+from wattloom.messages import Message, Remedy, Text, figure, message_of, raised_message
 
 GB: Final = 10**9
 
@@ -166,16 +167,10 @@ def is_foreseen(error: BaseException) -> bool:
 def reason_of(error: BaseException) -> Message:
     """Return an error's message without SQL values or a bug's details, which may name people."""
     if cause := getattr(error, "orig", None):  # SQLAlchemy wraps the driver's error
-        return Message("the database fails: %(reason)s", reason=first_line(cause))
+        return Message("the database fails: %(reason)s", reason=driver_reason(cause))
     if is_foreseen(error) or raised_message(error):
         return message_of(error)
     return Message("%(kind)s; the log has the traceback", kind=type(error).__name__)
-
-
-def first_line(error: BaseException) -> Message:
-    """Return what a database's driver says, without the statement and its values."""
-    line = str(error).strip().partition("\n")[0]
-    return raised_message(error) or Message(line)
 
 
 def check_disks(part: Part, folders: Iterable[Path]) -> Check:
@@ -194,7 +189,7 @@ def check_disks(part: Part, folders: Iterable[Path]) -> Check:
         finding = Message(
             "the disk of %(folder)s has %(free)s GB free (%(share)s)",
             folder=folder,
-            free=f"{free / GB:.1f}",
+            free=figure(free / GB, ".1f"),
             share=f"{share:.0%}",
         )
         return disk.found(state, finding)

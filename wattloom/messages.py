@@ -13,10 +13,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
 from datetime import date, datetime
+from decimal import Decimal
 from typing import Any, Final
 
 SEPARATOR: Final = "; "
 PLACEHOLDER: Final = re.compile(r"%\((\w+)\)s|%%")
+_WITH_DETAIL: Final = "%(text)s (%(detail)s)"
 
 
 @dataclass(slots=True, init=False)
@@ -187,6 +189,18 @@ def prefixed(subject: object, text: Text | BaseException) -> Message:
     return Message("%(subject)s: %(text)s", subject=subject, text=text)
 
 
+def with_detail(text: Text, detail: object) -> Message:
+    """Add a library's or a verifier's own words, which terminals, logs and JSON show, and pages leave out."""
+    if not str(detail):
+        return message_of(text)
+    return Message(_WITH_DETAIL, text=message_of(text), detail=str(detail))
+
+
+def without_detail(message: Message) -> Message:
+    """Return what `with_detail` has added a detail to, or else the message itself."""
+    return message.parts.get("text", message) if message.sentence == _WITH_DETAIL else message
+
+
 def messages_in(text: Text) -> Iterator[Message]:
     """Yield a message, and all messages that are values of it, at any depth."""
     if isinstance(text, Message):
@@ -203,6 +217,21 @@ def with_values(message: Message, change: Callable[[str], str]) -> Message:
     changed.values = {name: change(value) for name, value in message.values.items()}
     changed.parts = {name: with_values(part, change) for name, part in message.parts.items()}
     return changed
+
+
+def figure(value: float | Decimal, spec: str) -> Text:
+    """Format a number by a spec such as ",.0f", so that a page shows its own language's separators."""
+    return _with_separators(format(value, spec))
+
+
+def _with_separators(digits: str) -> Text:
+    if "." in digits:
+        whole, _, fraction = digits.partition(".")
+        return Message("%(whole)s.%(fraction)s", whole=_with_separators(whole), fraction=fraction)
+    if "," in digits:
+        thousands, _, units = digits.rpartition(",")
+        return Message("%(thousands)s,%(units)s", thousands=_with_separators(thousands), units=units)
+    return digits
 
 
 def day_and_time(at: datetime) -> Message:

@@ -14,7 +14,7 @@ from sqlalchemy import Connection, RootTransaction, text
 from sqlalchemy.engine import ExceptionContext, make_url
 from sqlalchemy.exc import OperationalError
 
-from wattloom.health import first_line
+from wattloom.database_errors import driver_reason
 from wattloom.loaded_certificates import note_loaded
 from wattloom.messages import Message, join_messages, prefixed
 
@@ -90,7 +90,7 @@ def connect_to_primary(
                     return connection
             problem = Message("is a standby")
         except psycopg.OperationalError as error:
-            problem = first_line(error)
+            problem = driver_reason(error)
         address = f"{host}:{of_host['port']}" if of_host.get("port") else host
         problems.append(prefixed(address, problem))
     no_primary = Message("no primary server answers (%(problems)s)", problems=join_messages(problems))

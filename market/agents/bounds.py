@@ -10,12 +10,11 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from market.agents.wording import figure
 from market.households.devices import MAX_WISH_WH
 from market.households.household import Household
 from market.households.kinds import KINDS
 from wattloom.form import WrongField
-from wattloom.messages import Message, Text, message_of
+from wattloom.messages import Message, Text, figure, message_of
 
 BOUNDS: Final[dict[str, Mapping[str, tuple[float, float]]]] = {each.name: each.bounds for each in KINDS}
 """The minimum and maximum of each numeric setting, by device."""

@@ -22,21 +22,6 @@ def device_label(device: str) -> Text:
     return _DEVICES.get(device, device)
 
 
-def figure(value: float, spec: str) -> Text:
-    """Format a number by a spec such as ",.0f", so that a page shows its own language's separators."""
-    return _with_separators(format(value, spec))
-
-
-def _with_separators(digits: str) -> Text:
-    if "." in digits:
-        whole, _, fraction = digits.partition(".")
-        return Message("%(whole)s.%(fraction)s", whole=_with_separators(whole), fraction=fraction)
-    if "," in digits:
-        thousands, _, units = digits.rpartition(",")
-        return Message("%(thousands)s,%(units)s", thousands=_with_separators(thousands), units=units)
-    return digits
-
-
 def both(first: Text, second: Text) -> Text:
     """Join two names with "and"."""
     return Message("%(first)s and %(second)s", first=first, second=second)

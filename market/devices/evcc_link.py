@@ -19,7 +19,6 @@ from urllib.parse import urlsplit
 import msgspec
 
 from market.agents.ports import DeviceError, SetPoints, Telemetry
-from market.agents.wording import figure
 from market.devices.links import (
     BATTERY,
     TIMEOUT_S,
@@ -31,7 +30,7 @@ from market.devices.links import (
 )
 from market.devices.record import DeviceRecord
 from market.devices.settings import EvccSettings
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, figure
 from wattloom.timely import cause_of, direct_connection
 
 if TYPE_CHECKING:

@@ -11,10 +11,10 @@ from msgspec import Meta, Struct
 
 from market.agents.ports import DeviceError
 from market.agents.wording import device_label as device_label
-from market.agents.wording import distinct, figure
+from market.agents.wording import distinct
 from market.households import kinds
 from wattloom.form import FieldError, read_text
-from wattloom.messages import Message, Text, join_messages, message_of
+from wattloom.messages import Message, Text, figure, join_messages, message_of
 from wattloom.tls import client_context
 
 BATTERY: Final[str] = kinds.BATTERY.name

@@ -10,7 +10,6 @@ from typing import Any, Final
 import msgspec
 
 from market.agents.ports import DeviceError, SetPoints, Telemetry, Weather
-from market.agents.wording import figure
 from market.devices.broker import MAX_PAYLOAD_BYTES, Broker
 from market.devices.links import (
     BATTERY,
@@ -28,7 +27,7 @@ from market.devices.plausibility import NOISE_W
 from market.households.appliances import OVER_MQTT, Appliance
 from market.households.household import Household
 from market.households.kinds import KINDS, DeviceName
-from wattloom.messages import Message, Text, message_of
+from wattloom.messages import Message, Text, figure, message_of
 
 FRESH_S: Final = 120
 """Maximum age of a published value, s. An older one counts as missing."""

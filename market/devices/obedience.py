@@ -6,11 +6,10 @@ import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from market.agents.wording import figure
 from market.devices.advice import run_check
 from market.devices.links import BATTERY, CAR, SET_POINT_OF, DeviceTraits, device_label
 from market.devices.plausibility import NOISE_W, Doubts
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, figure
 
 if TYPE_CHECKING:
     from market.agents.ports import SetPoints, Telemetry

@@ -6,10 +6,9 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from market.agents.ports import DeviceError, Telemetry
-from market.agents.wording import figure
 from market.devices.advice import in_addon
 from market.households.kinds import BATTERY, KINDS, LOADS
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, figure
 
 if TYPE_CHECKING:
     from market.households.household import Household

@@ -9,7 +9,7 @@ import msgspec
 from chaincode.transactive.grid_records import DayLimits, GroupDay
 from market.local_time import local_time
 from market.units import NANO, WH_PER_KWH
-from wattloom.messages import Message, joined
+from wattloom.messages import Message, figure, joined
 
 
 class SlotFigures(msgspec.Struct, frozen=True, kw_only=True):
@@ -120,8 +120,8 @@ def _shortfalls(rows: Sequence[SlotFigures], slot_s: int, zone: tzinfo) -> Itera
                 "%(energy)s kWh in all",
                 limit=limit,
                 times=times,
-                power=f"{max(over_kw):.2f}",
-                energy=f"{sum(over_kw) * slot_s / 3600:.2f}",
+                power=figure(max(over_kw), ".2f"),
+                energy=figure(sum(over_kw) * slot_s / 3600, ".2f"),
             )
 
 

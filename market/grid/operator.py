@@ -25,7 +25,7 @@ from market.endpoint import LedgerClient
 from market.units import NANO
 from network.client import Refused, list_all_async, whole
 from wattloom.errors import WattloomError
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 
 class GridError(WattloomError):
@@ -55,7 +55,8 @@ async def pay_out(bank: LedgerClient, payment: Amount) -> bool:
         free = int(refusal.details["free_nano"]) / NANO
         raise GridError(
             Message(
-                "only %(amount)s is free; refund less, or wait until events are settled", amount=f"{free:.2f}"
+                "only %(amount)s is free; refund less, or wait until events are settled",
+                amount=figure(free, ".2f"),
             )
         ) from refusal
 

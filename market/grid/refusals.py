@@ -9,7 +9,7 @@ from chaincode.metering.errors import Archived
 from chaincode.services.errors import EventTooLate, NoBaselines, ServicesFull
 from market.units import NANO
 from network.client import Refused
-from wattloom.messages import Message, Remedy, message_of
+from wattloom.messages import Message, Remedy, figure, message_of
 
 MISSING: Final = {
     "transactive:group": Message("there is no such group; name its homes with wattloom grid group"),
@@ -34,7 +34,7 @@ def explain(refusal: Refused) -> Message:
                 "keep them"
             )
         case InsufficientFunds.code:
-            needed, free = (f"{int(details[name]) / NANO:.2f}" for name in ("needed_nano", "free_nano"))
+            needed, free = (figure(int(details[name]) / NANO, ".2f") for name in ("needed_nano", "free_nano"))
             return Message(
                 "this needs %(needed)s, and %(free)s is free; the utility adds money: wattloom grid fund",
                 needed=needed,

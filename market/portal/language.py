@@ -11,7 +11,7 @@ from flask import current_app, g, request
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
 from market.translation import LOCALES as LOCALES
 from market.translation import read_catalogue, translate
-from wattloom.messages import SEPARATOR, Message, Remedy, Text, message_of
+from wattloom.messages import SEPARATOR, Message, Remedy, Text, message_of, without_detail
 
 PORTAL: Final = Path(__file__).parent
 
@@ -63,7 +63,8 @@ def translated(source: Text | BaseException) -> str:
 
 
 def without_remedies(message: Message) -> str:
-    """Return a message in the language of the request, and leave out its remedies."""
+    """Return a message in the language of the request, without its remedies and a library's words."""
+    message = without_detail(message)
     say_day = partial(format_date, locale=locale())
     return message.fill(gettext(message.sentence), say_day, without_remedies)
 

@@ -40,7 +40,7 @@ from market.storage.price_corrections import read_corrections
 from market.storage.size_cache import SizeCache
 from market.tariffs.stored_prices import Stage, StoredPrices
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, message_of, messages_in
 
 NEWEST: Final = 12
 """Number of files of each kind that a round of health checks reads."""
@@ -269,10 +269,14 @@ def _faults(
             _read(town, kind, file, cache)
         except (WattloomError, OSError, ValueError, msgspec.DecodeError) as error:
             if file.exists():  # otherwise the file has just been removed, or is already reported as missing
-                is_named = isinstance(error, WattloomError) and str(town.path) in str(error)
-                found[file] = (
-                    message_of(error)
-                    if is_named
-                    else Message("%(file)s: is damaged; %(advice)s", file=file, advice=RESTORE)
-                )
+                found[file] = _fault_of(town, file, error)
     return {str(file.relative_to(town.path)): fault for file, fault in found.items()}
+
+
+def _fault_of(town: Town, file: Path, error: Exception) -> Message:
+    """Return the error's own message if one of its values is a file, which may be another than `file`."""
+    if isinstance(error, WattloomError):
+        values = (value for part in messages_in(message_of(error)) for value in part.values.values())
+        if any(str(town.path) in value for value in values):
+            return message_of(error)
+    return Message("%(file)s: is damaged; %(advice)s", file=file, advice=RESTORE)

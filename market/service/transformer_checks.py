@@ -17,7 +17,7 @@ from market.local_time import SlotCalendar
 from market.meter_files.curves.quality import Quality
 from market.storage.records import Records
 from wattloom import DAY_S
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 FROZEN_AFTER_S: Final = 600
 """A meter that shows the same power for longer than this counts as failed, s. A bridge to the meter may keep
@@ -83,8 +83,8 @@ class TransformerChecks:
             raise DeviceError(
                 Message(
                     "it shows %(shown)s W, and all connections carry %(carried)s W",
-                    shown=f"{grid_w:,.0f}",
-                    carried=f"{carried_w:,.0f}",
+                    shown=figure(grid_w, ",.0f"),
+                    carried=figure(carried_w, ",.0f"),
                 )
             )
         if grid_w != self._shown_w:
@@ -93,7 +93,7 @@ class TransformerChecks:
             raise DeviceError(
                 Message(
                     "it has shown %(shown)s W for over %(minutes)s minutes",
-                    shown=f"{grid_w:,.0f}",
+                    shown=figure(grid_w, ",.0f"),
                     minutes=FROZEN_AFTER_S // 60,
                 )
             )

@@ -27,6 +27,7 @@ from identity.tls import LOOPBACK, TlsAuthority
 from identity.verify import Meter
 from market import inventory
 from market.households.household import Household
+from market.storage.certificate_faults import certificate_fault
 from market.storage.folder import KEY_DAYS, METER_RELAY, Town
 from market.storage.periods import FOR_EVER_S, earliest_day
 from market.storage.records import Records
@@ -109,7 +110,8 @@ def trust_manufacturer(town: Town, root: bytes) -> str:
     except IdentityError as error:
         raise MeterRefused(
             Message(
-                "this is no manufacturer's root certificate; ask for its ca.pem; %(reason)s", reason=error
+                "this is no manufacturer's root certificate; ask for its ca.pem; %(reason)s",
+                reason=certificate_fault(error),
             )
         ) from None
     with lock_file(town.path / "keys.lock", wait=True):
@@ -168,7 +170,10 @@ def genuine_meter(
             refuse_other_devices(chain[0])
     except IdentityError as error:
         raise MeterRefused(
-            Message("this is no genuine meter's certificate; use its meter.pem; %(reason)s", reason=error)
+            Message(
+                "this is no genuine meter's certificate; use its meter.pem; %(reason)s",
+                reason=certificate_fault(error),
+            )
         ) from None
     return meter
 

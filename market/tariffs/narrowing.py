@@ -16,7 +16,7 @@ from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, quarters_of
 from market.tariffs.tariff import SlotPrices, Tariff
 from market.tariffs.times import Calendar
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 YEAR_DAYS: Final = 365
 QUARTERS_PER_HOUR: Final = 4
@@ -60,7 +60,7 @@ class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
                 "and leaves nothing to share in %(closed)s of them",
                 tariff=each.tariff or Message("the highest own feed-in price of a home"),
                 hours=each.narrowed_hours,
-                cents=f"{each.mean_cents:.2f}",
+                cents=figure(each.mean_cents, ".2f"),
                 closed=each.closed_hours,
             )
             for each in self.narrowers

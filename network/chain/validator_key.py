@@ -13,7 +13,7 @@ from network.chain.encoding import PrivateKeyForm, PublicKeyForm, Timestamp, bas
 from network.chain.errors import ValidatorKeyRejected
 from network.chain.header import BlockID
 from network.chain.validators import CommitSig, Flag, address, precommit_sign_bytes
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, message_of, with_detail
 
 SEED_BYTES = 32
 
@@ -46,12 +46,12 @@ class ValidatorKey:
         secret = _unbase64(path, document.priv_key)
         public_key = _unbase64(path, document.pub_key)
         if len(secret) != SEED_BYTES + len(public_key):
-            raise ValidatorKeyRejected(f"{path}: priv_key is not an Ed25519 key")
+            raise ValidatorKeyRejected(_damaged(path, "priv_key is not an Ed25519 key"))
         key = cls.of_seed(secret[:SEED_BYTES])
         if not secret[SEED_BYTES:] == public_key == key.public_key:
-            raise ValidatorKeyRejected(f"{path}: pub_key does not belong to priv_key")
+            raise ValidatorKeyRejected(_damaged(path, "pub_key does not belong to priv_key"))
         if document.address != key.address.hex().upper():
-            raise ValidatorKeyRejected(f"{path}: address does not belong to pub_key")
+            raise ValidatorKeyRejected(_damaged(path, "address does not belong to pub_key"))
         return key
 
     def save(self, path: Path) -> None:
@@ -85,17 +85,21 @@ class _Document(msgspec.Struct, forbid_unknown_fields=True):
     priv_key: PrivateKeyForm
 
 
+def _damaged(path: Path, detail: str) -> Message:
+    return with_detail(Message("%(file)s is not a validator key file", file=path), detail)
+
+
 def _read(path: Path) -> _Document:
     try:
         return msgspec.json.decode(files.read_private(path), type=_Document)
     except KeyFileError as error:
         raise ValidatorKeyRejected(message_of(error)) from error
     except msgspec.MsgspecError as error:
-        raise ValidatorKeyRejected(Message("%(file)s is not a validator key file", file=path)) from error
+        raise ValidatorKeyRejected(_damaged(path, "")) from error
 
 
 def _unbase64(path: Path, key: PublicKeyForm | PrivateKeyForm) -> bytes:
     try:
         return base64_bytes(key)
     except ValueError as error:
-        raise ValidatorKeyRejected(f"{path}: a key is not base64") from error
+        raise ValidatorKeyRejected(_damaged(path, "a key is not base64")) from error

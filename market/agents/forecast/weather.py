@@ -6,10 +6,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, Weather
-from market.agents.wording import figure
 from market.homes.checks import FloatArray
 from market.units import WH_PER_KWH
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 LONGEST_GAP_S: Final = 3 * 3_600
 """Longest gap between two points of a forecast that is still bridged, s."""

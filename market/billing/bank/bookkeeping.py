@@ -29,6 +29,7 @@ from market.billing.invoicing.trade_figures import (
 )
 from market.billing.vat import TREATMENTS
 from market.tariffs.invoice_lines import to_cents
+from market.units import money_figure
 from wattloom.messages import (
     Message,
     Text,
@@ -218,7 +219,7 @@ def make_export(
         Message(
             "%(check)s: the control sum differs by %(amount)s",
             check=CHECK_NAMES.get(each.check, each.check),
-            amount=Decimal(each.cents).scaleb(-2),
+            amount=money_figure(each.cents),
         )
         for each in sums
         if each.item == DIFFERENCE and each.cents
@@ -277,7 +278,7 @@ def _unbacked(month: str, books: Receivables) -> Iterator[Message]:
                 "through the bank",
                 number=case[0].head.number,
                 home=case[0].head.home,
-                amount=Decimal(cents).scaleb(-2),
+                amount=money_figure(cents),
             )
 
 

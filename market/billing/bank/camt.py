@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from market.billing.bank.delivery import StatementError, documents_in, printable
 from market.billing.bank.journal import Movement, MovementSource, Summary
 from market.billing.bank.swiss import referenced_numbers
-from market.units import money
+from market.units import money_figure
 from wattloom.messages import (
     Message,
     Text,
@@ -194,9 +194,9 @@ class _Reader:
                 Message(
                     "does not add up: it opens with %(opening)s and its entries make %(moved)s, but it "
                     "closes with %(closing)s",
-                    opening=money(opening),
-                    moved=money(moved_cents),
-                    closing=money(closing),
+                    opening=money_figure(opening),
+                    moved=money_figure(moved_cents),
+                    closing=money_figure(closing),
                 )
             )
 

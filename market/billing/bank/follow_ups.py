@@ -22,7 +22,7 @@ from market.billing.customers import Customers
 from market.billing.invoicing.numbering import BANK, last_banked
 from market.billing.letters.reminders import GRACE, transfers_asked
 from market.endpoint import LedgerClient
-from market.units import money
+from market.units import money_figure
 from wattloom.messages import (
     Message,
     Remedy,
@@ -132,7 +132,7 @@ def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> Text:
     """Return the reason why no order may be made for an invoice, if any."""
     item = claim.item()
     awaited = claim.awaited
-    amount = money(abs(claim.set_off_cents))
+    amount = money_figure(abs(claim.set_off_cents))
     if is_debit and claim.open_cents <= 0:
         if claim.set_off_cents:
             return Message("nothing is left to collect: %(amount)s is set off", amount=amount)

@@ -22,6 +22,7 @@ from market.billing.customers import Customer, Language, Utility
 from market.billing.invoicing.issued import IssuedInvoice
 from wattloom.messages import (
     Message,
+    with_detail,
 )
 
 if TYPE_CHECKING:
@@ -175,14 +176,8 @@ def draw_file(
     ET.indent(root)
     content: bytes = ET.tostring(root, encoding="UTF-8", xml_declaration=True)
     if error := next(_schema(schema).iter_errors(content.decode()), None):
-        raise BillingError(
-            Message(
-                "the bank file breaks %(schema)s at %(path)s: %(reason)s",
-                schema=schema,
-                path=error.path,
-                reason=error.reason,
-            )
-        )
+        problem = Message("the bank file breaks %(schema)s at %(path)s", schema=schema, path=error.path)
+        raise BillingError(with_detail(problem, error.reason))
     return content
 
 

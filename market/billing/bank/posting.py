@@ -33,7 +33,7 @@ from market.billing.bank.waiting import waiting_numbers
 from market.billing.invoicing.numbering import BANK, ISSUED, last_banked, state_format
 from market.endpoint import LedgerClient
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
-from market.units import money
+from market.units import money_figure
 from network.client import Refused, whole
 from wattloom.messages import (
     Message,
@@ -277,7 +277,7 @@ async def _count(client: LedgerClient, debt: Debt) -> Text:
     except Refused as refusal:
         why = message_of(refusal)
     if left_nano := wanted_nano - debt.tally.counted_nano:
-        amount = money(to_cents(abs(left_nano)))
+        amount = money_figure(to_cents(abs(left_nano)))
         if left_nano > 0:
             left = Message(
                 "%(amount)s is not counted on the ledger yet: %(reason)s", amount=amount, reason=why

@@ -27,7 +27,7 @@ from market.billing.bills.key import BillingError, InvoicesRefused
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import BANK, issued_numbers
-from market.units import money
+from market.units import money_figure
 from wattloom.messages import (
     Message,
 )
@@ -52,7 +52,7 @@ class DebitNotice(msgspec.Struct, frozen=True, kw_only=True):
             number=self.number,
             day=self.day,
             mandate=self.mandate,
-            amount=money(self.cents),
+            amount=money_figure(self.cents),
         )
 
     def __str__(self) -> str:

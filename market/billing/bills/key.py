@@ -30,6 +30,7 @@ from wattloom.logs import log
 from wattloom.messages import (
     Message,
     day_and_time,
+    figure,
     joined,
     system_reason,
 )
@@ -148,8 +149,8 @@ def _refuse_slips(key: SharingKey) -> None:
     if len(key.parts) > MAX_HOMES:
         what = Message(
             "has %(count)s homes, and the ledger takes %(most)s; share by `use` instead",
-            count=f"{len(key.parts):,}",
-            most=f"{MAX_HOMES:,}",
+            count=figure(len(key.parts), ","),
+            most=figure(MAX_HOMES, ","),
         )
         raise WrongField("parts", what)
     require_rising("earlier_prices", [each.until for each in key.earlier_prices or ()])

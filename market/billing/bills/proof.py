@@ -58,6 +58,7 @@ from network.proofs import Lineage, StateProof, verify_state
 from wattloom.errors import WattloomError
 from wattloom.messages import (
     Message,
+    figure,
     message_of,
     prefixed,
 )
@@ -239,7 +240,7 @@ def make_proof(
                 archived=archived or UNSET,
             )
         time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
-    raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
+    raise NotAnswered(Message("the bill is being corrected, or the ledger makes no blocks; try again"))
 
 
 @dataclass(slots=True)
@@ -585,7 +586,7 @@ def _false_claims(proof: BillProof, total_nano: int | None, invoice_cents: int |
         yield Message(
             "the page shows %(shown)s nano (%(amount)s), the bills make %(computed)s",
             shown=shown,
-            amount=f"{shown / NANO:.2f}",
+            amount=figure(shown / NANO, ".2f"),
             computed=total_nano,
         )
     if invoice is not None and invoice_cents is not None and invoice_cents != invoice.total_cents:
@@ -593,8 +594,8 @@ def _false_claims(proof: BillProof, total_nano: int | None, invoice_cents: int |
             "invoice %(number)s asks for %(asked)s, the bills make %(computed)s; if a bill was corrected "
             "since, the difference is yet to be invoiced",
             number=invoice.number,
-            asked=f"{invoice.total_cents / 100:.2f}",
-            computed=f"{invoice_cents / 100:.2f}",
+            asked=figure(invoice.total_cents / 100, ".2f"),
+            computed=figure(invoice_cents / 100, ".2f"),
         )
 
 

@@ -19,6 +19,7 @@ from market.units import WH_PER_KWH
 from wattloom.messages import (
     Message,
     Text,
+    figure,
 )
 
 
@@ -105,6 +106,6 @@ def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[Text]
         yield Message(
             "homes had %(billed_kwh)s kWh to spare on the ledger, and %(told_kwh)s by their "
             "statements: bring all statements of the day, or settle again",
-            billed_kwh=billed_kwh,
-            told_kwh=told_kwh,
+            billed_kwh=figure(billed_kwh, ""),
+            told_kwh=figure(told_kwh, ""),
         )

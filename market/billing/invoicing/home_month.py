@@ -42,6 +42,7 @@ from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import SlotPrices, Tariff
 from wattloom.messages import (
     Message,
+    figure,
 )
 
 MAX_ROUNDING_NANO = 2 * NANO_PER_CENT
@@ -252,7 +253,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod], own: Tariff | Non
         wrong.append(
             Message(
                 "the invoice has %(cents)s cents that neither the ledger nor the tariff explains",
-                cents=f"{cents:.1f}",
+                cents=figure(cents, ".1f"),
             )
         )
     estimated = {each.period.slot_start_s for each in billed if each.statement.estimated}

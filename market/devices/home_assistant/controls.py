@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from market.agents.ports import DeviceError
-from market.agents.wording import figure
 from market.devices.advice import in_addon, or_pick_anew
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.profile import ProfileStep
@@ -18,7 +17,7 @@ from market.devices.home_assistant.wiring import Wiring, reach
 from market.devices.links import BATTERY, CAR
 from market.devices.settings import CarEntities
 from market.households.cooling import Cooling
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, figure
 
 if TYPE_CHECKING:
     from market.households.household import Household

@@ -17,7 +17,6 @@ import msgspec
 from market.agents.bounds import require_bounds
 from market.agents.pairing import HomeEquipment
 from market.agents.ports import DeviceError
-from market.agents.wording import figure
 from market.devices.advice import in_addon
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.discovery import Survey
@@ -42,7 +41,7 @@ from market.translation import later
 from market.typed_numbers import as_number, parse_quantity
 from wattloom.form import WrongField
 from wattloom.form_fields import fill_record
-from wattloom.messages import Message, Text, message_of
+from wattloom.messages import Message, Text, figure, message_of
 
 CUSTOM: Final = "custom"
 READ_ONLY: Final = "read-only"

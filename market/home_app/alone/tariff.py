@@ -13,7 +13,6 @@ from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict
 
 from market.agents.pairing import MemberFacts
-from market.agents.wording import figure
 from market.devices.advice import in_addon
 from market.local_time import SlotCalendar
 from market.tariffs.bidding_zones import NAMES
@@ -23,7 +22,7 @@ from market.tariffs.tariff import Tariff
 from market.tariffs.times import TimeWindow
 from wattloom.form import WrongField
 from wattloom.form_fields import fill_record
-from wattloom.messages import Message, Text, join_messages, message_of
+from wattloom.messages import Message, Text, figure, join_messages, message_of
 
 HOME: Final = "home"
 """The name of a home without a market, where no utility assigns a name."""

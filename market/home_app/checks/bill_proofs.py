@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode, encode
 from market.agents.pairing import MarketFacts, SettledDay
-from market.agents.wording import figure
 from market.billing.bills.peak_energy import peak_energy_wh
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofTooNew
 from market.billing.bills.proven_day import ProvenDay
@@ -16,7 +15,7 @@ from market.home_app.checks.results import Outcome, Verdict, both_amounts, diges
 from market.units import NANO
 from network.proofs import Lineage
 from wattloom.logs import log
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, figure, message_of
 
 
 def check_day(

@@ -14,7 +14,7 @@ from market.home_app.checks.ledger_bills import Prove
 from market.transactive.session_keys import RosterRefused
 from market.transactive.waiting import read_circle
 from network.client import AsyncClient, Refused
-from wattloom.messages import Message
+from wattloom.messages import Message, with_detail
 
 TRANSACTIVE: Final = "transactive"
 
@@ -42,9 +42,7 @@ async def prove_keys(
                     await _prove_masking(prove, session_id, view)
                 return
         except (OtherLedger, MalformedRecord) as error:
-            raise RosterRefused(
-                Message("the proof of the keys is not valid: %(reason)s", reason=error)
-            ) from error
+            raise RosterRefused(with_detail(Message("the proof of the keys is not valid"), error)) from error
         await asyncio.sleep(PAUSE_S)
     raise RosterRefused(Message("the gateway gives no proof of the keys"))
 

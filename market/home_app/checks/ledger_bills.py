@@ -15,13 +15,12 @@ from chaincode.metering.archive import KEPT_S
 from chaincode.metering.firm_trades import days_of, in_days
 from chaincode.metering.records import HomeBill, Traded
 from market.agents.pairing import MarketFacts, SettledDay
-from market.agents.wording import figure
 from market.billing.bills.proof import METERING
 from market.home_app.checks.evidence import save_evidence
 from market.home_app.checks.results import Outcome, Results, Verdict, both_amounts, digest_of
 from market.units import NANO
 from network.proofs import StateProof
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 Prove = Callable[[list[tuple[str, str]]], Awaitable[StateProof]]
 """Returns those of some keys that exist, verified against the trusted genesis hash."""

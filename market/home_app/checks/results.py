@@ -9,11 +9,10 @@ from typing import Final
 import msgspec
 
 from market.agents.pairing import SettledDay
-from market.agents.wording import figure
 from market.home_app.store import HomeStore
 from market.local_time import name_days
 from market.units import NANO
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, figure
 
 TRUSTED, RESULTS, SEEN, LINEAGE = "trusted_genesis", "bill_checks", "seen_genesis", "lineage"
 """Keys of notes: `Trusted`, `Results`, the `Trusted` that the family has confirmed, and the validators."""

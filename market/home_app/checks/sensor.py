@@ -6,11 +6,10 @@ from datetime import date
 from typing import Final, NamedTuple
 
 from market.agents.pairing import MarketFacts, SettledDay
-from market.agents.wording import figure
 from market.home_app.store import HANDED_OVER, HomeStore
 from market.households.readings import Reading, Source
 from market.units import WH_PER_KWH
-from wattloom.messages import Message, joined
+from wattloom.messages import Message, figure, joined
 
 COMPARED_DAYS: Final = 7
 """Number of recent bills that are compared, so that the fault ends a week after its cause."""

@@ -14,7 +14,7 @@ from market.meter_files.curves.misreads import doubt_directions
 from market.meter_files.curves.recording import HOME_COLUMNS, RawSeries, Recording, read_options, typed
 from market.meter_files.findings import Treatment, WarningKind
 from market.meter_files.meter_table.words import DIRECTION_WORDS, Name
-from wattloom.messages import Message, Text, joined
+from wattloom.messages import Message, Text, figure, joined
 
 SAME_SUM = 0.02
 """Relative tolerance for rounding when the sum of the registers is compared with a total column."""
@@ -198,9 +198,9 @@ class _Home:
                     "with %(energy_kwh)s kWh; check which of them is the home's meter",
                     home=power.home,
                     subject=power.subject,
-                    power_kwh=f"{power_kwh:.1f}",
+                    power_kwh=figure(power_kwh, ".1f"),
                     other=energies[0].subject,
-                    energy_kwh=f"{energy_kwh:.1f}",
+                    energy_kwh=figure(energy_kwh, ".1f"),
                 )
                 self._recording.findings.warn(warning, home=power.home)
 

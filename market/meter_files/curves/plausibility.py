@@ -18,7 +18,7 @@ from market.meter_files.curves.recording import NET_DIRECTION, RawSeries, Record
 from market.meter_files.curves.series import TimeSeries
 from market.meter_files.findings import WarningKind
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, join_messages
+from wattloom.messages import Message, figure, join_messages
 
 OVER_CONNECTION = 2.0
 """Readings may exceed the connection limit by this factor; no fuse carries more for a whole interval."""
@@ -77,17 +77,17 @@ def check_power(
         remedy = Message("give use and generation in columns of their own")
         if option := _net_option(series.raw):
             remedy = Message("if negative values are feed-in, give %(option)s", option=option)
-        problem = Message("%(kwh)s kWh is negative", kwh=f"{series.values[place]:g}")
+        problem = Message("%(kwh)s kWh is negative", kwh=figure(series.values[place], "g"))
         raise recording.fail(int(series.lines[place]) or None, column, problem, remedy)
     place = int(np.nanargmax(series.values))
     line = int(series.lines[place]) or None
     peak_kw = series.values[place] * 3600 / series.step_s
-    peak_kwh = f"{series.values[place]:g}"
+    peak_kwh = figure(series.values[place], "g")
     minutes = series.step_s // 60
     if pv_kw is not None and peak_kw > pv_kw * PV_OVER_RATING:
         problem = Message(
             "%(kwh)s kWh in %(minutes)s minutes is more than %(kw)s kW gives",
-            kw=f"{pv_kw * PV_OVER_RATING:g}",
+            kw=figure(pv_kw * PV_OVER_RATING, "g"),
             kwh=peak_kwh,
             minutes=minutes,
         )
@@ -96,7 +96,7 @@ def check_power(
     has = Message(
         "%(home)s has %(kwh)s kWh in %(minutes)s minutes, which is %(kw)s kW",
         home=home,
-        kw=f"{peak_kw:.4g}",
+        kw=figure(peak_kw, ".4g"),
         kwh=peak_kwh,
         minutes=minutes,
     )
@@ -104,7 +104,7 @@ def check_power(
         problem = Message("%(peak)s: more than any connection carries", peak=has)
         raise recording.fail(line, column, problem, Message("correct the value or its unit"))
     if connection_kw is not None:
-        beyond = Message("%(peak)s, with a connection of %(kw)s kW", peak=has, kw=f"{connection_kw:g}")
+        beyond = Message("%(peak)s, with a connection of %(kw)s kW", peak=has, kw=figure(connection_kw, "g"))
         if peak_kw > OVER_CONNECTION * connection_kw:
             if recording.keeps_high_power:
                 return
@@ -195,7 +195,7 @@ def stated_connection_kw(recording: Recording, home: str) -> float | None:
     """Return a home's connection limit if the file states it; raise `DataError` if it is out of range."""
     raw = recording.series.get((home, Channel.CONNECTION, "", 0))
     if raw is not None and not 0 < raw.values[0] <= IMPOSSIBLE_KW:
-        problem = Message("%(number)s is no connection", number=f"{raw.values[0]:g}")
+        problem = Message("%(number)s is no connection", number=figure(raw.values[0], "g"))
         remedy = Message("write its kW, or leave it blank")
         raise recording.fail(raw.lines[0], raw.column, problem, remedy)
     return None if raw is None else raw.values[0]
@@ -211,7 +211,7 @@ def rating_of(
     peak_kw = 0.0 if pv is None else float(np.nanmax(pv.values, initial=0.0)) * 3600 / pv.step_s
     highest_kw = max(HIGHEST_RATING_KW, OVER_CONNECTION * (connection_kw or 0.0), 50 * peak_kw)
     if not 0.0 <= rating_kw <= highest_kw:
-        problem = Message("%(number)s is no rating of a home", number=f"{rating_kw:g}")
+        problem = Message("%(number)s is no rating of a home", number=figure(rating_kw, "g"))
         remedy = Message("rated power is kW: convert from W")
         raise recording.fail(raw.lines[0], raw.column, problem, remedy)
     return rating_kw

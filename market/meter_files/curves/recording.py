@@ -25,7 +25,7 @@ from market.meter_files.tables.moments import DateOrder, Moment, NotAMoment, Unk
 from market.meter_files.tables.numbers import GAPS, NotANumber, Notation
 from market.meter_files.tables.table import DataError, TooLarge, Unclear
 from wattloom import DAY_S
-from wattloom.messages import Message, Text, joined, message_of
+from wattloom.messages import Message, Text, figure, joined, message_of
 
 ErrorT = TypeVar("ErrorT", bound=DataError)
 
@@ -493,7 +493,7 @@ class Recording:
         """Add to the count of values held in memory; raise `DataError` beyond `MAX_VALUES`."""
         self._count += values
         if self._count > MAX_VALUES:
-            problem = Message("has more than %(limit)s values", limit=f"{MAX_VALUES:,}")
+            problem = Message("has more than %(limit)s values", limit=figure(MAX_VALUES, ","))
             remedy = Message("split it into files of fewer homes or days")
             raise TooLarge(file=self.file, part=self.part, problem=problem, remedy=remedy)
 

@@ -21,7 +21,7 @@ from market.meter_files.curves.late_times import nearest_minute_s, on_time
 from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.recording import RawSeries, Recording, read_options
 from market.meter_files.tables.zones import Bools
-from wattloom.messages import Message, day_and_time
+from wattloom.messages import Message, day_and_time, figure
 
 STEPS_S = (60, 300, 600, 900, 1800, 3600)
 """Accepted interval lengths, s."""
@@ -218,7 +218,7 @@ def _step_s(recording: Recording, raw: RawSeries, at_s: Ints, lines: Ints) -> in
     step_s = int(lengths[counts.argmax()])
     if step_s not in STEPS_S:
         problem = Message(
-            "%(home)s has a value every %(minutes)s minutes", home=raw.home, minutes=f"{step_s / 60:g}"
+            "%(home)s has a value every %(minutes)s minutes", home=raw.home, minutes=figure(step_s / 60, "g")
         )
         remedy = Message("ask for intervals of an hour, half an hour or a quarter")
         raise recording.fail(int(lines[0]), raw.column, problem, remedy)

@@ -20,7 +20,7 @@ from market.meter_files.tables.large_tables import LargeFile, require_hadoop_che
 from market.meter_files.tables.sources import Member
 from market.meter_files.tables.table import DataError, Opener, Unclear, reading
 from wattloom import DAY_S
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 MAX_HOMES: Final = 50_000
 MAX_DAYS: Final = 740
@@ -143,7 +143,7 @@ class SpillingRecording(Recording):
 
     def _require_limits(self, series: Sequence[RawSeries]) -> None:
         if len(self.bucket_of) > MAX_HOMES and self._listed is None:  # a list has its own limit
-            problem = Message("has more than %(count)s homes", count=f"{MAX_HOMES:,}")
+            problem = Message("has more than %(count)s homes", count=figure(MAX_HOMES, ","))
             raise self.fail(None, None, problem, TOO_MANY_HOMES)
         for raw in series[:1]:  # a sample, which refuses a long file early
             self._days_seen.update(np.unique(np.asarray(raw.clock_s) // DAY_S).tolist())

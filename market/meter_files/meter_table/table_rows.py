@@ -22,7 +22,7 @@ from market.meter_files.tables.numbers import GAPS
 from market.meter_files.tables.table import MAX_KEY, Block, clean
 from market.meter_files.tables.times import Samples
 from market.meter_files.tables.zones import Bools
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 MAX_GROUPS = 200_000
 """Most combinations of home, kind and unit in a table."""
@@ -154,10 +154,12 @@ class RowReader:
         """Register a new combination of home, unit and row kinds, and return its index."""
         cells = dict(zip(self._keys, map(clean, (key,) if isinstance(key, str) else key), strict=True))
         if (at := next((at for at, cell in cells.items() if len(cell) > MAX_KEY), None)) is not None:
-            problem = Message("has a cell of more than %(limit)s characters", limit=f"{MAX_KEY:,}")
+            problem = Message("has a cell of more than %(limit)s characters", limit=figure(MAX_KEY, ","))
             raise self._recording.fail(None, self._header.names[at], problem, Message("correct it"))
         if len(self._groups) >= MAX_GROUPS:
-            problem = Message("has more than %(limit)s homes and kinds of rows", limit=f"{MAX_GROUPS:,}")
+            problem = Message(
+                "has more than %(limit)s homes and kinds of rows", limit=figure(MAX_GROUPS, ",")
+            )
             raise self._recording.fail(None, None, problem, Message("split it into files of fewer homes"))
         home, unit = ("" if at is None else cells[at] for at in (self._roles.home, self._roles.unit))
         self._groups.append(

@@ -15,7 +15,7 @@ from market.meter_files.findings import FileFindings
 from market.meter_files.splits.points import STEP_S, EnergyCurve, PointCurves, PointDirection, SeriesKind
 from market.meter_files.tables.table import DataError
 from market.meter_files.tables.zones import Bools
-from wattloom.messages import Message, Text, day_and_time
+from wattloom.messages import Message, Text, day_and_time, figure
 
 MAX_VALUES: Final = 100_000_000
 """Most values in one file, gaps included; a year of 500 metering points has 88 million."""
@@ -149,7 +149,7 @@ class Deliveries:
     def require_room(self, values: int) -> None:
         """Raise `DataError` if adding this many values would exceed `MAX_VALUES`."""
         if self._count + values > MAX_VALUES:
-            problem = Message("spans more than %(count)s values", count=f"{MAX_VALUES:,}")
+            problem = Message("spans more than %(count)s values", count=figure(MAX_VALUES, ","))
             raise self.fail(problem, FEWER_DAYS)
 
     def add(self, delivery: SeriesDelivery, *, listed: int = 0) -> None:
@@ -222,8 +222,8 @@ class Deliveries:
             if slots > max(MAX_UNBACKED, MAX_PER_VALUE * values):
                 problem = Message(
                     "has values for only %(values)s of the %(slots)s quarter hours that it spans",
-                    values=f"{values:,}",
-                    slots=f"{slots:,}",
+                    values=figure(values, ","),
+                    slots=figure(slots, ","),
                 )
                 raise self.fail(problem, FEWER_DAYS, column=point)
 

@@ -26,7 +26,7 @@ from market.meter_files.tables.numbers import GAPS, NotANumber, Notation
 from market.meter_files.tables.table import BLOCK_CELLS, HEADER_WITHIN_LINES, Block, Line, clean
 from market.meter_files.tables.zones import Bools, civil_times
 from wattloom import DAY_S
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, figure, message_of
 
 NAME, SHEET, ZONE = "Austrian energy community report", "Energiedaten", "Europe/Vienna"
 POINT, DIRECTION, SERIES, INTERVAL = "meteringpointid", "energydirection", "metercode", "meteringinterval"
@@ -196,7 +196,7 @@ def _values(found: Deliveries, rows: Sequence[Line], columns: Sequence[_ReportCo
     kwh = _numbers(found, rows, columns).reshape(len(rows), -1)
     for row, place in np.argwhere((kwh < 0) | (kwh > MAX_KWH)).tolist():
         column = columns[place]
-        problem = Message("%(kwh)s kWh is negative, or more than 1 GW", kwh=f"{kwh[row, place]:g}")
+        problem = Message("%(kwh)s kWh is negative, or more than 1 GW", kwh=figure(kwh[row, place], "g"))
         found.leave_out(column.point, found.fail(problem, DOWNLOAD, line=rows[row][0], column=column.subject))
         kwh[row, place] = nan
     quality = np.full(kwh.shape, Quality.MEASURED, np.int8)

@@ -13,7 +13,7 @@ from pydifact import Characters, Parser, Tokenizer
 
 from market.meter_files.curves.recording import Recording
 from market.meter_files.tables import table
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 from wattloom.text import lenient_text, read_characters
 
 START = re.compile(r"\s*(?:UNA(?P<signs>[^\w\s]{2}[.,][^\w\n][ *^]?[^\w\s])|UN[BH]\+)")
@@ -75,7 +75,7 @@ def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterat
         yield number, texts
         number += len(texts)
         if len(rest) > MAX_SEGMENT:
-            problem = Message("has a segment of over %(count)s characters", count=f"{MAX_SEGMENT:,}")
+            problem = Message("has a segment of over %(count)s characters", count=figure(MAX_SEGMENT, ","))
             raise recording.fail(number, None, problem, AGAIN)
 
     if rest.strip(PADDING):

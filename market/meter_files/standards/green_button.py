@@ -32,7 +32,7 @@ from market.meter_files.standards.other_formats import READABLE, known_xml
 from market.meter_files.tables.moments import Moment
 from market.meter_files.tables.table import DataError
 from wattloom import DAY_S
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 NAME = "Green Button"
 FLOWS = {"1": Channel.LOAD, "8": Channel.LOAD, "19": Channel.PV, "10": Channel.PV, "4": None}
@@ -325,7 +325,7 @@ def _other_than_energy(said: Mapping[str, str]) -> Message | None:
 def _too_long(length_s: int) -> Message:
     days = round(length_s / DAY_S)
     if not days:
-        return Message("a value every %(minutes)s minutes", minutes=f"{length_s / 60:g}")
+        return Message("a value every %(minutes)s minutes", minutes=figure(length_s / 60, "g"))
     return Message("a value every day") if days == 1 else Message("a value every %(days)s days", days=days)
 
 

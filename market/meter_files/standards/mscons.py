@@ -45,7 +45,7 @@ from market.meter_files.standards.mscons_values import (
 )
 from market.meter_files.standards.other_formats import edifact_name
 from market.meter_files.tables.table import DataError, NoReadings, UnreadEdifact
-from wattloom.messages import Message, Text, join_messages, prefixed
+from wattloom.messages import Message, Text, figure, join_messages, prefixed
 
 NAME = "MSCONS"
 METERING_POINT = "172"
@@ -269,7 +269,7 @@ class _Interchanges:
 
     def _segment(self, line: int, text: str) -> Iterator[tuple[EdifactMessage, _Item | None]]:
         if len(text) > MAX_SEGMENT:
-            problem = Message("has a segment of over %(limit)s characters", limit=f"{MAX_SEGMENT:,}")
+            problem = Message("has a segment of over %(limit)s characters", limit=figure(MAX_SEGMENT, ","))
             raise self._recording.fail(line, None, problem, AGAIN)
         segment = parse_segment(text, self._signs)
         if not TAG.fullmatch(tag := segment.at(0)):

@@ -19,7 +19,7 @@ from market.meter_files.curves.series import STEPS_S
 from market.meter_files.standards.edifact import AGAIN, MAX_SEGMENT, Segment, parse_segment
 from market.meter_files.standards.flows import Flow
 from market.meter_files.tables.zones import Bools
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 QUALITIES = {
     **dict.fromkeys(("220", "46"), Quality.MEASURED),  # true value; delivered quantity in D.99A
@@ -213,7 +213,7 @@ def _aligned(
             minutes = (ends_s[place] - starts_s[place]) / 60
             problem = Message(
                 "its interval of %(minutes)s minutes does not fit the clock's quarter hours",
-                minutes=f"{minutes:g}",
+                minutes=figure(minutes, "g"),
             )
             raise recording.fail(int(lines[place]), "QTY", problem, Message("ask for a corrected load curve"))
         even_starts_s[run] = first_s + step_s * np.arange(run.size)

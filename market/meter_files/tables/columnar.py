@@ -18,7 +18,7 @@ from pyarrow import compute, csv, parquet
 from market.meter_files.tables.coded import Coded, CodedRows
 from market.meter_files.tables.numbers import EITHER
 from market.meter_files.tables.table import BLOCK_CELLS, MAX_KEY, Block, DataError, Opener
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 PARQUET_CELLS: Final = 1_000_000
 """Number of a Parquet file's cells that are in memory at one time."""
@@ -103,7 +103,7 @@ def _open_parquet(file: Path, stream: IO[bytes]) -> tuple[parquet.ParquetFile, l
 def _require_short_cells(file: Path, source: parquet.ParquetFile, name: str) -> None:
     for batch in source.iter_batches(PROBED_ROWS, columns=[name], use_threads=False):
         if batch.nbytes > 2 * PROBED_ROWS * MAX_KEY:
-            problem = Message("has a cell of more than %(count)s characters", count=f"{MAX_KEY:,}")
+            problem = Message("has a cell of more than %(count)s characters", count=figure(MAX_KEY, ","))
             raise DataError(file=file, column=name, problem=problem, remedy=Message("correct it"))
 
 

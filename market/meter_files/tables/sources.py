@@ -24,7 +24,7 @@ from market.meter_files.tables.table import (
 )
 from market.meter_files.tables.wide_sheets import Streaming, streamed_book
 from market.meter_files.tables.workbooks import sheets_of
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 ZIP, OLD_WORKBOOK = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 WORKBOOK_HAS = {"xl/workbook.xml", "xl/workbook.bin", "content.xml"}
@@ -203,7 +203,7 @@ def _members(file: Path, archive: zipfile.ZipFile, intake: Intake) -> Iterator[F
         (each for each in archive.infolist() if not each.is_dir()), key=lambda each: each.filename
     )
     if len(members) > MAX_MEMBERS:
-        problem = Message("holds more than %(count)s files", count=f"{MAX_MEMBERS:,}")
+        problem = Message("holds more than %(count)s files", count=figure(MAX_MEMBERS, ","))
         raise DataError(file=file, problem=problem, remedy=Message("split it"))
     pairs = paired([member.filename for member in members])
     for member in members:

@@ -32,6 +32,7 @@ from wattloom.errors import WattloomError
 from wattloom.messages import (
     Message,
     Text,
+    figure,
     join_messages,
     joined,
     prefixed,
@@ -270,14 +271,14 @@ def _unreadable(failure: Exception) -> Message:
 
 def too_long(file: Path, most_bytes: int) -> DataError:
     """Return the error for a file that is longer than `most_bytes`."""
-    problem = Message("is longer than %(count)s bytes", count=f"{most_bytes:,}")
+    problem = Message("is longer than %(count)s bytes", count=figure(most_bytes, ","))
     return TooLarge(file=file, problem=problem, remedy=SPLIT)
 
 
 def require_few_columns(file: Path, line: int, columns: int) -> None:
     """Raise `DataError` if a row has more than `MAX_COLUMNS` cells."""
     if columns > MAX_COLUMNS:
-        problem = Message("has more than %(count)s columns", count=f"{MAX_COLUMNS:,}")
+        problem = Message("has more than %(count)s columns", count=figure(MAX_COLUMNS, ","))
         raise DataError(file=file, line=line, problem=problem, remedy=SPLIT)
 
 

@@ -21,7 +21,7 @@ import numpy as np
 import numpy.typing as npt
 
 from market.meter_files.tables.table import BLOCK_CELLS, HEADER_WITHIN_LINES, READ_BYTES, Block
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 MAX_SHEET_BYTES, MAX_OTHER_BYTES, MAX_ROW_BYTES = 8 << 30, 32 << 20, 8 << 20
 """Size limits after unpacking: for a sheet, for the shared strings and sheet lists, and for a row."""
@@ -116,7 +116,9 @@ def _blocks(rows: Iterator[tuple[int, list[str]]]) -> Iterator[Block]:
 def _row_texts(archive: zipfile.ZipFile, name: str) -> Iterator[str]:
     """Yield the XML of each row of a sheet, without the leading `<row`."""
     if archive.getinfo(name).file_size > MAX_SHEET_BYTES:
-        raise DamagedSheet(Message("a sheet has more than %(count)s bytes", count=f"{MAX_SHEET_BYTES:,}"))
+        raise DamagedSheet(
+            Message("a sheet has more than %(count)s bytes", count=figure(MAX_SHEET_BYTES, ","))
+        )
     with _opened(archive, name) as stream:
         text = stream.read(READ_BYTES)
         if (start := re.search(r"<(\w+:)?sheetData\s*(/?)>", text)) is None:
@@ -181,7 +183,9 @@ def _places(markup: str) -> _TextPlaces:
         stated, is_shared, count = _cell(cell) if len(cell) < 100 else _cell.__wrapped__(cell)
         column = column + 1 if stated is None else stated
         if column >= MAX_COLUMNS:
-            raise DamagedSheet(Message("a sheet has more than %(count)s columns", count=f"{MAX_COLUMNS:,}"))
+            raise DamagedSheet(
+                Message("a sheet has more than %(count)s columns", count=figure(MAX_COLUMNS, ","))
+            )
         if count:
             of_columns[column] = at
             if is_shared:

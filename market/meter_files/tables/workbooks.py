@@ -14,7 +14,7 @@ from typing import IO, Any, NamedTuple
 from market.meter_files.tables import table, workbook_process
 from market.meter_files.tables.numbers import EITHER
 from market.meter_files.tables.table import Block, DataError
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 MEGABYTE = 1 << 20
 LEAST_MEMORY_BYTES, MAX_MEMORY_BYTES = 512 * MEGABYTE, 4_096 * MEGABYTE
@@ -59,7 +59,7 @@ def sheets_of(file: Path, part: str, data: bytes, *, most_cells: int, as_shown: 
         remedy = Message("delete stray cells far from the table, or save the sheet as CSV")
         problem = Message("is a workbook that is damaged, or needs too much memory or time for its size")
         if ended.returncode == workbook_process.TOO_MANY_CELLS:
-            problem = Message("has a sheet of more than %(count)s cells", count=f"{most_cells:,}")
+            problem = Message("has a sheet of more than %(count)s cells", count=figure(most_cells, ","))
         elif ended.returncode == workbook_process.REFUSED:
             problem = Message("is a workbook that cannot be read")
             remedy = Message("save it as xlsx without a password, or as CSV")

@@ -22,7 +22,7 @@ from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.single_documents import DocumentService
 from market.storage.folder import Town
 from market.storage.records import Records
-from market.units import money
+from market.units import money_figure
 from wattloom.messages import (
     Message,
 )
@@ -116,8 +116,8 @@ def _choose(
         raise BillingError(
             Message(
                 "fee: %(fee)s is too much; write at most %(most)s",
-                fee=money(fee_cents),
-                most=money(MAX_FEE_CENTS),
+                fee=money_figure(fee_cents),
+                most=money_figure(MAX_FEE_CENTS),
             )
         )
     owing = [(each, {books.heads[line.number].home for line in each.reminder.lines}) for each in due]

@@ -25,7 +25,7 @@ from market.office.invoice_runs.report import Pending, RunReport
 from market.office.invoice_runs.uneven_accounts import evening_reference, find_uneven
 from market.storage.folder import Town
 from market.tariffs.invoice_lines import to_cents
-from market.units import money
+from market.units import money_figure
 from wattloom.messages import (
     Message,
     Text,
@@ -161,12 +161,12 @@ def _doubt(home: str, leftover: _Leftover | None, withheld_cents: int, gap: Gap)
     if leftover is None:
         fact = Message(
             "%(amount)s of its earnings stay in its account, which lacks the money",
-            amount=money(withheld_cents),
+            amount=money_figure(withheld_cents),
         )
     elif (cents := leftover.held_cents - leftover.credited_cents) > 0:
-        fact = Message("has left, and its account has %(amount)s", amount=money(cents))
+        fact = Message("has left, and its account has %(amount)s", amount=money_figure(cents))
     else:
-        fact = Message("has left, and its account lacks %(amount)s", amount=money(-cents))
+        fact = Message("has left, and its account lacks %(amount)s", amount=money_figure(-cents))
     return Message(
         "%(home)s: %(fact)s; invoices from before a restore, or your own, may have settled that; "
         "compare with them before you ask or pay; even the account out with `wattloom market "
@@ -183,9 +183,11 @@ def _warnings(home: str, leftover: _Leftover, books: Receivables) -> Iterator[Te
         kept = Message(
             "%(home)s: has left, and its account has %(amount)s that no invoice pays out",
             home=home,
-            amount=money(own_cents),
+            amount=money_figure(own_cents),
         )
-        unpaid = Message("it has not paid %(amount)s that you have written off", amount=money(written_off))
+        unpaid = Message(
+            "it has not paid %(amount)s that you have written off", amount=money_figure(written_off)
+        )
         advice = Message("pay it back with `wattloom market deposit --pay-back`")
         yield join_messages([kept, unpaid if written_off else "", advice])
     elif (lacking_cents := -leftover.held_cents) > ROUNDING_CENTS:
@@ -193,5 +195,5 @@ def _warnings(home: str, leftover: _Leftover, books: Receivables) -> Iterator[Te
             "%(home)s: has left, and its account lacks %(amount)s that no invoice asks for; ask for a "
             "transfer, and book it with `wattloom market deposit`",
             home=home,
-            amount=money(lacking_cents),
+            amount=money_figure(lacking_cents),
         )

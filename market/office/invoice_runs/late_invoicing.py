@@ -37,7 +37,7 @@ from market.storage.late_marking import mark_late
 from market.storage.readings.day_readings import readings_of
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
-from market.units import money
+from market.units import money, money_figure
 from wattloom.messages import (
     Message,
     joined,
@@ -194,7 +194,8 @@ def _status(correction: LateCorrection) -> Message:
     if correction.amounts is None:
         return Message("a late correction waits for a clerk")
     return Message(
-        "a late correction of %(amount)s waits for a clerk", amount=money(correction.amounts.total_cents)
+        "a late correction of %(amount)s waits for a clerk",
+        amount=money_figure(correction.amounts.total_cents),
     )
 
 

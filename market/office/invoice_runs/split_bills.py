@@ -52,6 +52,7 @@ from network.client import AsyncClient, Refused, list_all_async, whole
 from wattloom.messages import (
     Message,
     Text,
+    figure,
     joined,
     message_of,
     prefixed,
@@ -373,8 +374,8 @@ def _doubts(found: SplitBills, stated: Tariff) -> Iterator[Text]:
         yield Message(
             "members have received %(received)s kWh and given %(given)s kWh, and %(count)s quarter hours do "
             "not add up; see that the members and the files have all metering points",
-            received=f"{quality.received_milli_wh / MILLI_WH_PER_KWH:.3f}",
-            given=f"{quality.given_milli_wh / MILLI_WH_PER_KWH:.3f}",
+            received=figure(quality.received_milli_wh / MILLI_WH_PER_KWH, ".3f"),
+            given=figure(quality.given_milli_wh / MILLI_WH_PER_KWH, ".3f"),
             count=quality.uneven_slots,
         )
     points = (point for _, statement in found.new for point in statement.points)

@@ -26,7 +26,7 @@ from chaincode.api.versions import DEBTS_ITEMISED
 from market import typed_numbers
 from market.office.partners.shared_energy import EPOCH, SharedEnergy, SharedMonth
 from market.storage.folder import Town
-from market.units import NANO, money
+from market.units import NANO, money_figure
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, year_and_month
@@ -247,7 +247,7 @@ def _check_payment(found: UtilitiesMonth, partner: str, cents: int) -> None:
         raise UtilitiesError(
             Message(
                 "the statement asks for only %(amount)s; book that, and send the rest back",
-                amount=money(owed.due_cents),
+                amount=money_figure(owed.due_cents),
             )
         )
 

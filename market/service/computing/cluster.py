@@ -17,7 +17,7 @@ from market.storage.settings import ClusterSettings, SettingsError
 from wattloom.health import Part, State
 from wattloom.loaded_certificates import note_loaded
 from wattloom.logs import log
-from wattloom.messages import Message, Text, message_of, raised_message, system_reason
+from wattloom.messages import Message, Text, message_of, raised_message, system_reason, with_detail
 from wattloom.supervision import Supervisor, Task
 
 ANSWER_WITHIN_S: Final = 20
@@ -313,16 +313,13 @@ def load_security(settings: ClusterSettings, folder: Path) -> Security:
 
 
 def _describe(error: BaseException) -> Message:
-    """Return the first cause of an error, because Dask reports a refused certificate as a timeout."""
+    """Describe the first cause of an error, because Dask reports a refused certificate as a timeout."""
     if own := raised_message(error):
         return own
     while isinstance(error.__cause__, Exception):
         error = error.__cause__
     if isinstance(error, ssl.SSLError) or "SSLError" in str(error):
-        return Message(
-            "TLS has failed; check that all certificates are valid and from the same CA (%(reason)s)",
-            reason=error,
-        )
-    return message_of(" ".join(str(error).split())[:300]) or Message(
-        "the scheduler or a worker does not answer"
-    )
+        reason = Message("TLS has failed; check that all certificates are valid and from the same CA")
+    else:
+        reason = Message("the scheduler or a worker does not answer")
+    return with_detail(reason, " ".join(str(error).split())[:300])

@@ -20,7 +20,7 @@ from market.homes.home import Home
 from market.households.aliases import alias_of
 from market.households.household import Household
 from wattloom.errors import WattloomError
-from wattloom.messages import Message
+from wattloom.messages import Message, with_detail
 
 YOUNG_OBJECTS: Final = 50_000
 """The garbage collector's threshold in a worker. Tasks create many objects, but hardly any cycles."""
@@ -108,9 +108,8 @@ def run_packed(needed_release: str, packed: bytes) -> bytes:
     try:
         return pickle.dumps(unpack(packed)(), pickle.HIGHEST_PROTOCOL)
     except (MemoryError, ImportError, OSError) as error:  # tasks are pure, so these come from the machine
-        raise WorkersFailed(
-            Message("a worker has failed with %(kind)s: %(reason)s", kind=type(error).__name__, reason=error)
-        ) from None
+        reason = Message("a worker has failed with %(kind)s", kind=type(error).__name__)
+        raise WorkersFailed(with_detail(reason, error)) from None
     except Exception as error:  # noqa: BLE001 - the service raises it again
         return _pack_error(error)
 

@@ -11,7 +11,7 @@ import msgspec
 
 from market.service.computing.packing import WorkersFailed, release, run_packed
 from wattloom import logs
-from wattloom.messages import Message
+from wattloom.messages import Message, with_detail
 from wattloom.processes import STARTERS, ProcessIdentity, end_with_starters
 
 MIN_PROCESSES: Final = 2
@@ -42,10 +42,11 @@ class Processes:
             except (OSError, RuntimeError) as error:  # with a timeout, and a broken or closed pool
                 if self._pool is pool:
                     await self.close()
-                reason = str(error).partition(". ")[0] or Message(
-                    "a task has not ended within %(seconds)s s", seconds=f"{timeout_s:.0f}"
-                )
-                raise WorkersFailed(reason) from error
+                if isinstance(error, TimeoutError):
+                    reason = Message("a task has not ended within %(seconds)s s", seconds=f"{timeout_s:.0f}")
+                else:
+                    reason = Message("a worker process has ended or cannot start")
+                raise WorkersFailed(with_detail(reason, str(error).partition(". ")[0])) from error
 
     async def close(self) -> None:
         """Kill the processes. Tasks write nothing, so nothing is lost."""

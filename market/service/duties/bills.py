@@ -44,7 +44,7 @@ from market.storage.periods import LATE_DAYS
 from market.storage.readings.day_readings import readings_of
 from market.units import NANO
 from network.client import Refused, list_all_async, whole
-from wattloom.messages import Message, Text, join_messages, joined
+from wattloom.messages import Message, Text, figure, join_messages, joined
 
 MARGIN_S: Final = 3_600
 """Safety margin before the ledger stops accepting a day's corrections, s."""
@@ -352,7 +352,7 @@ def _summary(
         parts.append(Message("%(count)s by estimates", count=estimated))
     if moved:
         parts.append(Message("%(count)s for nothing after a move", count=moved))
-    return joined([*parts, Message("%(amount)s in all", amount=f"{sum(amounts.values()) / NANO:.2f}")])
+    return joined([*parts, Message("%(amount)s in all", amount=figure(sum(amounts.values()) / NANO, ".2f"))])
 
 
 def _result(summary: Message, warnings: Sequence[Message], ending: Text = "") -> DutyResult:

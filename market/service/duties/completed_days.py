@@ -49,9 +49,7 @@ async def bill_completed_days(market: Market) -> None:
 
 
 def _has_note(entry: Entry, note: Text) -> bool:
-    if entry.message is None:  # a very long note, or one of an earlier release
-        return str(note) in entry.note
-    return message_of(note) in messages_in(entry.message)
+    return message_of(note) in messages_in(entry.message or entry.note)
 
 
 def _may_bill(market: Market, morning: Entry) -> bool:

@@ -41,7 +41,7 @@ from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 from wattloom import DAY_S
 from wattloom.logs import log
-from wattloom.messages import Message, day_and_time
+from wattloom.messages import Message, day_and_time, figure
 from wattloom.processes import check_stop
 
 STALE_S: Final = 2 * DAY_S
@@ -311,8 +311,8 @@ async def _prove(market: Market, event: GridEvent, remade: Mapping[str, Baseline
         Message(
             "%(event)s: %(delivered)s of %(asked)s kWh delivered, %(paid)s paid",
             event=named,
-            delivered=f"{delivered_kwh:.1f}",
-            asked=f"{asked_kwh:.1f}",
-            paid=f"{done.paid_nano / NANO:.2f}",
+            delivered=figure(delivered_kwh, ".1f"),
+            asked=figure(asked_kwh, ".1f"),
+            paid=figure(done.paid_nano / NANO, ".2f"),
         )
     )

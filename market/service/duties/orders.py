@@ -26,7 +26,7 @@ from market.storage.order_books import ask_misfit
 from network.client import Receipt, Refused
 from network.transactions import NONCE_BYTES, TransactionExpired, sign
 from wattloom.logs import log
-from wattloom.messages import Message, joined
+from wattloom.messages import Message, figure, joined
 
 ORDER_WITHIN_S: Final = 300
 """Validity of a slot's order transactions, s of machine time from when the slot's duty was due."""
@@ -178,7 +178,7 @@ def summarise_orders(
             Message(
                 "%(count)s found no place among the %(places)s of a full book",
                 count=no_room,
-                places=f"{places:,}",
+                places=figure(places, ","),
             )
         ]
         if no_room

@@ -45,7 +45,7 @@ from wattloom.health import (
     reason_of,
     state_of_disk,
 )
-from wattloom.messages import Message, join_messages
+from wattloom.messages import Message, figure, join_messages
 
 TIMEOUT_S: Final = 3.0
 NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
@@ -274,7 +274,7 @@ def _reach(gateways: list[Gateway], *, is_own: bool) -> Check:
 def _disks(nodes: list[NodeDescription]) -> Check:
     """Check the nodes' disks. This only warns: the ledger goes on without a node, and its owner must act."""
     full = [
-        Message("%(node)s (%(free)s GB free)", node=each.name, free=f"{each.disk_free_bytes / GB:.1f}")
+        Message("%(node)s (%(free)s GB free)", node=each.name, free=figure(each.disk_free_bytes / GB, ".1f"))
         for each in nodes
         if state_of_disk(each.disk_free_bytes, each.disk_total_bytes) is not State.OK
     ]

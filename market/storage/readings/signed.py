@@ -21,7 +21,7 @@ from market.storage.periods import CORRECTION, METERS, earliest_day, homes_by_me
 from market.storage.records import Records
 from market.storage.records.certified_meters import CertifiedMeter, FindingKind, MeterFinding, SignedDay
 from market.units import WH_PER_KWH
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, figure, message_of
 
 TOLERANCE_WH: Final = 10
 """Largest difference in a slot between a file and the meter that counts as rounding."""
@@ -182,7 +182,9 @@ def _overload(reading: SignedReading, homes: Sequence[Household], slots: range) 
     """Describe a power that none of the homes' connections can carry; None if the reading has none."""
     most_kw = max(map(abs, reading.net_wh)) * 3600 / slots.step / WH_PER_KWH
     if most_kw > OVER_CONNECTION * max((home.connection_kw for home in homes), default=0):
-        return Message("%(power)s kW are more than the home's connection can carry", power=f"{most_kw:,.0f}")
+        return Message(
+            "%(power)s kW are more than the home's connection can carry", power=figure(most_kw, ",.0f")
+        )
     return None
 
 
@@ -257,6 +259,6 @@ def _difference(filed: Reading, signed: SignedReading) -> Message | None:
     return Message(
         "in %(share)s slots the file has %(file)s kWh, the meter %(meter)s",
         share=share,
-        file=f"{file_kwh:.3f}",
-        meter=f"{meter_kwh:.3f}",
+        file=figure(file_kwh, ".3f"),
+        meter=figure(meter_kwh, ".3f"),
     )

@@ -34,7 +34,7 @@ from market.storage.readings.communities import (
 from market.storage.readings.split_months import month_slots, some_points
 from market.storage.records import Records
 from market.storage.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
-from wattloom.messages import Message, Remedy, Text, prefixed
+from wattloom.messages import Message, Remedy, Text, figure, prefixed
 from wattloom.processes import check_stop
 
 MAX_MILLI_WH: Final = 10**10
@@ -147,7 +147,7 @@ def _require_no_future(calendar: SlotCalendar, file: Path, found: SplitFile, now
 
 def _require_shares(file: Path, found: SplitFile) -> None:
     if len(found.points) > MAX_POINTS:
-        problem = Message("has more than %(count)s metering points", count=f"{MAX_POINTS:,}")
+        problem = Message("has more than %(count)s metering points", count=figure(MAX_POINTS, ","))
         raise DataError(file=file, problem=problem, remedy=ONE_COMMUNITY)
     ask_again = Message("ask the grid operator for a new file")
     has_shares = found.layout == SDAT  # its shares may come in other files

@@ -9,9 +9,12 @@ from sqlalchemy import Executable, Row, select
 from market.storage.agenda import DONE, INCOMPLETE, Duty, Event, NoteKind
 from market.storage.records.part import RecordsPart
 from market.storage.records.tables import journal
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, with_values
 
 _LAST_ENTRY: Final = select(journal).order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(1)
+
+_LONGEST_MESSAGE: Final = 5_000
+"""Characters up to which a note keeps its message. The limit ends notes that quote their predecessor."""
 
 
 class Entry(NamedTuple):
@@ -97,9 +100,9 @@ def _entry(row: Row[Any]) -> Entry:
 
 
 def _encoded(note: Text) -> bytes | None:
-    """Return a message as JSON, unless its text must be truncated or changed to be stored."""
-    if isinstance(note, Message) and _storable(str(note)) == str(note):
-        return msgspec.json.encode(note)
+    """Return a message as JSON, with values that can be stored; None for a finished or an endless text."""
+    if isinstance(note, Message) and len(str(note)) <= _LONGEST_MESSAGE:
+        return msgspec.json.encode(with_values(note, _storable))
     return None
 
 

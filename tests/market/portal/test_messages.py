@@ -9,9 +9,10 @@ from market.portal.language import catalogue
 from market.portal.people.accounts import Role
 from market.storage.agenda import DONE, Duty, DutyResult, Event
 from market.tariffs.tariff import PRICES_PAGE
+from market.units import money_figure
 from tests.market.portal.message_sources import modules_with_messages
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Remedy
+from wattloom.messages import Message, Remedy, figure, join_messages, joined, with_detail
 
 SENTENCE = "%(home)s draws too much on %(day)s"
 COMMAND = ["wattloom", "market", "homes", "town"]
@@ -47,6 +48,26 @@ def test_a_page_translates_the_sentence_and_the_day_and_links_to_the_remedy(refu
 
 def test_a_page_names_the_command_of_a_remedy_that_has_no_page(refusal_page):
     assert "zu viel; sehen Sie die Haushalte an: wattloom market homes town" in refusal_page(too_high(""))
+
+
+def test_a_page_leaves_out_a_librarys_words(refusal_page):
+    page = refusal_page(with_detail(too_high("homes.show"), OSError("[Errno 111] refused")))
+    assert "zu viel · <a " in page
+    assert "Errno" not in page
+
+
+def test_a_german_page_has_german_separators_in_a_messages_numbers(refusal_page):
+    page = refusal_page(joined([figure(1234.5, ",.2f"), money_figure(-5)], " | "))
+    assert "1.234,50 | -0,05" in page
+
+
+def test_a_note_that_is_too_long_for_its_column_keeps_its_message(portal):
+    note = join_messages([too_high("")] * 20)
+    event = Event(2**40, Duty.BILL, 2**40, 2**40)
+    portal.records.note(event, DONE, note)
+    entry = portal.records.entry_of(event)
+    assert len(entry.note) == 1_000
+    assert entry.message == note
 
 
 def test_the_journal_keeps_the_messages_of_joined_notes(portal):

@@ -4,6 +4,7 @@ import hashlib
 import io
 import json
 import re
+import sqlite3
 import time
 from contextlib import closing
 from unittest.mock import patch
@@ -299,11 +300,14 @@ def test_staff_can_send_no_form_while_the_log_takes_no_entry(portal, staff, path
     carl = staff("carl")
     portal.accounts.invite(Role.GUEST, "ann", now_s=int(time.time()))
     links = carl.get("/office/users.json").json["links"]
-    locked = OperationalError("", {}, OSError("database is locked"))
+    cause = sqlite3.OperationalError("database is locked")
+    cause.sqlite_errorname = "SQLITE_BUSY"
+    locked = OperationalError("", {}, cause)
     with patch.object(portal.records._database, "writing", side_effect=locked):
         answer = carl.post(path, data={"link": links[0]["link_id"]})
     assert answer.status_code == 503
-    assert "database is locked" in answer.text
+    assert "another process holds its lock" in answer.text
+    assert "database is locked" not in answer.text
     assert carl.get("/office/users.json").json["links"] == links
 
 
