@@ -143,6 +143,13 @@ def with_meters_as_stored(known: Mapping[str, Household], homes: Sequence[Househ
     ]
 
 
+def with_same_meters(known: Mapping[str, Household], homes: Sequence[Household]) -> list[Household]:
+    """Return the changed homes, and the other homes that have or have had one of their meters."""
+    meters = _meter_ids(homes) - {""}
+    after = {**known, **{each.home: each for each in homes}}
+    return [each for each in after.values() if not meters.isdisjoint(_meter_ids([each]))]
+
+
 def _meter_ids(homes: Iterable[Household]) -> set[str]:
     return {
         meter

@@ -20,7 +20,7 @@ from market.office.customers.home_table import read_home_table
 from market.office.customers.lookup import customer_of
 from market.office.homes import importing
 from market.office.homes.importing import ImportResult, Remark
-from market.office.homes.search import HomeState, find_homes
+from market.office.homes.search import HomeState, describe_homes, find_homes
 from market.office.today import market_now_s, market_today
 from market.storage.folder import Town
 from market.storage.records import Records
@@ -131,8 +131,10 @@ def homes(
     """List or search the homes, with customer, meter IDs, days, last reading and open amount."""
     town = Town(folder)
     with closing(town.records()) as records:
-        found = find_homes(town, records, today=market_today(town, records), search=search, state=state)
-        statuses = _order_statuses(town, records, [home.household for home in found.homes])
+        today = market_today(town, records)
+        households = find_homes(town, records, today=today, search=search, state=state)
+        found = describe_homes(town, records, households, today=today)
+        statuses = _order_statuses(town, records, households)
     for problem in found.problems:
         warn(problem)
     if as_json:

@@ -14,7 +14,13 @@ from identity.credentials import ClientIdentity, load_pem, load_roots
 from identity.passphrases import PassphraseFile, read_passphrase
 from market.local_time import local_time
 from market.office.changes.change_log import changing_manufacturers, command_user
-from market.office.homes.meter_administration import MeterRow, enrol_from_files, meter_rows, revoke_by_clerk
+from market.office.homes.meter_administration import (
+    MeterRow,
+    enrol_from_files,
+    listed_meters,
+    meter_rows,
+    revoke_by_clerk,
+)
 from market.smart_meter.register_filter import MAX_POWER_KW
 from market.storage import meter_enrolment as enrolment
 from market.storage.folder import METER_ADMIN, Town
@@ -207,7 +213,7 @@ def meters(folder: Folder, as_json: AsJson = False) -> None:
     """List the certified meters, with the last day that each has signed, and whether it signs receipts."""
     town = Town(folder)
     with closing(town.records()) as records:
-        rows = meter_rows(town, records)
+        rows = meter_rows(town, records, listed_meters(town, records))
     if as_json:
         show_json(rows)
     elif rows:

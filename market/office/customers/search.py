@@ -1,7 +1,8 @@
 """The search of the office's lists. It takes what a clerk copies from a bank statement or an e-mail."""
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cached_property
 from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
@@ -36,8 +37,8 @@ class Searchable(NamedTuple):
     """
 
     name: str
-    texts: Sequence[str] = ()
-    identifiers: Sequence[str] = ()
+    texts: tuple[str, ...] = ()
+    identifiers: tuple[str, ...] = ()
 
 
 def searchable_customer(customer: Customer, *texts: str) -> Searchable:
@@ -65,32 +66,64 @@ class _PlainRow(NamedTuple):
 
 
 class SearchIndex(Generic[Row]):
-    """Rows that are prepared for many searches. Preparing them takes most of the time of a single search."""
+    """Rows that are prepared for many searches. Preparing them takes most of the time of a single search.
 
-    def __init__(self, rows: Iterable[Row], read: Callable[[Row], Searchable]) -> None:
-        self._rows = [(_PlainRow.of(read(row)), row) for row in rows]
+    `prepared` may be shared with earlier indexes, whose unchanged rows are then not prepared again.
+    """
 
-    def select(self, search: str) -> list[Row]:
+    def __init__(
+        self,
+        rows: Iterable[Row],
+        read: Callable[[Row], Searchable],
+        prepared: dict[Searchable, _PlainRow] | None = None,
+    ) -> None:
+        self._rows = list(rows)
+        self._read = read
+        self._prepared = {} if prepared is None else prepared
+
+    @cached_property
+    def _plain_rows(self) -> list[_PlainRow]:
+        searchables = list(map(self._read, self._rows))
+        for each in searchables:
+            if each not in self._prepared:
+                self._prepared[each] = _PlainRow.of(each)
+        return [self._prepared[each] for each in searchables]
+
+    def select(self, search: str, among: Callable[[Row], bool] = lambda _: True) -> list[Row]:
         """Return the rows that match a search best, in their order; a blank search returns all."""
         search = search[:LONGEST_SEARCH]
         if not search.strip():
-            return [row for _, row in self._rows]
+            return list(filter(among, self._rows))
         query = _Query(search)
-        ranked = [(query.rank(plain), row) for plain, row in self._rows]
+        rows = zip(self._plain_rows, self._rows, strict=True)
+        ranked = [(query.rank(plain), row) for plain, row in rows if among(row)]
         best = max((rank for rank, _ in ranked), default=0)
         return [row for rank, row in ranked if best and rank == best]
 
 
 def select(search: str, rows: Iterable[Row], read: Callable[[Row], Searchable]) -> list[Row]:
     """Search rows once; see `SearchIndex.select`."""
-    return SearchIndex(rows, read).select(search) if search.strip() else list(rows)
+    return SearchIndex(rows, read).select(search)
 
 
 def matching_homes(town: Town, records: Records, search: str, cache: SizeCache | None = None) -> set[str]:
     """Return the homes that a search finds, so that all lists about homes are searched in the same way."""
-    version = customers_version(town, records)
-    homes = (cache or SizeCache()).until_changed("home search", version, lambda: _index_homes(town, records))
-    return {each.home for each in homes.select(search)}
+    return {each.home for each in home_index(town, records, cache or SizeCache()).select(search)}
+
+
+def home_index(
+    town: Town, records: Records, cache: SizeCache, *, with_people: bool = True
+) -> SearchIndex[Household]:
+    """Return all homes, to be searched by their names and meters, and `with_people` by their customers."""
+
+    def index() -> SearchIndex[Household]:
+        customers = _readable_customers(town, records) if with_people else {}
+        prepared: dict[Searchable, _PlainRow] = cache.until_changed("prepared rows", None, dict)
+        return SearchIndex(
+            _homes_with_points(records), lambda home: _searchable_home(home, customers), prepared
+        )
+
+    return cache.until_changed(("home search", with_people), customers_version(town, records), index)
 
 
 def customers_version(town: Town, records: Records) -> tuple[int, str]:
@@ -98,15 +131,14 @@ def customers_version(town: Town, records: Records) -> tuple[int, str]:
     return records.homes_version(), stamp_of(town.path / CUSTOMERS)
 
 
-def _index_homes(town: Town, records: Records) -> SearchIndex[Household]:
+def _readable_customers(town: Town, records: Records) -> dict[str, Customer]:
     try:
-        customers = homes_customers(town, records)
+        return homes_customers(town, records)
     except BillingError:  # the list of homes names the mistake
-        customers = records.customers()
-    return SearchIndex(homes_with_points(records), lambda home: searchable_home(home, customers))
+        return records.customers()
 
 
-def homes_with_points(records: Records) -> Iterator[Household]:
+def _homes_with_points(records: Records) -> Iterator[Household]:
     """Yield all homes; a member has its metering points in place of a meter."""
     points = records.points()
     for home in records.households():
@@ -114,7 +146,7 @@ def homes_with_points(records: Records) -> Iterator[Household]:
         yield replace(home, meter=named) if named else home
 
 
-def searchable_home(home: Household, customers: Mapping[str, Customer]) -> Searchable:
+def _searchable_home(home: Household, customers: Mapping[str, Customer]) -> Searchable:
     """Return what a search reads of a home and its customer."""
     former = (each.meter for each in home.former_meters)
     return searchable_customer(customers.get(home.home, NOBODY), home.home, *home.meters, *former)

@@ -11,6 +11,7 @@ import msgspec
 from identity.credentials import load_pem
 from identity.device_certificates import parse_device
 from identity.errors import IdentityError
+from market.households.household import Household
 from market.office.changes.change_log import log_action
 from market.office.today import market_now_s
 from market.smart_meter.reports import Readiness
@@ -51,11 +52,24 @@ def _state_of(meter: CertifiedMeter, home: str) -> Literal["waiting", "installed
     return "installed" if home and meter.installed_for == home else "waiting"
 
 
-def meter_rows(town: Town, records: Records) -> list[MeterRow]:
-    """Return all certified meters, the newest first."""
+def listed_meters(town: Town, records: Records, home: str = "") -> list[CertifiedMeter]:
+    """Return all certified meters, or those that a home has or gets next; the newest first."""
+    meters = records.certified_meters()[::-1]
+    if not home:
+        return meters
+    owners = _owners(town, records)
+    return [each for each in meters if each.meter in owners and owners[each.meter].home == home]
+
+
+def _owners(town: Town, records: Records) -> dict[str, Household]:
+    return homes_of_meters(records.households(), town.settings.calendar.day(market_now_s(town, records)))
+
+
+def meter_rows(town: Town, records: Records, meters: Sequence[CertifiedMeter]) -> list[MeterRow]:
+    """Return the rows of some meters, such as those of one page."""
     day = town.settings.calendar.day
-    last_s = records.last_signed_days()
-    homes = homes_of_meters(records.households(), day(market_now_s(town, records)))
+    last_s = records.last_signed_days([each.lfdi for each in meters])
+    homes = _owners(town, records)
 
     def row(each: CertifiedMeter) -> MeterRow:
         home = homes[each.meter].home if each.meter in homes else ""
@@ -71,7 +85,7 @@ def meter_rows(town: Town, records: Records) -> list[MeterRow]:
             receipts=each.readiness,
         )
 
-    return list(map(row, reversed(records.certified_meters())))
+    return list(map(row, meters))
 
 
 def enrol_from_files(

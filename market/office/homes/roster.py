@@ -39,8 +39,7 @@ class ImportRoster:
         self.homes: Final = {each.home: each for each in records.households()}
         self.customers: Final = homes_customers(town, records)
         self._has_run = records.last_entry() is not None
-        self._read = records.last_read_days()
-        self._billed = records.first_billed_days()
+        self._records = records
         self._earliest = town.earliest_day(today)
         self._opened = min(town.tariffs.first_days(), default=date.max)
         self._by_meter: dict[str, set[str]] = defaultdict(set)
@@ -56,6 +55,14 @@ class ImportRoster:
         used = named | self._known
         names = (f"home{number:04d}" for number in count(1))
         self._free: Iterator[str] = (each for each in names if each not in used and town.is_free_name(each))
+
+    @cached_property
+    def _read(self) -> dict[str, int]:
+        return self._records.last_read_days()
+
+    @cached_property
+    def _billed(self) -> dict[str, int]:
+        return self._records.first_billed_days()
 
     def put(self, home: Household, customer: Customer | None) -> None:
         """Add or update a home and its customer, for the checks of later rows."""

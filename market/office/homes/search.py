@@ -1,9 +1,10 @@
 """The table of homes that staff search: customers, meters, state, last reading and open amount."""
 
 import os
+from collections.abc import Sequence
 from datetime import date
 from enum import StrEnum
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 
 import msgspec
@@ -16,9 +17,10 @@ from market.households.household import Household
 from market.local_time import local_time
 from market.office.cells import Say
 from market.office.customers.lookup import homes_customers
-from market.office.customers.search import NOBODY, homes_with_points, searchable_home, select
+from market.office.customers.search import NOBODY, customers_version, home_index
 from market.storage.folder import Town
 from market.storage.records import Records
+from market.storage.size_cache import SizeCache
 from wattloom.messages import (
     message_of,
 )
@@ -54,7 +56,7 @@ class FoundHome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FoundHomes(msgspec.Struct, frozen=True):
-    """The search result, sorted by home, and the errors that left some of its columns empty."""
+    """The rows of some homes, and the errors that left some of their columns empty."""
 
     homes: list[FoundHome]
     problems: list[str]
@@ -68,16 +70,32 @@ def find_homes(
     search: str = "",
     state: HomeState | None = None,
     with_people: bool = True,
-    say: Say = str,
-) -> FoundHomes:
-    """Return the homes whose pseudonym, meter IDs or customer match a search.
+    cache: SizeCache | None = None,
+) -> list[Household]:
+    """Return the homes whose pseudonym, meter IDs or, `with_people`, customer match a search."""
+    index = home_index(town, records, cache or SizeCache(), with_people=with_people)
+    return index.select(search, lambda home: state is None or state == state_of(home, today))
 
-    Without `with_people`, customers are neither searched nor returned.
-    """
+
+def describe_homes(
+    town: Town,
+    records: Records,
+    homes: Sequence[Household],
+    *,
+    today: date,
+    with_people: bool = True,
+    say: Say = str,
+    cache: SizeCache | None = None,
+) -> FoundHomes:
+    """Return the rows of some homes, such as those of one page."""
     problems: list[str] = []
     customers: dict[str, Customer] = {}
     try:
-        customers = homes_customers(town, records) if with_people else {}
+        if with_people:
+            read = partial(homes_customers, town, records)
+            customers = (cache or SizeCache()).until_changed(
+                "homes' customers", customers_version(town, records), read
+            )
     except BillingError as error:
         problems.append(say(message_of(error)))
         customers = records.customers()
@@ -86,11 +104,11 @@ def find_homes(
     except BillingError as error:
         problems.append(say(message_of(error)))
         owed = None
-    read_s = records.last_read_days()
-    ended_s = records.last_read_days(before_s=town.settings.slots_of(today).start)
-    homes = [each for each in homes_with_points(records) if state in (None, state_of(each, today))]
+    names = [each.home for each in homes]
+    read_s = records.last_read_days(names)
+    ended_s = records.last_read_days(names, before_s=town.settings.slots_of(today).start)
     found = []
-    for each in select(search, homes, lambda home: searchable_home(home, customers)):
+    for each in homes:
         customer = customers.get(each.home, NOBODY)
         day_s = read_s.get(each.home)
         until_s = ended_s.get(each.home)

@@ -49,7 +49,7 @@ def _by_own_names(balances: list[AccountBalance], stamps: list[str]) -> SearchIn
     return the_portal().by_size.until_changed(
         "account search",
         stamps,
-        lambda: SearchIndex(balances, lambda each: Searchable(each.name, each.homes)),
+        lambda: SearchIndex(balances, lambda each: Searchable(each.name, tuple(each.homes))),
     )
 
 

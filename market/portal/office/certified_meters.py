@@ -3,15 +3,22 @@
 from collections.abc import Callable
 
 import msgspec
-from flask import Blueprint, redirect, render_template, request, url_for
+from flask import Blueprint, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.office.homes.meter_administration import MeterRow, enrol_from_files, meter_rows, revoke_by_clerk
+from market.office.homes.meter_administration import (
+    MeterRow,
+    enrol_from_files,
+    listed_meters,
+    meter_rows,
+    revoke_by_clerk,
+)
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.uploads import uploaded
+from market.portal.paging import page_of
 from market.storage.meter_enrolment import MeterRefused, manufacturers_of, meter_named
 from market.storage.records.certified_meters import CertifiedMeter
 
@@ -29,7 +36,7 @@ class CertifiedMetersPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/meters.json", endpoint="as_json")
 def meters() -> PageResponse[CertifiedMetersPage]:
     """Show the certified meters."""
-    return show("certified_meters.html", _figures(), typed=request.args)
+    return _page(typed=request.args)
 
 
 @bp.post("/office/meters")
@@ -66,15 +73,17 @@ def _answer(enter: Callable[[], CertifiedMeter], done: str) -> ResponseReturnVal
     try:
         enter()
     except (MeterRefused, ConsoleError) as refusal:
-        shown = {"typed": request.form, "problem": translated(refusal)}
-        return render_template("certified_meters.html", figures=_figures(), **shown), 422
+        return _page(typed=request.form, problem=translated(refusal)), 422
     return redirect(url_for(".show", done=done), code=303)
 
 
-def _figures() -> CertifiedMetersPage:
+def _page(**context: object) -> PageResponse[CertifiedMetersPage]:
+    """Show one page of the meters; the JSON has all of them."""
     portal = the_portal()
-    home = request.args.get("home", "")
-    return CertifiedMetersPage(
+    found = listed_meters(portal.town, portal.records, request.args.get("home", ""))
+    page = page_of(found, size=len(found) + 1 if request.path.endswith(".json") else None)
+    figures = CertifiedMetersPage(
         manufacturers=list(manufacturers_of(portal.town)),
-        meters=[each for each in meter_rows(portal.town, portal.records) if home in ("", each.home)],
+        meters=meter_rows(portal.town, portal.records, page.rows),
     )
+    return show("certified_meters.html", figures, page=page, **context)

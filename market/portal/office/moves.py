@@ -141,5 +141,5 @@ def _figures(name: str) -> PeriodsPage:
         home=tenancy_of(known[name], calendar),
         next_home=None if after is None else tenancy_of(after, calendar),
         earliest=the_portal().town.earliest_day(the_portal().today()),
-        has_bills=name in portal.records.first_billed_days(),
+        has_bills=name in portal.records.first_billed_days([name]),
     )

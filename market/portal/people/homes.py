@@ -9,7 +9,7 @@ from flask.typing import ResponseReturnValue
 
 from market.households.consent import Purpose
 from market.office.homes.order_status import OrderStatus
-from market.office.homes.search import FoundHome, HomeState, find_homes
+from market.office.homes.search import FoundHome, HomeState, describe_homes, find_homes
 from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.context import the_portal
@@ -93,21 +93,29 @@ def homes() -> PageResponse[HomesPage]:
         search=asked.get("q", "")[:200],
         state=asked.get("state", type=HomeState),
         with_people=sees_customer(),
-        say=answer_text,
+        cache=portal.by_size,
     )
     is_paged = "page" in asked or not request.path.endswith(".json")
-    page = page_of(found.homes, size=PAGE_SIZE if is_paged else len(found.homes) + 1)
-    shown = page.rows
-    statuses = statuses_of([home.household for home in shown])
-    listed = [_listed(home, statuses.get(home.household.home)) for home in shown]
+    page = page_of(found, size=PAGE_SIZE if is_paged else len(found) + 1)
+    shown = describe_homes(
+        portal.town,
+        portal.records,
+        page.rows,
+        today=portal.today(),
+        with_people=sees_customer(),
+        say=answer_text,
+        cache=portal.by_size,
+    )
+    statuses = statuses_of(page.rows)
+    listed = [_listed(home, statuses.get(home.household.home)) for home in shown.homes]
     figures = HomesPage(
         homes=[(each.home, each.meter) for each in listed],
         listed=listed,
-        found=len(found.homes),
-        agreed=sum(home.household.agent_orders for home in found.homes),
+        found=len(found),
+        agreed=sum(home.agent_orders for home in found),
         page=page.number,
         pages=page.pages,
-        problems=found.problems,
+        problems=shown.problems,
         visits=portal.accounts.visits.newest(most=SHOWN_VISITS),
     )
     return show("homes.html", figures)

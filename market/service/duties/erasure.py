@@ -126,7 +126,7 @@ def _awaits_first_run(town: Town, records: Records, home: str) -> bool:
 
     If the service was stopped, that run can be delayed until after the home's erasure is due.
     """
-    is_billed = (town.path / CUSTOMERS).is_file() and home in records.first_billed_days()
+    is_billed = (town.path / CUSTOMERS).is_file() and home in records.first_billed_days([home])
     return is_billed and customer_of(town, records, home) is not None
 
 

@@ -72,7 +72,7 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
                 )
             )
     households = records.households()
-    last_s = records.last_signed_days()
+    last_s = records.last_signed_days(meters)
     homes = homes_of_meters(households, moment.today)
     silent = [
         Message("%(meter)s has signed nothing after %(day)s", meter=each.meter, day=last)

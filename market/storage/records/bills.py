@@ -1,10 +1,10 @@
 """Database records for billing: readings, days marked for billing, statements, baselines and archives."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Final
+from typing import Any, Final
 
 import msgspec
-from sqlalchemy import Column, ColumnElement, bindparam, delete, func, select
+from sqlalchemy import Column, ColumnElement, Select, bindparam, delete, func, select
 
 from chaincode.api.records import decode, encode
 from market.billing.bills.archive import Leaf, PeriodCopy
@@ -52,6 +52,7 @@ _UNASSIGNED: Final = select(set_aside.c.day_start_s, set_aside.c.meter, set_asid
 _READING_CHANGES: Final = select(func.sum(reading_changes.c.changes).label("changes")).where(
     reading_changes.c.day_start_s < bindparam("before_s")
 )
+_IS_NAMED: Final = households.c.home.in_(bindparam("homes", expanding=True))
 _LAST_READ: Final = select(  # one look into the index for each home; `max` by group would read all of it
     households.c.home,
     select(readings.c.day_start_s)
@@ -108,10 +109,21 @@ class BillRecords(RecordsPart):
             found.setdefault(day_start_s, {})[meter] = _READING.decode(reading)
         return found
 
-    def last_read_days(self, *, before_s: int = 2**62) -> dict[str, int]:
-        """Return, by home, the start of the last day with a meter reading that begins before a time."""
-        rows = self._database.rows(_LAST_READ, before_s=before_s)
-        return {row.home: row.day_start_s for row in rows if row.day_start_s is not None}
+    def last_read_days(
+        self, homes: Collection[str] | None = None, *, before_s: int = 2**62
+    ) -> dict[str, int]:
+        """Return, for some or all homes, the start of the last day with a meter reading before a time."""
+        return self._days_by_home(_LAST_READ, homes, before_s=before_s)
+
+    def _days_by_home(
+        self, asked: Select[Any], homes: Collection[str] | None, **values: object
+    ) -> dict[str, int]:
+        rows: Iterable[Sequence[Any]]
+        if homes is None:
+            rows = self._database.rows(asked, **values)
+        else:
+            rows = self._rows_of(homes, asked.where(_IS_NAMED), values)
+        return {home: start_s for home, start_s in rows if start_s is not None}
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
         """Store homes' readings of a day, replacing earlier ones from the same source."""
@@ -179,10 +191,9 @@ class BillRecords(RecordsPart):
         asked = select(start).where(start < before_s, start.not_in(select(due_days.c.day_start_s)))
         return next((row[0] for row in self._database.rows(asked.order_by(start.desc()).limit(1))), None)
 
-    def first_billed_days(self) -> dict[str, int]:
-        """Return, by home, the start of the first day with a statement."""
-        rows = self._database.rows(_FIRST_BILLED)
-        return {row.home: row.day_start_s for row in rows if row.day_start_s is not None}
+    def first_billed_days(self, homes: Collection[str] | None = None) -> dict[str, int]:
+        """Return, for some or all homes, the start of the first day with a statement."""
+        return self._days_by_home(_FIRST_BILLED, homes)
 
     def put_statements(self, told: Iterable[Statement]) -> None:
         """Store the statements that homes are billed by; call this before they go to the ledger."""

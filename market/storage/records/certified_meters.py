@@ -1,6 +1,6 @@
 """Database records of certified meters: their identities, their signed days, and findings about them."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
@@ -96,6 +96,12 @@ class MeterFinding(NamedTuple):
         return self.message or self.detail
 
 
+_LAST_SIGNED: Final = select(  # one look into the index for each meter; `max` by group would read all of it
+    certified_meters.c.lfdi,
+    select(func.max(signed_days.c.day_start_s))
+    .where(signed_days.c.lfdi == certified_meters.c.lfdi)
+    .scalar_subquery(),
+).where(certified_meters.c.lfdi.in_(bindparam("homes", expanding=True)))
 _METER: Final = select(certified_meters).where(certified_meters.c.lfdi == bindparam("lfdi"))
 _OWN_DAYS: Final = select(signed_days.c.day_start_s).where(signed_days.c.lfdi == bindparam("lfdi"))
 _OWN_DAY: Final = select(signed_days.c.day).where(
@@ -156,10 +162,10 @@ class MeterRecords(RecordsPart):
         """Return the start times of the stored days that a meter has signed."""
         return {row.day_start_s for row in self._database.rows(_OWN_DAYS, lfdi=lfdi)}
 
-    def last_signed_days(self) -> dict[str, int]:
-        """Return the start of each meter's newest signed day, by LFDI."""
-        asked = select(signed_days.c.lfdi, func.max(signed_days.c.day_start_s).label("last_s"))
-        return {row.lfdi: row.last_s for row in self._database.rows(asked.group_by(signed_days.c.lfdi))}
+    def last_signed_days(self, lfdis: Collection[str]) -> dict[str, int]:
+        """Return the start of the newest signed day of those of these meters that have signed any."""
+        rows = self._rows_of(lfdis, _LAST_SIGNED, {})
+        return {lfdi: last_s for lfdi, last_s in rows if last_s is not None}
 
     def meter_findings(self, *, since_s: int) -> list[MeterFinding]:
         """Return the findings that were made since a time, the newest first."""

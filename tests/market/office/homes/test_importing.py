@@ -17,10 +17,11 @@ from market.meter_files.tables.table import DataError
 from market.office.cells import CellProblem, read_day
 from market.office.customers.lookup import customers_of
 from market.office.homes.importing import FieldChange, export_homes, import_homes, one_row, template
-from market.office.homes.search import HomeState, find_homes
+from market.office.homes.search import HomeState, describe_homes, find_homes
 from market.service.duties.erasure import erase_due
 from market.service.health.files import check_customers
 from market.storage.records.changes import Transaction
+from market.storage.size_cache import SizeCache
 from tests.market.office.homes.importing import IBAN, OTHER_IBAN, UTILITY, records, said, take, town  # noqa: F401 - fixtures
 from tests.market.service.town import FIRST, OPENS, start_s
 
@@ -300,18 +301,32 @@ def test_homes_are_found_by_name_address_and_meter(town, records, take):
         records.put_readings(start_s(day), {"ann": Reading(net_wh=[0] * 24)}, source=source)
 
     def found(search="", **options):
-        return [
-            each.household.home
-            for each in find_homes(town, records, today=OPENS, search=search, **options).homes
-        ]
+        return [each.home for each in find_homes(town, records, today=OPENS, search=search, **options)]
 
     assert found("zoe MÜLLER") == found("hauptstrasse linz") == found("0071") == ["home0001"]
     assert found("linz") == found(state=HomeState.COMING) == ["home0001", "home0002"]
     assert found("linz", with_people=False) == found("%") == []
     (town.path / "customers.yaml").write_text("homes: [")
-    listed = find_homes(town, records, today=OPENS)
+    listed = describe_homes(town, records, find_homes(town, records, today=OPENS), today=OPENS)
     assert [each.last_reading for each in listed.homes] == [FIRST, None, None, None]
     assert (listed.homes[2].name, len(listed.problems)) == ("Zoë Müller", 1)
+
+
+def test_a_cached_search_follows_a_change_and_never_shows_people_to_an_auditor(town, records, take):
+    cache = SizeCache()
+
+    def found(search, **options):
+        homes = find_homes(town, records, today=OPENS, search=search, cache=cache, **options)
+        rows = describe_homes(town, records, homes, today=OPENS, cache=cache, **options).homes
+        return [(each.household.home, each.name) for each in rows]
+
+    take(ROWS, apply=True)
+    assert found("Müller") == [("home0001", "Zoë Müller")]
+    assert found("Müller", with_people=False) == []
+    assert found("home0001", with_people=False) == [("home0001", "")]
+    take("home,name\nhome0001,Zoë Berger\n", apply=True)
+    assert found("Müller") == []
+    assert found("Berger") == [("home0001", "Zoë Berger")]
 
 
 def test_commands_import_search_edit_and_export(town, records, tmp_path):
