@@ -7,6 +7,7 @@ idempotent, so a host may be killed at any instant.
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from itertools import pairwise
 from typing import Final
 
@@ -142,12 +143,14 @@ async def begin_slot(
     *,
     save: SavePlans = save_plans,
     save_idle: SaveIdle | None = None,
+    are_shown: bool = True,
 ) -> None:
     """Store the finished slots, and plan from this slot on. Ledger and tariff errors are raised.
 
     A home with nothing to steer, order or promise gets an empty plan, which only shows that its agent runs.
     So does a home with only a meter in a peer-to-peer market, because its orders follow from past readings.
     `save_idle` can store that plan once for all of them; otherwise `save` stores it for each.
+    `are_shown` is as in `plan_slot`.
     """
     if not agents:
         return
@@ -159,13 +162,19 @@ async def begin_slot(
         save(dict.fromkeys(idle, empty))
 
     try:
-        await _plan_all(agents, start_s, executor, save, save_idle or save_each)
+        await _plan_all(agents, start_s, executor, save, save_idle or save_each, are_shown=are_shown)
     finally:
         start_due(with_runs, start_s, next_s=next_s)
 
 
 async def _plan_all(
-    agents: Sequence[Agent], start_s: int, executor: Executor, save: SavePlans, save_idle: SaveIdle
+    agents: Sequence[Agent],
+    start_s: int,
+    executor: Executor,
+    save: SavePlans,
+    save_idle: SaveIdle,
+    *,
+    are_shown: bool,
 ) -> None:
     promises = dict(zip(agents, await update_promises(agents, start_s, executor), strict=True))
     empty = Plan(from_s=start_s, net_wh=[], stored_wh=[])
@@ -181,7 +190,7 @@ async def _plan_all(
     if busy := [agent for agent in agents if agent not in finished]:
         exchange = await _exchange(busy, start_s)
         slot = planning_inputs(busy, start_s, exchange, (), [promises[each] for each in busy])
-        await _plan_batches(slot, executor, save)
+        await _plan_batches(slot, executor, save, are_shown=are_shown)
 
 
 async def _is_peer_to_peer(ledger: Ledger, start_s: int) -> bool:
@@ -323,11 +332,13 @@ def plan_slot(
             save_plans(complete_plans(job.slot, job.solve()))
 
 
-async def _plan_batches(slot: PlanningInputs, executor: Executor, save: SavePlans) -> None:
+async def _plan_batches(
+    slot: PlanningInputs, executor: Executor, save: SavePlans, *, are_shown: bool = True
+) -> None:
     """Plan as `plan_slot` does, with an executor."""
 
     async def plan(inputs: PlanningInputs) -> None:
-        for job in await executor.between_ticks(prepare_jobs, inputs):
+        for job in await executor.between_ticks(partial(prepare_jobs, are_shown=are_shown), inputs):
             solved = await job.solve_on(executor)
             plans = await executor.between_ticks(complete_plans, job.slot, solved)
             await executor.between_ticks(save, plans)

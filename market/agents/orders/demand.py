@@ -86,7 +86,7 @@ def _log_failure(agent: Agent, cause: str) -> None:
 def _is_predictable(agent: Agent, slot: OrderSlot) -> bool:
     """Tell whether an agent has a sound plan of this slot, and no button of the family overrides it."""
     plan = agent.plan
-    if plan is None or plan.from_s != slot.present_s or not plan.net_wh:
+    if plan is None or plan.from_s != slot.present_s or not (plan.net_wh or plan.course):
         return False
     if _is_overridden(agent, slot):
         return False

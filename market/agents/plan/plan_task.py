@@ -94,6 +94,9 @@ def interim_targets(task: PlanTask, last_plans: Sequence[Plan | None]) -> list[S
         if plan is not None and plan.course is not None and plan.net_wh
         if 0 <= task.starts.start - plan.from_s < max_age_s
     }
+    for row, plan in enumerate(last_plans):
+        if not task.are_shown and plan is not None and plan.course is not None and not plan.net_wh:
+            followed[row] = _unsolved(task.ahead.states[row])
     found: list[SlotTargets | None] = each_apart(
         list(followed),
         lambda rows: _targets(task.of(list(rows)), [followed[row] for row in rows]),
@@ -122,7 +125,7 @@ def failed_plan(start_s: int, cause: Text) -> Plan:
 def _plans_together(task: PlanTask) -> list[Plan]:
     ahead = task.ahead
     unbound_wh = task.exchange.off_ledger_wh
-    found = [SolvedPlan(start=state, beyond_wh=[], stored_wh=[]) for state in ahead.states]
+    found = list(map(_unsolved, ahead.states))
     plans = [Plan(from_s=task.starts.start, net_wh=[], stored_wh=[])] * len(found)
     needed = [
         row for row, home in enumerate(ahead.homes) if task.are_shown or steers(home, task.tariffs[row])
@@ -148,6 +151,11 @@ def _plans_together(task: PlanTask) -> list[Plan]:
         replace(plan, faults=[no_plan(planned.failure)]) if planned.failure else replace(plan, course=targets)
         for plan, planned, targets in zip(plans, found, _targets(task, found), strict=True)
     ]
+
+
+def _unsolved(state: DeviceState) -> SolvedPlan:
+    """Return the stand-in for a plan that steers no device."""
+    return SolvedPlan(start=state, beyond_wh=[], stored_wh=[])
 
 
 def _may_give_way(plan: Plan, state: DeviceState, tariff: SlotTariff) -> bool:

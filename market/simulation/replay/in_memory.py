@@ -25,6 +25,7 @@ from market.agents.forecast.community import UsualFlow, past_days, usual_flow_of
 from market.agents.forecast.outlook import day_problems
 from market.agents.grid.envelopes import Envelopes, envelopes_of
 from market.agents.ledger import StandaloneLedger, shared_prices_of
+from market.agents.plan.kept_plans import SHOWN
 from market.agents.saving import DayAlone, day_alone, day_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
@@ -191,11 +192,20 @@ class SharingInMemory:
         for start_s in range(max(slots.start, self.replayed.start_s), slots.stop, slots.step):
             close_slots(self.agents, start_s)
             self.before_slot(day, start_s)
-            await begin_slot(self.agents, start_s)
+            await begin_slot(self.agents, start_s, are_shown=self._is_before_session(day, start_s))
             if start_s <= session_s < start_s + slots.step:
                 self._plan_if_priced(day + timedelta(days=1), session_s)
             await self.live_slot(start_s)
         close_slots(self.agents, slots.stop)
+
+    def _is_before_session(self, day: date, start_s: int) -> bool:
+        """Tell whether a plan of this slot may last until the next session, which alone reads plans here.
+
+        Every plan is renewed within that time, so the session gets the same ones as in a running market.
+        """
+        days = day, day + timedelta(days=1)
+        sessions_s = (moment_s(each, self.settings.day.session, self.settings) for each in days)
+        return any(0 <= at_s - start_s < SHOWN.age_s + self.settings.slot_s for at_s in sessions_s)
 
     def signal_of(self, agents: Sequence[Agent], at_s: int) -> Signal | None:
         """Return the live balance's signal, as the service computes it."""

@@ -14,6 +14,7 @@ from market.assessment.months import Month
 from market.assessment.simulation import KINDS, TODAY, Simulation
 from market.billing.invoicing.home_month import bill_month, invoice_alone
 from market.local_time import SlotCalendar
+from market.simulation.replay.in_memory import SharingInMemory
 from market.simulation.replay.town import DAYS_BEFORE
 from market.tariffs.invoice_lines import make_invoice
 
@@ -102,6 +103,18 @@ def assert_same(outcome, invoices):
     for line in (line for own in lines for line in own):
         by_part[line.part] += line.amount_nano
     assert Counter(outcome.by_part) == by_part
+
+
+@pytest.mark.parametrize("text", TARIFFS.values(), ids=TARIFFS)
+def test_batteries_save_the_same_to_the_nano_without_the_plans_that_nobody_reads(tmp_path, text, monkeypatch):
+    month = random_month()
+    tariff_file = write_tariff(tmp_path, text)
+    quick = simulate(month, tariff_file, tmp_path / "quick", battery_kwh=5)
+    monkeypatch.setattr(SharingInMemory, "_is_before_session", lambda *_: True)
+    whole = simulate(month, tariff_file, tmp_path / "whole", battery_kwh=5)
+    assert len(whole) == 3
+    for case, outcome in whole.items():
+        assert quick[case].net_nano.tolist() == outcome.net_nano.tolist(), case
 
 
 @pytest.mark.parametrize("text", TARIFFS.values(), ids=TARIFFS)
