@@ -4,13 +4,14 @@ from typing import Final
 
 from wattloom.messages import Message, raised_message, with_detail
 
+DAMAGED: Final = Message("its file is damaged")
 _NO_CONNECTION: Final = Message("the server cannot be reached, or refuses the connection")
 
 _REASONS: Final = {
     ("SQLITE_BUSY", "SQLITE_LOCKED", "55P03", "40P01"): Message("another process holds its lock"),
     ("SQLITE_FULL", "53100"): Message("its disk is full"),
     ("SQLITE_READONLY", "25006"): Message("it refuses writes"),
-    ("SQLITE_CORRUPT", "SQLITE_NOTADB", "XX001", "XX002"): Message("its file is damaged"),
+    ("SQLITE_CORRUPT", "SQLITE_NOTADB", "XX001", "XX002"): DAMAGED,
     ("SQLITE_CANTOPEN", "SQLITE_IOERR", "SQLITE_PERM", "58"): Message("its file cannot be read or written"),
     ("42501",): Message("its user lacks a permission"),
     ("08", "28", "53300", "57P"): _NO_CONNECTION,

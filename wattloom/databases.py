@@ -15,12 +15,12 @@ from sqlalchemy.exc import ArgumentError, DBAPIError, NoSuchModuleError, Operati
 from sqlalchemy.schema import CreateSchema
 
 from wattloom import logs, postgres
-from wattloom.database_errors import driver_reason
+from wattloom.database_errors import DAMAGED, driver_reason
 from wattloom.errors import WattloomError
 from wattloom.file_locks import locked
 from wattloom.formats import keep_copy, newer_format, tell_migrated
 from wattloom.health import Check, CheckDefinition
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, messages_in
 
 if TYPE_CHECKING:
     from alembic.config import Config
@@ -31,7 +31,7 @@ class DatabaseUnusable(WattloomError):
 
     def __init__(self, *, url: str, reason: Text) -> None:
         super().__init__(Message("database %(url)s: %(reason)s", url=_shown(url), reason=reason))
-        self.reason = str(reason)
+        self.is_damaged = DAMAGED in messages_in(reason)
 
 
 def _shown(url: str) -> str:
@@ -378,6 +378,7 @@ def _locked_log(log: Path | None) -> Iterator[None]:
             except BlockingIOError:
                 if time.monotonic() > until_s:
                     busy = sqlite3.OperationalError("database is locked")
+                    busy.sqlite_errorname = "SQLITE_BUSY"
                     raise OperationalError(None, None, busy) from None
                 time.sleep(_LOCK_AGAIN_S)
         yield

@@ -28,9 +28,6 @@ MIGRATIONS: Final = {
 }
 """Each database's migrations, in snapshot order: accounts name homes, so records must not be older."""
 
-DAMAGED: Final = frozenset({"database disk image is malformed", "file is not a database"})
-"""SQLite's error messages for a truncated or overwritten file."""
-
 _ALONE: Final = text("SELECT pg_try_advisory_xact_lock(7471)")
 
 ROWS: Final = 2_000
@@ -80,7 +77,7 @@ def snapshots(town: Town) -> Iterator[list[Snapshot]]:
                         opened[name] = url, database
                 except DatabaseUnusable as error:
                     # The service can rebuild a damaged read model.
-                    if name != "views" or error.reason not in DAMAGED:
+                    if name != "views" or not error.is_damaged:
                         raise
         held = []
         for name, (url, database) in opened.items():

@@ -20,6 +20,7 @@ from wattloom.errors import WattloomError
 from wattloom.messages import (
     Message,
     Text,
+    figure,
     join_messages,
     message_of,
     prefixed,
@@ -178,8 +179,8 @@ def unit_problem(cents: Decimal, column: str) -> CellProblem:
         "is less than one cent per kWh; write %(meant)s if you mean that, or confirm it by writing "
         "%(cents)s ct",
         column,
-        cents=f"{cents:f}",
-        meant=f"{(100 * cents).normalize():f}",
+        cents=figure(cents, "f"),
+        meant=figure((100 * cents).normalize(), "f"),
     )
 
 

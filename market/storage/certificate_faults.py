@@ -6,7 +6,7 @@ from identity.errors import Code, IdentityError, IdentityRejected
 from wattloom.messages import Message, message_of, with_detail
 
 _REASONS: Final = {
-    Code.CERTIFICATE_LIMIT: Message("it is too large, or has too few or too many issuers"),
+    Code.CERTIFICATE_LIMIT: Message("the file lacks the issuers' certificates, or has too many"),
     Code.CERTIFICATE_ALGORITHM: Message("it does not use P-256 with ECDSA and SHA-256"),
     Code.CERTIFICATE_UNTRUSTED: Message("its signatures do not lead to the root certificate"),
     Code.CERTIFICATE_NOT_YET_VALID: Message("it is not valid yet"),

@@ -476,7 +476,8 @@ class Town:
         earliest = self.earliest_day(today)
         if allows_late:
             earliest = min(earliest, self.first_invoiced_day())
-        periods.require_own_meters(periods.with_same_meters(known, homes), calendar)
+        changed = {each.home for each in homes}
+        periods.require_own_meters(periods.with_same_meters(known, homes), calendar, changed=changed)
         for household in homes:
             if household.home in known:
                 if not allows_late:

@@ -168,6 +168,10 @@ def genuine_meter(
         )
         if enrols_at_s is not None and not enrolled_under:
             refuse_other_devices(chain[0])
+            if enrols_at_s > meter.not_after_s:  # the ledger's rules let some expired certificates pass
+                raise MeterRefused(
+                    Message("the meter's certificate has expired; ask its manufacturer for a new one")
+                )
     except IdentityError as error:
         raise MeterRefused(
             Message(

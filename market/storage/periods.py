@@ -5,7 +5,7 @@ home are set aside, so that the next change, or the correction of a wrong one, f
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from datetime import date, timedelta
 from typing import Final, NamedTuple
 
@@ -158,16 +158,25 @@ def _meter_ids(homes: Iterable[Household]) -> set[str]:
     }
 
 
-def require_own_meters(homes: Iterable[Household], calendar: SlotCalendar) -> None:
-    """Raise `MeterTaken` if a meter is assigned twice at any time."""
+def require_own_meters(
+    homes: Iterable[Household], calendar: SlotCalendar, *, changed: Container[str] = ()
+) -> None:
+    """Raise `MeterTaken` if a meter is assigned twice at any time. It refuses the home that is `changed`."""
     assigned = [(period, each.home) for each in homes for period in own_meters(each, calendar)]
     last: dict[str, tuple[int, str]] = {}
     for period, home in sorted(assigned, key=lambda both: both[0].start_s):
         end_s, other = last.get(period.meter, (0, ""))
-        if end_s > period.start_s:
-            until = "" if end_s == FOR_EVER_S else _shown_end(end_s, calendar)
-            raise MeterTaken(home=home, other=other, meter=period.meter, until=until)
-        last[period.meter] = period.end_s, home
+        if end_s <= period.start_s:
+            last[period.meter] = period.end_s, home
+        elif other in changed and home not in changed:
+            raise _meter_taken(period.meter, other, owner=home, end_s=period.end_s, calendar=calendar)
+        else:
+            raise _meter_taken(period.meter, home, owner=other, end_s=end_s, calendar=calendar)
+
+
+def _meter_taken(meter: str, home: str, *, owner: str, end_s: int, calendar: SlotCalendar) -> MeterTaken:
+    until = "" if end_s == FOR_EVER_S else _shown_end(end_s, calendar)
+    return MeterTaken(home=home, other=owner, meter=meter, until=until)
 
 
 def _shown_end(end_s: int, calendar: SlotCalendar) -> date | Message:

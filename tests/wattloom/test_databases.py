@@ -13,6 +13,7 @@ from tests.docs.pages import ROOT
 from wattloom import databases
 from wattloom.cli import ROOMS
 from wattloom.databases import Database
+from wattloom.health import reason_of
 
 
 @pytest.fixture
@@ -60,8 +61,9 @@ def test_a_writer_waits_for_a_checkpoint_and_then_gives_up_as_sqlite_does(databa
     monkeypatch.setattr(databases, "_BUSY_S", 0.01)
     with (tmp_path / "notes.db-wal").open("rb") as log:
         fcntl.flock(log, fcntl.LOCK_EX)
-        with pytest.raises(OperationalError, match="database is locked"), database.writing():
+        with pytest.raises(OperationalError, match="database is locked") as raised, database.writing():
             pass
+        assert "another process holds its lock" in str(reason_of(raised.value))
         assert database.rows(text("SELECT * FROM notes")) == []
     with database.writing() as connection:
         connection.execute(text("INSERT INTO notes VALUES ('kept')"))

@@ -106,7 +106,7 @@ def test_a_newer_witness_is_refused():
 def test_a_migration_that_fails_changes_nothing(tmp_path):
     first = SqliteFormat("CREATE TABLE a (x); INSERT INTO a VALUES (7)")
     first.open(tmp_path / "db").close()
-    with pytest.raises(FormatRefused, match="is unchanged: no such table: b"):
+    with pytest.raises(FormatRefused, match=r"is unchanged: .*no such table: b"):
         SqliteFormat("", version=2, steps={1: "DELETE FROM a; DROP TABLE b"}).open(tmp_path / "db")
     with closing(first.open(tmp_path / "db")) as db:
         assert db.execute("SELECT x FROM a").fetchall() == [(7,)]

@@ -77,7 +77,9 @@ def check_power(
         remedy = Message("give use and generation in columns of their own")
         if option := _net_option(series.raw):
             remedy = Message("if negative values are feed-in, give %(option)s", option=option)
-        problem = Message("%(kwh)s kWh is negative", kwh=figure(series.values[place], "g"))
+        problem = Message(
+            "%(home)s has %(kwh)s kWh, which is negative", home=home, kwh=figure(series.values[place], "g")
+        )
         raise recording.fail(int(series.lines[place]) or None, column, problem, remedy)
     place = int(np.nanargmax(series.values))
     line = int(series.lines[place]) or None

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import date, timedelta
 from decimal import Decimal
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -29,6 +30,7 @@ from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.narrowest import ends_sharing, narrowest_prices
 from market.tariffs.spot import quarters_of
 from market.tariffs.tariff import Tariff, TariffError
+from wattloom.messages import Text, figure
 
 Changes = Mapping[str, tuple[Customer | None, Customer]]
 """Customers before and after a change, by home."""
@@ -95,7 +97,7 @@ def feed_in_doubts(
             if price is not None and not stays_outside(tariff, [choice.with_usual_feed_in()], day):
                 homes_by_price.setdefault((price, day), []).append(home)
     for (price, day), homes in sorted(homes_by_price.items()):
-        values = {"cents": _cents(price), "home": homes[0], "count": str(len(homes))}
+        values: dict[str, Any] = {"cents": _cents(price), "home": homes[0], "count": str(len(homes))}
         if ends_sharing(tariff, day, price):
             yield CellProblem(
                 "a feed-in price of %(cents)s cents would end sharing for everybody, so homes with it stay "
@@ -117,5 +119,5 @@ def _highest_feed_in(tariff: Tariff, customers: Mapping[str, Customer], day: dat
     return int(narrowest_prices(tariff, quarters_of(day, tariff.zone), own).feed_in.min())
 
 
-def _cents(nano_per_wh: int) -> str:
-    return f"{(Decimal(nano_per_wh) / CENT_PER_KWH).normalize():f}"
+def _cents(nano_per_wh: int) -> Text:
+    return figure((Decimal(nano_per_wh) / CENT_PER_KWH).normalize(), "f")

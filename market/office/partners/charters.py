@@ -39,7 +39,7 @@ from market.units import WH_PER_KWH
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import Message
+from wattloom.messages import Message, figure
 
 DEFAULT_MOST_KW: Final = 1_000
 FIRST_DAY_WITHIN: Final = 366
@@ -222,7 +222,7 @@ def parse_price(text: str) -> Decimal | None:
             Message(
                 "the price %(cents)s is less than one cent per kWh; write it in cents, or confirm it by "
                 "writing %(cents)s ct",
-                cents=cents,
+                cents=figure(cents, "f"),
             )
         )
     return cents
@@ -321,7 +321,9 @@ def _energy_price(client: Client, cents_per_kwh: Decimal | None) -> int:
     if (nano_per_wh := int(cents_per_kwh * NANO_PER_WH_OF_CENT)) > rules.highest_price_cap_nano_per_wh:
         highest = Decimal(rules.highest_price_cap_nano_per_wh) / NANO_PER_WH_OF_CENT
         raise CharterError(
-            Message("the price of energy is between 0 and %(highest)s cents per kWh", highest=f"{highest:f}")
+            Message(
+                "the price of energy is between 0 and %(highest)s cents per kWh", highest=figure(highest, "f")
+            )
         )
     return nano_per_wh
 

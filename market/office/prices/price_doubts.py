@@ -17,6 +17,7 @@ from market.storage.own_prices import (
 )
 from market.tariffs.tariff import Tariff
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
+from wattloom.messages import figure
 
 
 def with_confirmed(
@@ -51,7 +52,7 @@ def _example_problem(cents: Decimal, column: str) -> CellProblem:
     return CellProblem(
         "these are the example's prices; enter yours, or confirm this one by writing %(cents)s ct",
         column,
-        cents=cents,
+        cents=figure(cents, "f"),
     )
 
 

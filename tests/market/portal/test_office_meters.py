@@ -55,3 +55,31 @@ def test_staff_enrol_a_genuine_meter_for_one_home_and_revoke_it_for_good(portal,
     assert "revoked for good" in enrol("home0001", first).text
     assert enrol("home0001", second).status_code == 303
     assert [each["state"] for each in staff.get(f"{PAGE}.json").json["meters"]] == ["waiting", "revoked"]
+
+
+def test_an_expired_certificate_is_refused_although_the_ledgers_rules_would_take_it(portal, sign_in):
+    staff, maker = sign_in("", Role.STAFF), example_manufacturer(now_s=MADE_S, name="acme")
+    trust_manufacturer(portal.town, maker.chain[-1])
+    expired = to_pem(maker.issue_meter("m-1", manufactured_at_s=MADE_S, days=1).chain)
+    refused = staff.post(PAGE, data={"home": "home0001", "file": (io.BytesIO(expired), "meter.pem")})
+    assert refused.status_code == 422
+    assert "certificate has expired" in refused.text
+    assert portal.records.certified_meters() == []
+
+
+def test_a_page_of_meters_has_only_its_own_rows_and_the_json_has_all(portal, sign_in, monkeypatch):
+    monkeypatch.setattr("market.portal.paging.ROWS", 1)
+    staff, maker = sign_in("", Role.STAFF), example_manufacturer(now_s=MADE_S, name="acme")
+    trust_manufacturer(portal.town, maker.chain[-1])
+    for home, serial in (("home0001", "first-serial"), ("home0002", "other-serial")):
+        pem = to_pem(maker.issue_meter(serial, manufactured_at_s=MADE_S).chain)
+        staff.post(PAGE, data={"home": home, "file": (io.BytesIO(pem), "meter.pem")})
+    pages = [staff.get(f"{PAGE}?page={number}").text for number in (1, 2)]
+    assert [("first-serial" in each, "other-serial" in each) for each in pages] == [
+        (False, True),
+        (True, False),
+    ]
+    assert len(staff.get(f"{PAGE}.json").json["meters"]) == 2
+    assert [each["serial"] for each in staff.get(f"{PAGE}.json?home=home0001").json["meters"]] == [
+        "first-serial"
+    ]

@@ -52,7 +52,8 @@ def test_staff_learn_which_database_is_away_and_what_to_do(portal, tmp_path, mon
             assert page.status_code == 503
             assert FOR_FAMILIES not in page.text
             assert "Market: records" in page.text
-            assert "not currently accepting connections" in page.text
+            assert "the server cannot be reached, or refuses the connection" in page.text
+            assert "not currently accepting connections" not in page.text
             assert family.get("/homes").status_code == 404
 
         for name, url in (("records", town.records_url), ("accounts", town.accounts_url)):

@@ -38,5 +38,5 @@ def test_the_form_saves_a_tariff_and_a_feed_in_price_that_keeps_the_home_outside
 def test_the_preview_of_a_tariff_lists_a_named_tariffs_prices_and_how_it_narrows_the_market(town, staff):
     text = (town.path / "tariff.yaml").read_text() + NAMED
     page = staff.post("/office/tariff", data={"text": text}, headers={"Accept-Language": "de"}).text
-    assert "engt die Preise in 8760 Stunden ein, im Mittel um 8.12 Cent" in page
+    assert "engt die Preise in 8760 Stunden ein, im Mittel um 8,12 Cent" in page
     assert "Heat &lt;b&gt;pump&lt;/b&gt;, charges Energy" in page

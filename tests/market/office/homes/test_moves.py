@@ -4,6 +4,7 @@ import json
 from contextlib import closing
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
+from zoneinfo import ZoneInfo
 
 import pytest
 from typer.testing import CliRunner
@@ -19,7 +20,7 @@ from market.office.homes.moves import MeterChange, Move, _slot_start_s, change_m
 from market.service.duties.erasure import ask_for_erasure
 from market.storage.agenda import Duty, Event
 from market.storage.folder import Town
-from market.storage.periods import METERS, keep_readings
+from market.storage.periods import METERS, keep_readings, require_own_meters
 from market.storage.readings.day_readings import readings_of
 from market.storage.readings.file_import import take_file
 from market.storage.readings.inbox import file_notes, import_inbox
@@ -253,6 +254,14 @@ def test_a_tenant_who_stays_after_all_has_the_meter_that_was_entered_for_the_nex
     read.hand_in(DAYS[4], ["NEW"], "0.9")
     read.move(stays=True)
     assert read.kept("ann") == [100, 200, 300, 400, 900]
+
+
+def test_the_changed_home_is_refused_even_if_the_meters_owner_begins_later():
+    calendar = SlotCalendar(ZoneInfo("UTC"), 3_600)
+    changed = Household(home="ann", meter="AT3")
+    owner = Household(home="bob", meter="AT3", since=DAYS[2], until=DAYS[3])
+    with pytest.raises(ChangeRefused, match=f"ann: bob has the meter AT3 until {DAYS[3]}"):
+        require_own_meters([changed, owner], calendar, changed={"ann"})
 
 
 def test_a_meter_that_is_in_use_or_a_time_within_a_slot_is_refused(clerk):

@@ -55,7 +55,7 @@ async def test_a_tasks_own_error_is_raised_after_one_run_and_is_no_fault_of_the_
             await executor.run("plans", exec, REFUSE, {"runs": tmp_path / "runs"})
     finally:
         await executor.close()
-    assert raised.value.reason == "is no place for a task"
+    assert raised.value.is_damaged is False
     assert (tmp_path / "runs").read_text() == "run\n"
     assert [check.state for check in tasks.checks()] == ["ok"]
 
