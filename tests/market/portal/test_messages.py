@@ -70,6 +70,16 @@ def test_a_note_that_is_too_long_for_its_column_keeps_its_message(portal):
     assert entry.message == note
 
 
+@pytest.mark.parametrize(("characters", "is_kept"), [(5_000, True), (5_001, False)])
+def test_a_note_keeps_its_message_up_to_5000_characters(portal, characters, is_kept):
+    note = joined(["x" * 100] * 50 + ["x" * (characters - 5_000)], "")
+    event = Event(2**40, Duty.BILL, 2**40, 2**40)
+    portal.records.note(event, DONE, note)
+    entry = portal.records.entry_of(event)
+    assert entry.note == "x" * 1_000
+    assert entry.message == (note if is_kept else None)
+
+
 def test_the_journal_keeps_the_messages_of_joined_notes(portal):
     result = DutyResult.join([DutyResult("all is billed"), DutyResult(too_high(""))])
     event = Event(2**40, Duty.BILL, 2**40, 2**40)
