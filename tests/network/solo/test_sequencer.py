@@ -46,8 +46,12 @@ def follower(engine):
 
 @pytest.fixture
 def patient(folder):
-    """An engine whose heartbeat is too slow to be waited for."""
-    with running(folder, rules=WITH_TRIALS, heartbeat_s=600) as engine:
+    """An engine whose heartbeat is too slow to be waited for.
+
+    Its clock stands still, because the first transaction of a new second follows an empty block.
+    """
+    now_ns = time.time_ns()
+    with running(folder, rules=WITH_TRIALS, heartbeat_s=600, clock=lambda: now_ns) as engine:
         yield engine
 
 
@@ -61,8 +65,8 @@ def holds(tx):
 
 def test_a_lone_transaction_stands_in_a_block_of_its_own_at_once(patient, community):
     follower = Waiter(patient)
-    submit(patient, note(community, "first"))
-    quiet = follower.block_where(lambda block: not block.record.results and block.height > 1)
+    first = submit(patient, note(community, "first"))
+    quiet = follower.block_where(lambda block: block.height > first.height)
     tx = note(community)
     assert submit(patient, tx).height == quiet.height + 1
     assert len(follower.block_where(holds(tx)).record.results) == 1
