@@ -17,10 +17,13 @@ from market.tariffs.charges import CENT_PER_KWH, Charge, EnergyFrom
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import EXAMPLES, TimeWindow, Validity, first_time
 from wattloom.form import WrongField
-from wattloom.messages import SEPARATOR, Message, joined, message_of, prefixed
+from wattloom.messages import SEPARATOR, Message, figure, joined, message_of, prefixed
 
 USUAL_SPOT_CENTS = dict.fromkeys(("EUR", "GBP", "CHF", "USD", "CAD", "AUD", "NZD"), 10.0)
 """Typical spot price, cents per kWh. For other currencies the tariff's fallback price is used."""
+
+HIGHEST_USUAL_CENTS = 200
+"""The highest price per kWh that is plausible in the currencies of `USUAL_SPOT_CENTS`."""
 
 WARNED_DAYS = 60
 """Number of days before a tariff's end from which choosing it gives a warning."""
@@ -99,9 +102,9 @@ def doubts(tariff: Tariff) -> list[Message]:
 
 def doubt_parts(tariff: Tariff) -> list[Doubt]:
     """Return the `doubts` with their findings and remedies apart."""
-    found = [*_added_windows(tariff), *_never_due(tariff), *_spot_doubts(tariff)]
+    found = [*_doubts_of_lines(tariff), *_spot_doubts(tariff)]
     for name, own in tariff.with_names()[1:]:
-        new = [each for each in (*_added_windows(own), *_never_due(own)) if each not in found]
+        new = [each for each in _doubts_of_lines(own) if each not in found]
         found += [Doubt(prefixed(name, each.finding), each.advice) for each in new]
     return [*found, *_free_energy(tariff)]
 
@@ -219,6 +222,22 @@ def _refuse_twice_due(tariff: Tariff, part: str) -> None:
                 day=day,
             )
             raise WrongField((part, second), what, other=(part, first))
+
+
+def _doubts_of_lines(tariff: Tariff) -> list[Doubt]:
+    return [*_added_windows(tariff), *_never_due(tariff), *_high_prices(tariff)]
+
+
+def _high_prices(tariff: Tariff) -> Iterator[Doubt]:
+    if tariff.currency not in USUAL_SPOT_CENTS:
+        return
+    lines = (*tariff.charges, *tariff.feed_in, *(tariff.grid_prices or ()))
+    for cents in sorted({line.cents_per_kwh for line in lines}):
+        if abs(cents) > HIGHEST_USUAL_CENTS:
+            finding = Message(
+                "%(cents)s cents per kWh is far outside the usual prices", cents=figure(cents, "f")
+            )
+            yield Doubt(finding, Message("check its unit and its decimal point"))
 
 
 def _added_windows(tariff: Tariff) -> Iterator[Doubt]:
