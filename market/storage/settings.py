@@ -11,7 +11,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta
 
-from identity.digests import CHAIN_ID, CHAIN_ID_RULE
+from identity.digests import CHAIN_ID
 from market.agents.market_kind import MarketKind as MarketKind
 from market.devices.settings import BrokerSettings, DevicesSettings
 from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
@@ -443,7 +443,11 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if not CHAIN_ID.fullmatch(self.chain_id):
-            raise WrongField("chain_id", f"is {self.chain_id[:80]!r}; {CHAIN_ID_RULE}")
+            what = Message(
+                "is %(name)s; write 1 to 50 letters, digits, '.', '_' or '-', first a letter or digit",
+                name=repr(self.chain_id[:80]),
+            )
+            raise WrongField("chain_id", what)
         if wrong := _unknown_zone(("time_zone",), self.time_zone):
             raise wrong
         if self.is_official and self.slot_minutes != 15:

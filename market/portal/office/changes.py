@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from datetime import date
 from typing import Final
 
+from babel.numbers import get_decimal_symbol
 from flask import Blueprint, Response, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
@@ -16,7 +17,7 @@ from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
-from market.portal.language import gettext, with_local_day
+from market.portal.language import gettext, locale, with_local_day
 from market.portal.office.approvals import request_kinds, require_confirmed
 from market.portal.office.customer import vat_treatments
 from market.portal.office.documents import document_kind
@@ -153,6 +154,8 @@ def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table wit
         case "metering_point":
             text = re.sub(r"([0-9-]{10})\.\.([0-9-]{10})?", _days_in_words, text)
             words = {"consumption": gettext("Consumption"), "generation": gettext("Generation")}
+        case "connection_kw" | "feed_in_cents_per_kwh":
+            return text.replace(".", get_decimal_symbol(locale()))
         case _:
             return _as_day(text) if re.fullmatch(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", text) else text
     return re.sub(r"[^\s,]+", lambda word: words.get(word[0], word[0]), text)

@@ -33,6 +33,7 @@ def test_the_form_saves_a_tariff_and_a_feed_in_price_that_keeps_the_home_outside
     assert "stays outside, and pays its tariff alone" in page
     assert "<b>pump" not in page
     assert 'name="tariff_since" type="date" value=""' in page
+    assert "<dd>40,5</dd>" in staff.get("/office/homes/ann", headers={"Accept-Language": "de"}).text
 
 
 def test_the_preview_of_a_tariff_lists_a_named_tariffs_prices_and_how_it_narrows_the_market(town, staff):

@@ -267,6 +267,9 @@ def test_a_renewal_is_logged_with_its_authority_and_the_homes_that_it_takes_back
         ("way", "letter", "per Brief"),
         ("user", "staff (home), guest (guest)", "staff (Bewohner), guest (Gast)"),
         ("metering_point", "AT01 generation 2025-01-01..", "AT01 Erzeugung ab 2025-01-01"),
+        ("connection_kw", "22.25", "22,25"),
+        ("feed_in_cents_per_kwh", "9.5", "9,5"),
+        ("customer_number", "22.25", "22.25"),
         ("name", "year", "year"),
     ],
 )
