@@ -48,7 +48,6 @@ MOVED_AT = datetime(2026, 6, 30, 12, 30, tzinfo=ZONE)
 RESTORED_AT = datetime(2026, 7, 5, 9, tzinfo=ZONE)
 """By then the bills of both days and the monthly invoice run are due."""
 
-SLEEP_UNDER_FAKETIME = "import threading, time; time.sleep = threading.Event().wait"
 
 VOTERS = ("north", "east", "south")
 HOMES = ("home0001", "home0002")
@@ -159,12 +158,9 @@ def shown_bills(views):
 
 def pilots_clock():
     """Return a clock that the test can move while the pilot's service runs."""
-    site = Path("faketime").absolute()
-    site.mkdir()
-    (site / "sitecustomize.py").write_text(SLEEP_UNDER_FAKETIME)
-    clock = FakeClock(site / "clock")
-    clock.environment["PYTHONPATH"] = str(site)
-    return clock
+    folder = Path("faketime").absolute()
+    folder.mkdir()
+    return FakeClock(folder / "clock")
 
 
 def morning_of(day):

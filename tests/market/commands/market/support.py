@@ -11,13 +11,15 @@ from wattloom.clock_guard import TRUST_CLOCK
 ZONE, DAY, LAST = timezone(timedelta(hours=1)), timedelta(days=1), date(2025, 5, 31)
 
 COMMANDS = """
-import shlex, sys, threading, time
-time.sleep = threading.Event().wait
+import shlex, sys
 from wattloom.cli import app
 for line in sys.argv[1:]:
     assert not app(shlex.split(line), standalone_mode=False)
 """
-"""Runs commands of `wattloom`. Under libfaketime 0.9.10, Python's own `time.sleep` fails with EINVAL."""
+"""Runs commands of `wattloom`."""
+
+SLEEP_UNDER_FAKETIME = "import threading, time; time.sleep = threading.Event().wait"
+"""Under libfaketime 0.9.10, Python's own `time.sleep` fails with EINVAL, also in a run of invoices."""
 
 
 class FakeClock:
@@ -31,6 +33,10 @@ class FakeClock:
         self.environment = os.environ | faketime_environment()
         self.environment |= {"FAKETIME_TIMESTAMP_FILE": str(file), "FAKETIME_CACHE_DURATION": "1"}
         self.environment[TRUST_CLOCK] = "0" if is_leaping else "1"
+        site = file.with_suffix(".site")
+        site.mkdir()
+        (site / "sitecustomize.py").write_text(SLEEP_UNDER_FAKETIME)
+        self.environment["PYTHONPATH"] = str(site)
 
     def set(self, at):
         self._file.with_suffix(".new").write_text(

@@ -25,8 +25,7 @@ STAFF = {"name": "staff", "password": "three plain words"}
 ALERTS = {"ok": [], "warning": ["Warning"], "failing": ["Failing", "Warning"]}
 
 STATUS = """
-import json, sys, threading, time
-time.sleep = threading.Event().wait
+import json, sys
 from typer.testing import CliRunner
 from wattloom.cli import app
 for _ in sys.stdin:
