@@ -2,7 +2,12 @@
 
 import json
 from dataclasses import replace
+from decimal import Decimal
 
+import msgspec
+
+from market.billing.bills.proof import check_proof
+from market.billing.home_tariffs import TariffChoice
 from market.portal.app import create_app
 from market.portal.people.accounts import Role
 from tests.market.portal.conftest import PASSWORD, copy_of, with_ledger
@@ -29,6 +34,20 @@ def test_the_proof_is_for_the_very_number_on_the_page(portal, tmp_path):
             verdict = json.loads(run(f"bill check --json --genesis {genesis_hash}", tmp_path / "proof.json"))
             assert (verdict["party_id"], verdict["total_nano"]) == ("town.home0002", total_nano)
             assert verdict["wrong"] == verdict["unproven"] == []
+
+
+def test_a_german_check_shows_the_homes_own_feed_in_price_with_a_decimal_comma(portal, tmp_path, monkeypatch):
+    def with_own_price(*arguments):
+        own = TariffChoice(feed_in_cents_per_kwh=Decimal("9.125"))
+        return msgspec.structs.replace(check_proof(*arguments), tariffs=(own,))
+
+    monkeypatch.setattr("market.portal.money.proof.check_proof", with_own_price)
+    portal.accounts.accept(portal.accounts.invite(Role.HOME, "home0002", now_s=0), "ann", PASSWORD, now_s=0)
+    with with_ledger(replace(portal, town=copy_of(portal.town, tmp_path))) as served:
+        browser = create_app(served).test_client()
+        browser.post("/sign-in", data={"name": "ann", "password": PASSWORD})
+        page = browser.get(f"/money/day/{billed_day(portal)}/check", headers={"Accept-Language": "de"}).text
+    assert "kWh: 9,125</p>" in page
 
 
 def test_without_a_ledger_the_page_says_so_and_days_without_a_bill_are_not_found(portal, sign_in):
