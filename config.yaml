@@ -3,7 +3,7 @@
 # The store shows icon.png and DOCS.md from this folder too.
 name: Wattloom
 slug: wattloom
-version: 0.11.0.dev0
+version: 0.12.0.dev0
 description: Plans and steers battery, car and heat pump by your own tariff, or in an energy community. Experimental.
 # No `stage`: the store may hide all but stable add-ons from users outside of its advanced mode.
 arch: [aarch64, amd64]

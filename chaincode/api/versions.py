@@ -260,7 +260,7 @@ STALLED_PRICES_STEP_FURTHER: Final = 8
 PLANS_ALONE_ANNOUNCED: Final = 8
 """Under the peak rule, the event `planned_alone` has the sum of the flows that the homes would plan alone."""
 
-# Rules 9
+# Rules 9 (release 0.11.0)
 
 HASHES_SALTED: Final = 9
 """Results and the leaves of the state are hashed with salts, so that a home cannot test guesses at them."""
