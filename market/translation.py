@@ -1,6 +1,6 @@
 """Languages: pages and invoices are written in English, and gettext catalogues hold the other languages.
 
-Each part keeps its catalogues beside its code, in files that end in `sentences.de.po`. Numbers and dates
+A folder keeps its catalogue beside its code, in one file named `sentences.de.po`. Numbers and dates
 follow Babel's locales. A test tells which sentences a catalogue lacks.
 """
 
@@ -27,7 +27,7 @@ def translate(folder: Path, language: str, sentence: str, /, **values: object) -
 def read_catalogue(folder: Path, language: str) -> dict[str, str]:
     """Return a language's translations, keyed by English sentence, from all catalogues under `folder`."""
     found: dict[str, str] = {}
-    for file in sorted(folder.rglob(f"*sentences.{language}.po")):
+    for file in sorted(folder.rglob(f"sentences.{language}.po")):
         found |= read_entries(file)
     return found
 

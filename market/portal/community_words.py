@@ -139,7 +139,7 @@ def member_sentences(translated: Collection[str]) -> dict[str, str]:
     """Map each sentence about homes or customers to the wording that a community uses instead.
 
     A sentence says "member" instead if that form of it is among the `translated` ones. So to reword another
-    sentence, add its new form to `members.sentences.de.po`.
+    sentence, add its new form to `sentences.de.po`.
     """
 
     def member(found: re.Match[str]) -> str:

@@ -1,5 +1,6 @@
 import ast
 import re
+from collections import Counter
 from pathlib import Path
 
 from babel.messages.extract import extract_from_dir, extract_from_file
@@ -20,6 +21,7 @@ from market.portal.peer_to_peer_words import WITHOUT_SHARING
 from market.service.health.work import BILLS
 from market.storage.refusals import RefusalReason
 from market.transactive.participant import Standing
+from market.translation import read_entries
 from tests.market.portal.message_sources import (
     check_definitions,
     descriptions_of_fields,
@@ -94,3 +96,10 @@ def test_german_has_one_word_for_battery():
     for english, german in catalogue("de").items():
         if "batter" in english.lower():
             assert not re.search("Akku|[a-z ]Speicher|speicher\\b", german), german
+
+
+def test_each_sentence_stands_once_and_each_folder_has_one_catalogue():
+    files = list(Path(market.portal.__file__).parent.rglob("*.po"))
+    counts = Counter(sentence for file in files for sentence in read_entries(file))
+    assert [sentence for sentence, count in counts.items() if count > 1] == []
+    assert {file.name for file in files} == {"sentences.de.po"}
