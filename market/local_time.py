@@ -10,14 +10,13 @@ from zoneinfo import ZoneInfo
 import numpy as np
 import numpy.typing as npt
 
-from wattloom.errors import WattloomError
-from wattloom.messages import Message, joined
+from wattloom.messages import Message, TranslatedError, joined
 
 Ints = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]
 
 
-class UnknownTimeZone(WattloomError):
+class UnknownTimeZone(TranslatedError):
     """No time zone has this name."""
 
 
@@ -37,10 +36,8 @@ def time_zone(name: str) -> tzinfo:
         return ZoneInfo(name)
     except (KeyError, OSError, ValueError) as failure:
         raise UnknownTimeZone(
-            Message(
-                "unknown time zone %(name)s; write a name such as Europe/Berlin, or an offset such as +05:30",
-                name=repr(name),
-            )
+            "unknown time zone %(name)s; write a name such as Europe/Berlin, or an offset such as +05:30",
+            name=repr(name),
         ) from failure
 
 

@@ -27,10 +27,7 @@ from network.describing.functions import (
     list_functions,
     tomorrow_s,
 )
-from network.describing.private_values import (
-    as_argument_with_private_values,
-    require_no_private_fields,
-)
+from network.describing.private_values import as_argument_with_private_values, require_no_private_fields
 from network.describing.results import readable, show_result
 from network.ledger_options import LedgerOptions, with_ledger
 from network.transactions import MAX_TRANSACTION_BYTES

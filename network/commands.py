@@ -14,16 +14,7 @@ import typer
 
 from network.solo.upgrade_commands import carry_over, upgrade, upgrade_plugin
 from wattloom import logs
-from wattloom.terminal import (
-    AsJson,
-    Commands,
-    fail,
-    show_facts,
-    show_progress,
-    show_table,
-    tell,
-    warn,
-)
+from wattloom.terminal import AsJson, Commands, fail, show_facts, show_progress, show_table, tell, warn
 
 app = Commands(
     "ledger",

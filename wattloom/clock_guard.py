@@ -18,11 +18,10 @@ import msgspec
 from msgspec.structs import replace
 
 from wattloom.atomic_files import replacing
-from wattloom.errors import WattloomError
 from wattloom.file_locks import is_locked, locked
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.logs import log
-from wattloom.messages import Message, day_and_time, message_of
+from wattloom.messages import Message, TranslatedError, day_and_time, message_of
 
 NS: Final = 1_000_000_000
 
@@ -63,7 +62,7 @@ LEAPS: Final = {
 }
 
 
-class ClockLeapt(WattloomError):
+class ClockLeapt(TranslatedError):
     """Work is refused until the clock returns, or an operator confirms its new time."""
 
 
@@ -137,11 +136,9 @@ class ClockGuard:
         """Raise `ClockLeapt` while work must pause."""
         if leap := self.failing_check():
             raise ClockLeapt(
-                Message(
-                    "%(leap)s; nothing is written until it returns. %(advice)s",
-                    leap=leap.text,
-                    advice=message_of(leap.remedy),
-                )
+                "%(leap)s; nothing is written until it returns. %(advice)s",
+                leap=leap.text,
+                advice=message_of(leap.remedy),
             )
 
     def failing_check(self) -> Check | None:

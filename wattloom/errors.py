@@ -6,7 +6,7 @@ from typing import ClassVar
 class WattloomError(Exception):
     """An expected error: commands print its message and exit with `exit_code`, without a traceback.
 
-    Raise it with a `wattloom.messages.Message` if a page can show it.
+    An error that a page can show derives from `wattloom.messages.TranslatedError`.
     The exit code is 2 where the user can correct the call, a file or a setting, and 1 where the work failed.
     """
 

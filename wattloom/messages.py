@@ -16,6 +16,8 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import Any, Final
 
+from wattloom.errors import WattloomError
+
 SEPARATOR: Final = "; "
 PLACEHOLDER: Final = re.compile(r"%\((\w+)\)s|%%")
 _WITH_DETAIL: Final = "%(text)s (%(detail)s)"
@@ -113,6 +115,22 @@ class Message:
 
 Text = Message | str
 """A message, or a finished text: a name, what somebody has typed, or a note of an earlier release."""
+
+
+class TranslatedError(WattloomError):
+    """An error that a page can show in its language.
+
+    Raise it with the arguments of a `Message`: a literal sentence, its values and an optional remedy.
+    It also takes a message that has been built elsewhere.
+    """
+
+    def __init__(self, sentence: Text, /, *, remedy: Remedy | None = None, **values: object) -> None:
+        if isinstance(sentence, str):
+            sentence = Message(sentence, remedy=remedy, **values)
+        elif remedy or values:
+            raise TypeError("a finished message takes no further values and no remedy")
+        super().__init__(sentence)
+
 
 SYSTEM_ERRORS: Final = {
     errno.EACCES: Message("Permission denied"),

@@ -6,15 +6,7 @@ from msgspec import Meta, field
 
 from chaincode.api import Record
 from chaincode.api.keys import MAX_KEY_BYTES
-from chaincode.api.records import (
-    AmountNano,
-    EnergyWh,
-    HexDigest,
-    Name,
-    PartyId,
-    PositiveAmountNano,
-    TimeS,
-)
+from chaincode.api.records import AmountNano, EnergyWh, HexDigest, Name, PartyId, PositiveAmountNano, TimeS
 from chaincode.existence.records import BlindKey, BlindSignature, Spend
 from chaincode.registry.records import PublicKey, Signature
 

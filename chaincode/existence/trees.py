@@ -43,11 +43,7 @@ from chaincode.existence.records import (
     TreeRequestView,
     VouchedTree,
 )
-from chaincode.existence.witnesses import (
-    check_meter_signature,
-    is_revoked,
-    registered_meter,
-)
+from chaincode.existence.witnesses import check_meter_signature, is_revoked, registered_meter
 from chaincode.registry.membership import rejections_as
 from identity.existence import receipts
 from identity.verify import verify_receipt, verify_voucher

@@ -11,12 +11,7 @@ from chaincode.api import Context, Forbidden, InvalidArgument
 from chaincode.transactive import keys, sessions
 from chaincode.transactive.errors import ClosedProposal, NotAParticipant, NotAwaited, SavingTooLarge
 from chaincode.transactive.messages import Confirm, Proposed, Receipt, StepDeadline
-from chaincode.transactive.proposals import (
-    first_proposal,
-    is_settled,
-    next_proposal,
-    with_answer,
-)
+from chaincode.transactive.proposals import first_proposal, is_settled, next_proposal, with_answer
 from chaincode.transactive.records import Phase, Progress, Seat, Session, Trade, TradeStatus
 from chaincode.transactive.settlement import pay_withdrawals, settle
 from chaincode.transactive.terms import Absent

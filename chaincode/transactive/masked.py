@@ -56,12 +56,7 @@ from chaincode.transactive.messages import (
     StepDeadline,
 )
 from chaincode.transactive.records import Phase, Prices, Progress, Roster, Session
-from chaincode.transactive.rounding import (
-    NANO_KWH_PER_WH,
-    PICO_PER_KWH_IN_NANO_PER_WH,
-    clamp,
-    round_half_up,
-)
+from chaincode.transactive.rounding import NANO_KWH_PER_WH, PICO_PER_KWH_IN_NANO_PER_WH, clamp, round_half_up
 from chaincode.transactive.settlement import hand_over_price
 from chaincode.transactive.terms import MIN_HOMES, Form, Terms
 

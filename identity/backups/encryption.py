@@ -12,7 +12,7 @@ from typing import IO, Final
 
 import pyrage
 
-from wattloom.errors import WattloomError
+from wattloom.messages import TranslatedError
 
 MAGIC: Final = b"age-encryption.org/"
 PRIVATE_PREFIX: Final = "AGE-SECRET-KEY-"
@@ -35,7 +35,7 @@ START_BYTES: Final = 2**18
 """Enough of an encrypted file for its header and its first chunk of 64 KiB."""
 
 
-class BackupKeyError(WattloomError):
+class BackupKeyError(TranslatedError):
     """A key for backups is missing, has the wrong form, or is not the backup's."""
 
 

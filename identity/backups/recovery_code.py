@@ -16,7 +16,6 @@ from identity import files
 from identity.backups.encryption import BackupKeyError, key_file_text, keys_in, new_key, public_key_of
 from identity.errors import KeyFileError
 from wattloom.file_locks import locked
-from wattloom.messages import Message
 
 KEY_FILE: Final = "backup.key"
 """The codes, newest first, in a form that `age -d -i` reads."""
@@ -87,14 +86,12 @@ class RecoveryCode:
         """Return the code. Raise `BackupKeyError` if only its owner's printout still has it."""
         if code := self._code_of(self.ensure()):
             return code
-        raise BackupKeyError(
-            Message("the recovery code is no longer stored here; confirm it from your printout")
-        )
+        raise BackupKeyError("the recovery code is no longer stored here; confirm it from your printout")
 
     def confirm(self, typed: str) -> None:
         """Record that the owner has the code, and delete the temporary keys. May raise `BackupKeyError`."""
         if not self.accept([typed_code(typed)], is_from_owner=True):
-            raise BackupKeyError(Message("this is another recovery code; show the code, and print it again"))
+            raise BackupKeyError("this is another recovery code; show the code, and print it again")
 
     def accept(self, keys: Iterable[str], *, is_from_owner: bool) -> bool:
         """Tell whether one of `keys` is the code. If so, store it; if the owner gave it, confirm it."""
@@ -161,7 +158,7 @@ def typed_code(typed: str) -> str:
     """Return a recovery code in its exact form. Raise `BackupKeyError` if it has a typing mistake."""
     if keys := keys_in(" ".join(typed.split())):
         return keys[0]
-    raise BackupKeyError(Message("the recovery code has a typing mistake; compare it with your printout"))
+    raise BackupKeyError("the recovery code has a typing mistake; compare it with your printout")
 
 
 def stored_keys(*places: Path) -> list[str]:

@@ -67,7 +67,7 @@ def _checked_link(agent: Agent, run: ApplianceRun, at_s: int, *, is_due: bool) -
     taken_over = replace(run.with_problem(""), stage=RunStage.ALREADY_ON, start_s=at_s)
     try:
         if not isinstance(devices, Starting):
-            raise DeviceError(Message("the agent has no link to your devices"))
+            raise DeviceError("the agent has no link to your devices")
         last_start_s = devices.check_start(run.appliance)
     except AlreadyOn as error:
         # The family may still turn off a switch that was on at the press. One that goes on later has started.

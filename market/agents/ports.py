@@ -9,11 +9,10 @@ import msgspec
 
 from market.households.appliances import Appliance
 from market.households.cooling import SWING_K
-from wattloom.errors import WattloomError
-from wattloom.messages import Text
+from wattloom.messages import Text, TranslatedError
 
 
-class DeviceError(WattloomError):
+class DeviceError(TranslatedError):
     """A device cannot be read or steered; the message names the device and the remedy."""
 
 

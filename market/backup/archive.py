@@ -35,9 +35,8 @@ from identity.backups.encryption import (
     is_encrypted,
 )
 from market.backup.encryption import keys_near
-from wattloom.errors import WattloomError
 from wattloom.formats import read_stated
-from wattloom.messages import Message
+from wattloom.messages import TranslatedError
 
 MANIFEST: Final = "manifest.json"
 FORMAT: Final = 2
@@ -55,7 +54,7 @@ MAX_MANIFEST_BYTES: Final = 256 * 2**20
 CHUNK_BYTES: Final = 2**20
 
 
-class BackupError(WattloomError):
+class BackupError(TranslatedError):
     """A backup cannot be taken or restored as asked; nothing was changed."""
 
 
@@ -162,9 +161,7 @@ def pack(folder: Path, manifest: Contents, out: Path, *, encrypt_to: Sequence[st
     """
     listed = msgspec.json.encode(manifest)
     if len(listed) > MAX_MANIFEST_BYTES:  # no release can read a manifest of this size
-        raise BackupError(
-            Message("the market has too many files for a backup; move your own files out of its folder")
-        )
+        raise BackupError("the market has too many files for a backup; move your own files out of its folder")
     with TemporaryFile(dir=folder.parent) as plain:
         with tarfile.open(fileobj=plain, mode="w:gz", compresslevel=1) as archive:
             _add(archive, MANIFEST, io.BytesIO(listed), size=len(listed), at_s=int(time.time()))
@@ -257,13 +254,11 @@ def require_room(folder: Path, needed_bytes: int) -> None:
     free_bytes = shutil.disk_usage(folder).free
     if free_bytes < needed_bytes:
         raise BackupError(
-            Message(
-                "%(folder)s: its disk has %(free)s MiB free, and %(needed)s MiB are needed; make room, or "
-                "choose another place",
-                folder=folder,
-                free=free_bytes // 2**20,
-                needed=needed_bytes // 2**20 + 1,
-            )
+            "%(folder)s: its disk has %(free)s MiB free, and %(needed)s MiB are needed; make room, or "
+            "choose another place",
+            folder=folder,
+            free=free_bytes // 2**20,
+            needed=needed_bytes // 2**20 + 1,
         )
 
 

@@ -167,7 +167,7 @@ def _write(
         archive.pack(copy, Manifest.of(copy, facts, parts), packed, encrypt_to=recipients)
         if not earlier.is_intact(packed, codes):
             raise BackupError(
-                Message("%(folder)s: does not return what was written to it; check its disk", folder=folder)
+                "%(folder)s: does not return what was written to it; check its disk", folder=folder
             )
         file = _free_name(folder, facts) if to.is_dir() else to
         _require_new(file)
@@ -243,10 +243,8 @@ def named_elsewhere(town: Town) -> list[str]:
 def _folder_of(town: Town, to: Path) -> Path:
     if os.geteuid() == 0 and town.path.stat().st_uid != 0:
         raise BackupError(
-            Message(
-                "%(folder)s: root would leave files that the market cannot use; run it as the owner",
-                folder=town.path,
-            )
+            "%(folder)s: root would leave files that the market cannot use; run it as the owner",
+            folder=town.path,
         )
     folder = to if to.is_dir() else to.parent
     if not to.is_dir():
@@ -343,11 +341,9 @@ def _copy_at_one_moment(
             until_s = time.monotonic() + TIMEOUT_S
         time.sleep(LOOK_AGAIN_S)
     raise BackupError(
-        Message(
-            "%(folder)s: its files did not stop changing for %(minutes)s minutes; try again",
-            folder=town.path,
-            minutes=TIMEOUT_S // 60,
-        )
+        "%(folder)s: its files did not stop changing for %(minutes)s minutes; try again",
+        folder=town.path,
+        minutes=TIMEOUT_S // 60,
     )
 
 
@@ -383,9 +379,7 @@ def _copy_ledger(town: Town, copy: Path) -> None:
         try:
             store.copy_to(target)
         except StorageFull:
-            raise BackupError(
-                Message("%(folder)s: has no room for the ledger; make room", folder=town.path)
-            ) from None
+            raise BackupError("%(folder)s: has no room for the ledger; make room", folder=town.path) from None
     payloads = PayloadFiles(town.ledger().payloads_path)
     for payload_id in payloads.ids():  # some may have arrived since the market's files were copied
         payloads.copy_to(PayloadFiles(LedgerFolder(copy / "ledger").payloads_path), payload_id)

@@ -110,10 +110,10 @@ def height_of(ledger: LedgerFolder) -> int:
 
 def _check_databases(folder: Path) -> None:
     if Town(folder).has_served_homes() and not (folder / "records.db").exists():
-        raise BackupError(Message("records.db: is missing, although the market has homes"))
+        raise BackupError("records.db: is missing, although the market has homes")
     inventory.require(folder / inventory.ACCOUNTS, BackupError)
     if (folder / "keys" / "portal.key").exists() and not (folder / "accounts.db").exists():
-        raise BackupError(Message("accounts.db: is missing, although the portal has run"))
+        raise BackupError("accounts.db: is missing, although the portal has run")
 
 
 def _check_keys(folder: Path) -> None:
@@ -135,7 +135,7 @@ def _check_ledger(folder: Path) -> None:
         return
     seen = databases.ask(folder / "views.db", "SELECT height FROM generations")
     if max((row[0] for row in seen), default=0) > height_of(town.ledger()):
-        raise BackupError(Message("ledger/data: lacks blocks that the read model has"))
+        raise BackupError("ledger/data: lacks blocks that the read model has")
 
 
 def _check_settings(folder: Path) -> None:
@@ -145,9 +145,7 @@ def _check_settings(folder: Path) -> None:
     """
     town = Town(folder)
     if last_number(town.invoices) and customers_in_file(town) is None:
-        raise BackupError(
-            Message("%(file)s: is missing, although the market has written invoices", file=CUSTOMERS)
-        )
+        raise BackupError("%(file)s: is missing, although the market has written invoices", file=CUSTOMERS)
     if town.tariffs.first_days():
         for name, read in (
             (town.settings.tariff, town.stated_tariff),

@@ -17,9 +17,7 @@ from market.billing.choices import Choices, require_order
 from market.billing.home_tariffs import Repricing, TariffChoices
 from market.billing.vat import require_treatments
 from wattloom.form import FieldError, WrongField
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 from wattloom.yaml_form import read_form
 
 MAX_CUSTOMERS_BYTES: Final = 16 << 20

@@ -127,21 +127,17 @@ class Broker:
         """Raise `DeviceError` if the broker has refused the subscription to a home's telemetry."""
         if self._refused and (level := quote(home, safe="")) in self._refused:
             raise DeviceError(
-                Message(
-                    "%(broker)s refuses the subscription to %(topic)s; let `user` read that topic, and "
-                    "restart Wattloom",
-                    broker=self.name,
-                    topic=self._subscription(level),
-                )
+                "%(broker)s refuses the subscription to %(topic)s; let `user` read that topic, and "
+                "restart Wattloom",
+                broker=self.name,
+                topic=self._subscription(level),
             )
 
     def publish(self, topic: str, payload: bytes) -> None:
         """Publish a message at once or raise `DeviceError`. It is never queued: a late set point is wrong."""
         self.check()
         if self._client.publish(topic, payload).rc != MQTTErrorCode.MQTT_ERR_SUCCESS:
-            raise DeviceError(
-                Message("%(broker)s has closed the connection; check that it runs", broker=self.name)
-            )
+            raise DeviceError("%(broker)s has closed the connection; check that it runs", broker=self.name)
 
     def retain(self, topic: str, payload: bytes) -> None:
         """Publish a retained message, and publish it again after each reconnect."""

@@ -103,15 +103,10 @@ class Evcc:
         """Return evcc's state, its grid meter and its batteries."""
         state = self.bare_state()
         if isinstance(state.battery, list):
-            raise LinkDown(
-                Message("evcc at %(url)s reports its battery in an older form; update evcc", url=self._url)
-            )
+            raise LinkDown("evcc at %(url)s reports its battery in an older form; update evcc", url=self._url)
         if state.grid is None:
             raise LinkDown(
-                Message(
-                    "evcc at %(url)s reports no grid power; give it a grid meter, or see its log",
-                    url=self._url,
-                )
+                "evcc at %(url)s reports no grid power; give it a grid meter, or see its log", url=self._url
             )
         return state, state.grid, state.battery or EvccBattery()
 
@@ -290,8 +285,6 @@ class EvccDevices:
             self._grid = at_s, power_w
         elif at_s - self._grid[0] > FROZEN_S * self._pace:
             raise DeviceError(
-                Message(
-                    "evcc's grid power stays at %(watts)s W; check its grid meter and its log",
-                    watts=figure(power_w, ",.0f"),
-                )
+                "evcc's grid power stays at %(watts)s W; check its grid meter and its log",
+                watts=figure(power_w, ",.0f"),
             )

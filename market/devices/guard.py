@@ -168,10 +168,7 @@ class Guard:
         before_s, self._at_s = self._at_s, at_s
         if at_s < before_s - CLOCKS_MAY_DIFFER_S * self.pace:
             raise DeviceError(
-                Message(
-                    "the clock went back by %(minutes)s minutes; check the time",
-                    minutes=(before_s - at_s) // 60,
-                )
+                "the clock went back by %(minutes)s minutes; check the time", minutes=(before_s - at_s) // 60
             )
         battery_set_w = None if self._dry_run or self._in_force is None else self._in_force.battery_w
         due_s = self._release_due_s if self._in_force is None else self._in_force.until_s
@@ -257,9 +254,7 @@ class Guard:
         """Give the device check sole control through `try_out`; `apply` and `release` do nothing then."""
         with self._lock:
             if self._dry_run or self._is_checking or self._is_closed:
-                raise DeviceError(
-                    Message("no check can start in a dry run, during another, or after the stop")
-                )
+                raise DeviceError("no check can start in a dry run, during another, or after the stop")
             self._is_checking, self._link_pause = True, BackOff(60, PAUSE_S, spared=2, forgets_s=3_600)
             self._pauses = {}
         try:
@@ -274,7 +269,7 @@ class Guard:
         """Steer one device (or none) for the check; return the reading and the set point in force."""
         with self._lock:
             if not self._is_checking:
-                raise DeviceError(Message("the agent has stopped"))
+                raise DeviceError("the agent has stopped")
             now = self.read(max(at_s, self._at_s))
             if device is None:
                 self._fail_safe(self._put_in_force, None)
@@ -500,11 +495,9 @@ class Guard:
         link: object = self.link
         with self._lock:
             if self._dry_run or self._is_checking or self._is_closed:
-                raise DeviceError(
-                    Message("nothing is started in a dry run, during a check, or after the stop")
-                )
+                raise DeviceError("nothing is started in a dry run, during a check, or after the stop")
             if not isinstance(link, Starting):
-                raise DeviceError(Message("the link to your devices cannot start appliances"))
+                raise DeviceError("the link to your devices cannot start appliances")
             try:
                 yield link
             except DeviceError:

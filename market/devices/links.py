@@ -14,7 +14,7 @@ from market.agents.wording import device_label as device_label
 from market.agents.wording import distinct
 from market.households import kinds
 from wattloom.form import FieldError, read_text
-from wattloom.messages import Message, Text, figure, join_messages, message_of
+from wattloom.messages import Text, figure, join_messages, message_of
 from wattloom.tls import client_context
 
 BATTERY: Final[str] = kinds.BATTERY.name
@@ -115,12 +115,10 @@ def read_secret(file: Path, what: Text) -> str:
         secret = read_text(file, max_bytes=10_000).strip()
     except FieldError as error:
         raise DeviceError(
-            Message(
-                "%(file)s %(problem)s; it must hold %(secret)s", file=file, problem=error.what, secret=what
-            )
+            "%(file)s %(problem)s; it must hold %(secret)s", file=file, problem=error.what, secret=what
         ) from None
     if not secret or not secret.isprintable():
-        raise DeviceError(Message("%(file)s must hold %(secret)s, alone on one line", file=file, secret=what))
+        raise DeviceError("%(file)s must hold %(secret)s, alone on one line", file=file, secret=what)
     return secret
 
 
@@ -130,7 +128,7 @@ def tls_context(ca: Path | None) -> ssl.SSLContext:
         return client_context(ca)
     except OSError as error:
         raise DeviceError(
-            Message("%(file)s cannot be read as a PEM certificate; correct `ca` in the settings", file=ca)
+            "%(file)s cannot be read as a PEM certificate; correct `ca` in the settings", file=ca
         ) from error
 
 
@@ -142,19 +140,15 @@ def check_clock(other_s: float, other: Text) -> None:
     ahead_s = time.time() - other_s
     if ahead_s > CLOCKS_MAY_DIFFER_S:
         raise DeviceError(
-            Message(
-                "this computer's clock is %(minutes)s minutes ahead of that of %(other)s; switch on "
-                "time synchronisation (NTP) on both",
-                minutes=figure(abs(ahead_s) / 60, ",.0f"),
-                other=other,
-            )
+            "this computer's clock is %(minutes)s minutes ahead of that of %(other)s; switch on "
+            "time synchronisation (NTP) on both",
+            minutes=figure(abs(ahead_s) / 60, ",.0f"),
+            other=other,
         )
     if ahead_s < -CLOCKS_MAY_DIFFER_S:
         raise DeviceError(
-            Message(
-                "this computer's clock is %(minutes)s minutes behind that of %(other)s; switch on "
-                "time synchronisation (NTP) on both",
-                minutes=figure(abs(ahead_s) / 60, ",.0f"),
-                other=other,
-            )
+            "this computer's clock is %(minutes)s minutes behind that of %(other)s; switch on "
+            "time synchronisation (NTP) on both",
+            minutes=figure(abs(ahead_s) / 60, ",.0f"),
+            other=other,
         )

@@ -213,7 +213,7 @@ class MqttDevices:
     def check_start(self, appliance: Appliance) -> None:
         """Raise `DeviceError` unless the appliance is set up for MQTT, and the broker is connected."""
         if appliance.started_by != OVER_MQTT:
-            raise DeviceError(Message("it is not set up for MQTT; save its settings again"))
+            raise DeviceError("it is not set up for MQTT; save its settings again")
         self._broker.check()
 
     def start(self, appliance: Appliance) -> None:
@@ -308,7 +308,7 @@ class MqttDevices:
 def _values(name: str, payload: bytes) -> dict[str, Any]:
     """Parse a telemetry payload: a JSON object, or the value of the single field `name` if given."""
     if len(payload) > MAX_PAYLOAD_BYTES:
-        raise DeviceError(Message("it has more than %(count)s bytes", count=MAX_PAYLOAD_BYTES))
+        raise DeviceError("it has more than %(count)s bytes", count=MAX_PAYLOAD_BYTES)
     if not name:
         # One pass is several times as fast as the loop below, which converts texts and explains mistakes.
         with suppress(msgspec.ValidationError):
@@ -325,11 +325,7 @@ def _values(name: str, payload: bytes) -> dict[str, Any]:
             values[field] = msgspec.convert(value, FIELDS[field], strict=False)
         except msgspec.ValidationError:
             raise DeviceError(
-                Message(
-                    "%(field)s cannot be %(value)s",
-                    field=field,
-                    value=msgspec.json.encode(value).decode()[:100],
-                )
+                "%(field)s cannot be %(value)s", field=field, value=msgspec.json.encode(value).decode()[:100]
             ) from None
     return values
 

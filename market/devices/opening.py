@@ -20,7 +20,6 @@ from market.devices.record import DeviceRecord
 from market.devices.sensors import Figures, show_sensors
 from market.devices.settings import EVCC, HOME_ASSISTANT, MQTT, DevicesSettings, HomeAssistantSettings
 from market.devices.statistics import SettledSlot, record_statistics
-from wattloom.messages import Message
 
 if TYPE_CHECKING:
     from market.households.household import Household
@@ -115,11 +114,9 @@ def _plug_in(settings: DevicesSettings, household: Household, folder: Path) -> D
     if settings.link not in installed.names:
         known = ", ".join([HOME_ASSISTANT, MQTT, EVCC, *sorted(installed.names)])
         raise DeviceError(
-            Message(
-                "the link %(link)s is unknown; install its plug-in, or write one of %(known)s",
-                link=repr(settings.link),
-                known=known,
-            )
+            "the link %(link)s is unknown; install its plug-in, or write one of %(known)s",
+            link=repr(settings.link),
+            known=known,
         )
     try:
         link: Devices = installed[settings.link].load()(

@@ -90,26 +90,22 @@ class Plausibility:
         largest_w = max(map(abs, powers_w))
         if self._lasts("unit", 0 < largest_w < LOOKS_LIKE_KW, now.at_s, 5 * SKEW_S):
             raise DeviceError(
-                Message(
-                    "no power reading has been above %(least)s W for a long time (grid: %(grid)s W); "
-                    "they look like kW given as W, so correct their unit",
-                    least=figure(LOOKS_LIKE_KW, "g"),
-                    grid=figure(now.grid_w, "g"),
-                )
+                "no power reading has been above %(least)s W for a long time (grid: %(grid)s W); "
+                "they look like kW given as W, so correct their unit",
+                least=figure(LOOKS_LIKE_KW, "g"),
+                grid=figure(now.grid_w, "g"),
             )
         used_w = now.grid_w + now.sun_w - sum(powers_w[2:])
         is_negative = used_w < -NOISE_W - 0.1 * largest_w
         if self._lasts("balance", is_negative and _is_complete(now, household), now.at_s, SKEW_S):
             raise DeviceError(
-                Message(
-                    "the readings do not add up: with grid %(grid)s W, sun %(sun)s W and battery "
-                    "%(battery)s W the home would use %(used)s W; check the sign and unit of grid and "
-                    "battery power, and that all solar power and batteries are counted",
-                    grid=figure(now.grid_w, ",.0f"),
-                    sun=figure(now.sun_w, ",.0f"),
-                    battery=figure(now.battery_w or 0, ",.0f"),
-                    used=figure(used_w, ",.0f"),
-                )
+                "the readings do not add up: with grid %(grid)s W, sun %(sun)s W and battery "
+                "%(battery)s W the home would use %(used)s W; check the sign and unit of grid and "
+                "battery power, and that all solar power and batteries are counted",
+                grid=figure(now.grid_w, ",.0f"),
+                sun=figure(now.sun_w, ",.0f"),
+                battery=figure(now.battery_w or 0, ",.0f"),
+                used=figure(used_w, ",.0f"),
             )
 
     def _check_level(self, now: Telemetry, household: Household) -> None:
@@ -124,23 +120,19 @@ class Plausibility:
         has_jumped = abs(now.stored_wh - then_wh) > reach_wh
         if not self._lasts("level", has_jumped, now.at_s, JUMP_BELIEVED_AFTER_S) and has_jumped:
             raise DeviceError(
-                Message(
-                    "the battery's level jumped from %(before)s Wh to %(after)s Wh within %(seconds)s s; "
-                    "check its sensor",
-                    before=figure(then_wh, ",.0f"),
-                    after=figure(now.stored_wh, ",.0f"),
-                    seconds=now.at_s - then_s,
-                )
+                "the battery's level jumped from %(before)s Wh to %(after)s Wh within %(seconds)s s; "
+                "check its sensor",
+                before=figure(then_wh, ",.0f"),
+                after=figure(now.stored_wh, ",.0f"),
+                seconds=now.at_s - then_s,
             )
         moved_wh = (now.battery_w or 0.0) * min((now.at_s - then_s) / self._pace, SKEW_S) / 3_600
         self._unseen_wh = self._unseen_wh + moved_wh if now.stored_wh == then_wh else 0.0
         self._level = now.at_s, now.stored_wh
         if abs(self._unseen_wh) > STUCK_SHARE * 1_000 * battery.capacity_kwh:
             raise DeviceError(
-                Message(
-                    "the battery's level stays at %(level)s Wh although energy flows; check its sensor",
-                    level=figure(now.stored_wh, ",.0f"),
-                )
+                "the battery's level stays at %(level)s Wh although energy flows; check its sensor",
+                level=figure(now.stored_wh, ",.0f"),
             )
 
 
@@ -186,16 +178,13 @@ def _check_ranges(now: Telemetry, ranges: tuple[_Range, ...]) -> None:
         if value is not None and not low <= value <= high:
             is_thousandfold = unit != "°C" and abs(value) > 20 * high and low <= value / 1_000 <= high
             raise DeviceError(
-                Message(
-                    "%(reading)s reads %(value)s %(unit)s, outside of %(low)s to %(high)s %(unit)s; "
-                    "%(advice)s",
-                    reading=what,
-                    value=figure(value, ",.0f"),
-                    low=figure(low, ",.0f"),
-                    high=figure(high, ",.0f"),
-                    unit=unit,
-                    advice=_range_advice(unit, is_thousandfold=is_thousandfold),
-                )
+                "%(reading)s reads %(value)s %(unit)s, outside of %(low)s to %(high)s %(unit)s; %(advice)s",
+                reading=what,
+                value=figure(value, ",.0f"),
+                low=figure(low, ",.0f"),
+                high=figure(high, ",.0f"),
+                unit=unit,
+                advice=_range_advice(unit, is_thousandfold=is_thousandfold),
             )
 
 

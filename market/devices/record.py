@@ -10,7 +10,6 @@ from market.agents.ports import DeviceError
 from market.devices.budget import WriteBudget
 from market.devices.links import DeviceTraits
 from wattloom.errors import WattloomError
-from wattloom.messages import Message
 
 RECORD_FILE: Final = "devices.json"
 
@@ -99,9 +98,7 @@ class DeviceRecord:
         try:
             files.replace(self._file, msgspec.json.encode(self._known), mode=files.PRIVATE)
         except (OSError, WattloomError):
-            raise DeviceError(
-                Message("%(file)s cannot be written; check its disk", file=self._file)
-            ) from None
+            raise DeviceError("%(file)s cannot be written; check its disk", file=self._file) from None
 
 
 def _set_up(traits: DeviceTraits) -> str:

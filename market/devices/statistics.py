@@ -12,7 +12,6 @@ from typing import Any, Final, NamedTuple
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.links import TIMEOUT_S
-from wattloom.messages import Message
 
 HOUR_S: Final = 3_600
 DIGITS: Final = 9
@@ -99,10 +98,7 @@ def _store(ask: Callable[..., Any], metadata: dict[str, Any], values: dict[int, 
     while news and _rows(ask, statistic_id, first_s, "hour") != wanted:  # the import only enters a queue
         if time.monotonic() > until:
             raise DeviceError(
-                Message(
-                    "Home Assistant has not stored %(statistic)s; see its recorder's log",
-                    statistic=statistic_id,
-                )
+                "Home Assistant has not stored %(statistic)s; see its recorder's log", statistic=statistic_id
             )
         time.sleep(0.1)
     return {hour for hour, value in values.items() if hour not in stored or stored[hour][0] != value}

@@ -16,7 +16,7 @@ NO_LIMITS = DayLimits(groups=[])
 def window_of(start_s: int, end_s: int, import_kw: str | None, export_kw: str | None) -> Window:
     """Parse import and export limits, typed in kW, into a time window in W. May raise `GridError`."""
     if end_s <= start_s:
-        raise GridError(Message("the limit must end after its start"))
+        raise GridError("the limit must end after its start")
     import_w, export_w = (
         parsing.power_w(field, kw) if kw else None
         for field, kw in ((Message("import limit"), import_kw), (Message("export limit"), export_kw))

@@ -24,11 +24,10 @@ from chaincode.services.records import Board, EventRef, GridEvent, Programme, Pr
 from market.endpoint import LedgerClient
 from market.units import NANO
 from network.client import Refused, list_all_async, whole
-from wattloom.errors import WattloomError
-from wattloom.messages import Message, figure
+from wattloom.messages import TranslatedError, figure
 
 
-class GridError(WattloomError):
+class GridError(TranslatedError):
     """A grid operator's request cannot be carried out; the text says what to do."""
 
 
@@ -54,10 +53,8 @@ async def pay_out(bank: LedgerClient, payment: Amount) -> bool:
             raise
         free = int(refusal.details["free_nano"]) / NANO
         raise GridError(
-            Message(
-                "only %(amount)s is free; refund less, or wait until events are settled",
-                amount=figure(free, ".2f"),
-            )
+            "only %(amount)s is free; refund less, or wait until events are settled",
+            amount=figure(free, ".2f"),
         ) from refusal
 
 
@@ -82,10 +79,8 @@ async def open_programme(
         if (event.programme_id, event.terms) == (programme_id, terms):
             return event
     raise GridError(
-        Message(
-            "%(programme)s: a programme with other terms has, or had, this name; choose another",
-            programme=programme_id,
-        )
+        "%(programme)s: a programme with other terms has, or had, this name; choose another",
+        programme=programme_id,
     )
 
 
@@ -113,10 +108,8 @@ async def announce_once(
     event = await read_event(client, ref)
     if event.end_s - event.start_s != duration_s:
         raise GridError(
-            Message(
-                "%(programme)s: has an event of another length with this start; cancel it first",
-                programme=ref.programme_id,
-            )
+            "%(programme)s: has an event of another length with this start; cancel it first",
+            programme=ref.programme_id,
         )
     return event, is_new
 

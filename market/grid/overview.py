@@ -8,7 +8,6 @@ from chaincode.services.records import CALL_LEAD_S, Board, GridEvent, Phase, Pro
 from market.endpoint import LedgerClient
 from market.grid.operator import GridError, list_events, read_board
 from wattloom import DAY_S
-from wattloom.messages import Message
 
 SHOWN_DAYS: Final = 60
 
@@ -81,8 +80,6 @@ def reserve_at(board: Board, programme_id: str, at_s: int) -> GridEvent:
         if event.programme_id == programme_id and at_s < event.end_s - event.slot_s:
             return event
     raise GridError(
-        Message(
-            "%(programme)s: has no event with a slot left; announce one with wattloom grid announce",
-            programme=programme_id,
-        )
+        "%(programme)s: has no event with a slot left; announce one with wattloom grid announce",
+        programme=programme_id,
     )

@@ -9,7 +9,7 @@ import msgspec
 from chaincode.api import Record
 from market.grid.operator import GridError
 from market.units import NANO, WH_PER_KWH
-from wattloom.messages import Message, Text
+from wattloom.messages import Text
 
 R = TypeVar("R", bound=Record)
 
@@ -33,30 +33,24 @@ def moment_s(field: Text, text: str, zone: tzinfo | None) -> int:
         found = None
     if found is None or found.year not in YEARS or ":" not in text:
         raise GridError(
-            Message(
-                "%(field)s: %(text)s is no time; write it as 2026-01-15T18:00", field=field, text=repr(text)
-            )
+            "%(field)s: %(text)s is no time; write it as 2026-01-15T18:00", field=field, text=repr(text)
         )
     if found.tzinfo is not None:
         return int(found.timestamp())
     example = f"{found:%Y-%m-%dT%H:%M}+01:00"
     if zone is None:
         raise GridError(
-            Message(
-                "%(field)s: the market's time zone is not known here; add the offset, as in %(example)s",
-                field=field,
-                example=example,
-            )
+            "%(field)s: the market's time zone is not known here; add the offset, as in %(example)s",
+            field=field,
+            example=example,
         )
     first, second = (found.replace(tzinfo=zone, fold=fold).timestamp() for fold in (0, 1))
     if first != second:
         raise GridError(
-            Message(
-                "%(field)s: clocks change at %(text)s; add the offset, as in %(example)s",
-                field=field,
-                text=text,
-                example=example,
-            )
+            "%(field)s: clocks change at %(text)s; add the offset, as in %(example)s",
+            field=field,
+            text=text,
+            example=example,
         )
     return int(first)
 
@@ -74,17 +68,13 @@ def scaled(field: Text, text: str, factor: int, *, most: int) -> int:
         number = Decimal("NaN")
     if not number.is_finite() or not 0 <= number <= most:
         raise GridError(
-            Message(
-                "%(field)s: %(text)s is no number from 0 to %(most)s; write it as 2.5",
-                field=field,
-                text=repr(text),
-                most=most,
-            )
+            "%(field)s: %(text)s is no number from 0 to %(most)s; write it as 2.5",
+            field=field,
+            text=repr(text),
+            most=most,
         )
     if number * factor != int(number * factor):
-        raise GridError(
-            Message("%(field)s: %(text)s has too many decimals; round it", field=field, text=text)
-        )
+        raise GridError("%(field)s: %(text)s has too many decimals; round it", field=field, text=text)
     return int(number * factor)
 
 

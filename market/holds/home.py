@@ -32,12 +32,7 @@ from chaincode.escrow.records import (
     TermRef,
     Withdraw,
 )
-from chaincode.escrow.statements import (
-    commitment_id,
-    purpose_of,
-    reclaim_statement,
-    sale_statement,
-)
+from chaincode.escrow.statements import commitment_id, purpose_of, reclaim_statement, sale_statement
 from chaincode.existence.records import Spend
 from identity.credentials import AgentIdentity, ClientIdentity
 from identity.parsing import parse

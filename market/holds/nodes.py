@@ -12,12 +12,7 @@ from msgspec.structs import replace
 from chaincode.api import ChaincodeError, Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.escrow.records import Held, HoldNode, SignedCommitment, Term, Vote
-from chaincode.escrow.statements import (
-    commitment_id,
-    hold_statement,
-    verify_commitment,
-    verify_votes,
-)
+from chaincode.escrow.statements import commitment_id, hold_statement, verify_commitment, verify_votes
 from chaincode.existence.errors import ProofRefused
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey

@@ -26,14 +26,7 @@ from typing import NamedTuple, Protocol
 from msgspec.structs import replace
 
 from chaincode.escrow.errors import NotAPurse, TermOver
-from chaincode.escrow.records import (
-    Commitment,
-    Held,
-    PurseView,
-    ReportConflict,
-    SignedCommitment,
-    Term,
-)
+from chaincode.escrow.records import Commitment, Held, PurseView, ReportConflict, SignedCommitment, Term
 from chaincode.escrow.statements import commitment_id, hold_statement, verify_commitment, verify_votes
 from chaincode.existence.errors import ProofRefused
 from market.holds.errors import NotCovered, PurseFrozen

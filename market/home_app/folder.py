@@ -78,11 +78,8 @@ class HomeFolder:
         """Read the settings."""
         if not self.settings_file.exists():
             raise HomeError(
-                Message(
-                    "%(folder)s: is not paired yet, and has no tariff; run `wattloom home init "
-                    "%(folder)s` again",
-                    folder=self.path,
-                )
+                "%(folder)s: is not paired yet, and has no tariff; run `wattloom home init %(folder)s` again",
+                folder=self.path,
             )
         return read_settings(self.settings_file)
 
@@ -105,7 +102,7 @@ class HomeFolder:
                 ),
             )
             raise HomeError(
-                Message("%(file)s: is missing or damaged; %(advice)s", file=file, advice=remedy)
+                "%(file)s: is missing or damaged; %(advice)s", file=file, advice=remedy
             ) from error
 
     def put_facts(self, facts: MarketFacts) -> None:

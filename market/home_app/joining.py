@@ -131,10 +131,8 @@ def leave(folder: HomeFolder) -> None:
     facts = folder.facts()
     if not PrivateTradeStore(folder.path / PRIVATE).is_settled():
         raise HomeError(
-            Message(
-                "private trades or offers are open, or money is in purses; let the agent run until "
-                "they have ended, and move the money to your account on its page"
-            )
+            "private trades or offers are open, or money is in purses; let the agent run until "
+            "they have ended, and move the money to your account on its page"
         )
     utility_of(folder, settings, facts.member.home).call(pairing.LEAVE, settings.model.portable(), Nothing)
     folder.store(settings, facts).put_note(HAS_LEFT, value=True)

@@ -96,12 +96,10 @@ class MarketLink:
             raise LedgerAway(message) from error
         if found.chain_id != self.facts.chain_id:
             raise HomeError(
-                Message(
-                    "%(gateways)s: is the ledger %(found)s, not %(expected)s",
-                    gateways=gateways,
-                    found=repr(found.chain_id),
-                    expected=repr(self.facts.chain_id),
-                )
+                "%(gateways)s: is the ledger %(found)s, not %(expected)s",
+                gateways=gateways,
+                found=repr(found.chain_id),
+                expected=repr(self.facts.chain_id),
             )
         if found.market_clock != self.clock.fast:
             self.clock.fast = found.market_clock
@@ -121,10 +119,7 @@ class MarketLink:
         before = self.facts
         if facts.party_id != before.party_id:  # or the portal could pass off a neighbour's bills
             raise HomeError(
-                Message(
-                    "the portal answers for another home than %(home)s; tell your utility",
-                    home=before.party_id,
-                )
+                "the portal answers for another home than %(home)s; tell your utility", home=before.party_id
             )
         # both raise on bad facts, before anything is replaced
         tariff = facts.priced_tariff()

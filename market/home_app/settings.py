@@ -16,9 +16,8 @@ from market.households.devices import HeatPump, HomeCar
 from market.households.household import Boldness, HomeBattery
 from market.households.kinds import NAMES
 from market.tariffs.spot import is_loopback
-from wattloom.errors import WattloomError
 from wattloom.form import FieldError, WrongField, read_text
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, TranslatedError
 from wattloom.terminal import is_address
 from wattloom.toml_form import parse_form
 
@@ -56,7 +55,7 @@ EVCC_TICK_S: Final = 30
 """Longest tick with evcc, which drops a mode that is not repeated within a minute."""
 
 
-class HomeError(WattloomError):
+class HomeError(TranslatedError):
     """The home's folder or settings cannot be used; the message names the file and the remedy."""
 
 

@@ -18,7 +18,7 @@ from network.client.release import UPGRADE_REMEDY
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import Message
+from wattloom.messages import Message, TranslatedError
 from wattloom.timely import HttpClient, cause_of
 from wattloom.tls import client_context
 from wattloom.unknown_fields import known_part
@@ -30,7 +30,7 @@ MAX_ANSWER_BYTES: Final = 4 * 1024 * 1024
 """Size limit of the portal's answer; a month of readings takes 0.2 MB."""
 
 
-class PortalAway(WattloomError):
+class PortalAway(TranslatedError):
     """The portal is unreachable or its answer is unusable; retrying is safe."""
 
     exit_code = 1
@@ -86,7 +86,7 @@ class PortalClient:
         try:
             tls = client_context(ca) if url.startswith("https:") else None
         except OSError as error:
-            raise HomeError(Message("%(file)s: cannot be read as certificates in PEM", file=ca)) from error
+            raise HomeError("%(file)s: cannot be read as certificates in PEM", file=ca) from error
         self._http = HttpClient(tls, use_proxy=not is_loopback(url))
 
     def call(
@@ -125,23 +125,19 @@ class PortalClient:
             return self._away(Message("HTTP status %(status)s", status=status))
         if status != HTTPStatus.OK or not isinstance(error, msgspec.ValidationError):
             return PortalAway(
-                Message(
-                    "%(url)s does not answer as a portal of this release does (HTTP status %(status)s)",
-                    url=self.url,
-                    status=status,
-                )
+                "%(url)s does not answer as a portal of this release does (HTTP status %(status)s)",
+                url=self.url,
+                status=status,
             )
         log.info("the portal's answer cannot be read", reason=str(error))
         advice = in_addon(
             Message("choose “Update” on the add-on's page"), otherwise=Message(UPGRADE_REMEDY.sentence)
         )
         return PortalAway(
-            Message(
-                "%(url)s does not answer as a portal of this release does; if your utility has "
-                "upgraded it, %(advice)s",
-                url=self.url,
-                advice=advice,
-            )
+            "%(url)s does not answer as a portal of this release does; if your utility has "
+            "upgraded it, %(advice)s",
+            url=self.url,
+            advice=advice,
         )
 
     def _away(self, cause: Message) -> PortalAway:
@@ -156,7 +152,5 @@ class PortalClient:
         if problem.now_s is not None:
             return WrongClock(problem.now_s)
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            return PortalAway(
-                Message("the portal at %(url)s has a fault: %(reason)s", url=self.url, reason=sentence)
-            )
+            return PortalAway("the portal at %(url)s has a fault: %(reason)s", url=self.url, reason=sentence)
         return NotAdmitted(sentence) if problem.is_final else PortalRefuses(sentence)

@@ -14,12 +14,7 @@ from market.negotiation import backbone_pb2 as wire
 from market.negotiation.backbone_pb2_grpc import BackboneStub
 from market.negotiation.errors import BackboneError, BackboneSilent, BadAddress, Refused, Unreadable
 from market.negotiation.routing import Backbone
-from market.negotiation.sealing import (
-    NegotiationKey,
-    Registration,
-    check_registration,
-    inbox_statement,
-)
+from market.negotiation.sealing import NegotiationKey, Registration, check_registration, inbox_statement
 from market.negotiation.server import OPTIONS, registration_from_wire, registration_to_wire
 from wattloom.logs import log
 from wattloom.rpc.border import reason_of

@@ -11,14 +11,7 @@ from functools import reduce
 from typing import Final, Literal
 
 from chaincode.api.records import MAX_INT
-from market.negotiation.errors import (
-    Ended,
-    OutOfTurn,
-    Repeated,
-    TermsRefused,
-    TooLate,
-    TooManyMessages,
-)
+from market.negotiation.errors import Ended, OutOfTurn, Repeated, TermsRefused, TooLate, TooManyMessages
 from market.negotiation.terms import Agreement, Message, MessageKind, Side, SignedMessage, Terms
 
 MAX_MESSAGES: Final = 32

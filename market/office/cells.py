@@ -17,14 +17,7 @@ from market.meter_files.tables.moments import DateOrder, NotAMoment, UnknownOrde
 from market.meter_files.tables.numbers import GAPS
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
-from wattloom.messages import (
-    Message,
-    Text,
-    figure,
-    join_messages,
-    message_of,
-    prefixed,
-)
+from wattloom.messages import Message, Text, figure, join_messages, message_of, prefixed
 
 Cells = Mapping[str, str]
 """A row's text by column name. If a column is missing, its field is left unchanged."""

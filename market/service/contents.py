@@ -40,7 +40,7 @@ from market.storage.price_corrections import read_corrections
 from market.storage.size_cache import SizeCache
 from market.tariffs.stored_prices import Stage, StoredPrices
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, message_of, messages_in
+from wattloom.messages import Message, TranslatedError, message_of, messages_in
 
 NEWEST: Final = 12
 """Number of files of each kind that a round of health checks reads."""
@@ -52,7 +52,7 @@ RESTORE: Final = Message("restore it from a backup")
 DAY: Final = r"\d{4}-\d\d-\d\d"
 
 
-class FileDamaged(WattloomError):
+class FileDamaged(TranslatedError):
     """A file of a market is missing or damaged."""
 
 
@@ -86,16 +86,16 @@ def _require_end(file: Path, end: bytes, remedy: Message = RESTORE) -> None:
             opened.seek(max(file.stat().st_size - 64, 0))
             last = opened.read()
     except FileNotFoundError:
-        raise FileDamaged(Message("%(file)s: is lost; %(advice)s", file=file, advice=remedy)) from None
+        raise FileDamaged("%(file)s: is lost; %(advice)s", file=file, advice=remedy) from None
     if not re.search(end + rb"\s*\Z", last):
-        raise FileDamaged(Message("%(file)s: is cut off; %(advice)s", file=file, advice=remedy))
+        raise FileDamaged("%(file)s: is cut off; %(advice)s", file=file, advice=remedy)
 
 
 def _pem(_town: Town, file: Path) -> None:
     """Require that the last PEM block is complete. Comments may follow it; a key in a token has no blocks."""
     marks = re.findall(rb"-----(?:BEGIN|END [A-Z0-9 ]+-----)", file.read_bytes())
     if not (marks and b"END" in marks[-1]) and not is_in_token(file):
-        raise FileDamaged(Message("%(file)s: is cut off; %(advice)s", file=file, advice=RESTORE))
+        raise FileDamaged("%(file)s: is cut off; %(advice)s", file=file, advice=RESTORE)
 
 
 def _json(_town: Town, file: Path) -> None:
@@ -105,7 +105,7 @@ def _json(_town: Town, file: Path) -> None:
 def _secret(size: int, remedy: Message = RESTORE) -> Callable[[Town, Path], None]:
     def read(_town: Town, file: Path) -> None:
         if file.stat().st_size < size:
-            raise FileDamaged(Message("%(file)s: is cut off; %(advice)s", file=file, advice=remedy))
+            raise FileDamaged("%(file)s: is cut off; %(advice)s", file=file, advice=remedy)
 
     return read
 

@@ -27,7 +27,6 @@ from market.service.transformer_checks import TransformerChecks
 from market.storage.records import Records
 from market.storage.settings import MarketSettings
 from wattloom.health import Part, State
-from wattloom.messages import Message
 from wattloom.supervision import Supervisor, Task
 
 TRANSFORMER: Final = Household(home="grid.transformer", meter="transformer", connection_kw=1_000)
@@ -158,9 +157,7 @@ class LiveBalance:
             threading.Thread(target=read, name=METERING.name, daemon=True).start()
             if wait([reading], METER_WITHIN_S).done:
                 return reading.result()
-        raise DeviceError(
-            Message("a reading has not ended within %(seconds)s seconds", seconds=METER_WITHIN_S)
-        )
+        raise DeviceError("a reading has not ended within %(seconds)s seconds", seconds=METER_WITHIN_S)
 
 
 def _billed_flows(records: Records, calendar: SlotCalendar, days: Sequence[date]) -> list[DayFlow]:

@@ -125,10 +125,7 @@ def _fix_prices(market: Market, days: list[date], today: date) -> None:
     before = read_rounds(town.path)
     if stated.spot is not None:
         raise BillingError(
-            Message(
-                "%(tariff)s: a market that bills on demand has no spot prices; remove spot",
-                tariff=stated.name,
-            )
+            "%(tariff)s: a market that bills on demand has no spot prices; remove spot", tariff=stated.name
         )
     require_own_prices(town, stated, max(days[0], before.first_free))
     for day in days:  # first, so that a mistake fixes no price

@@ -17,7 +17,7 @@ from market.local_time import SlotCalendar
 from market.meter_files.curves.quality import Quality
 from market.storage.records import Records
 from wattloom import DAY_S
-from wattloom.messages import Message, figure
+from wattloom.messages import figure
 
 FROZEN_AFTER_S: Final = 600
 """A meter that shows the same power for longer than this counts as failed, s. A bridge to the meter may keep
@@ -81,21 +81,17 @@ class TransformerChecks:
         carried_w = 1_000 * sum(each.connection_kw for each in self._homes)
         if self._homes and abs(grid_w) > MAX_CONNECTIONS * carried_w:
             raise DeviceError(
-                Message(
-                    "it shows %(shown)s W, and all connections carry %(carried)s W",
-                    shown=figure(grid_w, ",.0f"),
-                    carried=figure(carried_w, ",.0f"),
-                )
+                "it shows %(shown)s W, and all connections carry %(carried)s W",
+                shown=figure(grid_w, ",.0f"),
+                carried=figure(carried_w, ",.0f"),
             )
         if grid_w != self._shown_w:
             self._shown_w, self._shown_since_s = grid_w, at_s
         elif at_s - self._shown_since_s > FROZEN_AFTER_S:
             raise DeviceError(
-                Message(
-                    "it has shown %(shown)s W for over %(minutes)s minutes",
-                    shown=figure(grid_w, ",.0f"),
-                    minutes=FROZEN_AFTER_S // 60,
-                )
+                "it has shown %(shown)s W for over %(minutes)s minutes",
+                shown=figure(grid_w, ",.0f"),
+                minutes=FROZEN_AFTER_S // 60,
             )
         if self._calendar is not None:
             self._slots_w.setdefault(self._calendar.start_of(at_s), []).append(grid_w)
@@ -104,11 +100,9 @@ class TransformerChecks:
                 self._compare(self._calendar, at_s)
         if self._is_reversed:
             raise DeviceError(
-                Message(
-                    "it shows the opposite of the homes' readings; correct its sign, delete %(file)s in "
-                    "the market folder, and restart the service",
-                    file=WRONG_SIGN,
-                )
+                "it shows the opposite of the homes' readings; correct its sign, delete %(file)s in "
+                "the market folder, and restart the service",
+                file=WRONG_SIGN,
             )
 
     def _compare(self, calendar: SlotCalendar, at_s: int) -> None:

@@ -14,7 +14,6 @@ from market.tariffs.price_server import PriceServers
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, Spot, block_means
 from market.tariffs.stored_prices import DayPrices, Origin
-from wattloom.messages import Message
 from wattloom.processes import check_stop
 
 SOURCE_FIELDS: Final = ("prices", "second_prices", "token_file", "sequence")
@@ -58,7 +57,7 @@ class ExchangeQuery:
         spot = spot_of(self._town, day)
         tariff = town.tariffs.of_day(day) or town.stated_tariff()
         if spot is None:
-            raise NoPrice(Message("%(tariff)s has no spot prices for %(day)s", tariff=tariff.name, day=day))
+            raise NoPrice("%(tariff)s has no spot prices for %(day)s", tariff=tariff.name, day=day)
         if (source := self._sources.get((spot, tariff.currency))) is None:
             folder = (town.path / settings.tariff).parent
             source = self._sources[spot, tariff.currency] = PriceSource(

@@ -157,11 +157,11 @@ class Town:
         SettingsError : the folder is not empty, or the settings are wrong
         """
         if path.exists() and any(path.iterdir()):
-            raise SettingsError(Message("%(path)s: is not empty; name a new folder", path=path))
+            raise SettingsError("%(path)s: is not empty; name a new folder", path=path)
         parsed = parse_settings(settings.encode(), path / SETTINGS)  # a refusal leaves no folder
         if membership is not None and not parsed.ledger.gateways:
             raise SettingsError(
-                Message("%(path)s: ledger.gateways: name the gateways of the network", path=path / SETTINGS)
+                "%(path)s: ledger.gateways: name the gateways of the network", path=path / SETTINGS
             )
         files.make_folder(path)
         path.chmod(0o700)  # it will hold readings and accounts, and may have been there before

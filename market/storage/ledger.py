@@ -154,7 +154,7 @@ def _require_blocks(town: Town) -> None:
             is_lost = not folder.path.exists() or last.at_s > folder.genesis().genesis_time.seconds
     if is_lost:
         raise LedgerFolderError(
-            Message("%(path)s: has lost its blocks; put them back, or restore a backup", path=folder.path)
+            "%(path)s: has lost its blocks; put them back, or restore a backup", path=folder.path
         )
 
 
@@ -167,14 +167,12 @@ def _require_newest_blocks(town: Town, genesis_hash: bytes, height: int) -> None
         seen = highest_height(views, genesis_hash.hex())
     if height < seen:
         raise LedgerFolderError(
-            Message(
-                "%(path)s: has lost its blocks after %(height)s, but the read model has block %(seen)s; "
-                "put the newest ones back, or restore the whole market from a backup; to go on without "
-                "them and their money, delete the read model",
-                path=town.ledger().path,
-                height=height,
-                seen=seen,
-            )
+            "%(path)s: has lost its blocks after %(height)s, but the read model has block %(seen)s; "
+            "put the newest ones back, or restore the whole market from a backup; to go on without "
+            "them and their money, delete the read model",
+            path=town.ledger().path,
+            height=height,
+            seen=seen,
         )
 
 
@@ -197,14 +195,12 @@ async def earlier_ledger(town: Town, client: AsyncClient) -> EarlierLedger | Non
         seen = highest_height(views, earlier.genesis_hash)
     if seen > earlier.height:
         raise LedgerFolderError(
-            Message(
-                "%(path)s: the network continues from block %(height)s, but the market has worked here "
-                "up to block %(seen)s; make a new network with `wattloom network from-solo`; to go on "
-                "without those blocks and their money, delete the read model",
-                path=folder.path,
-                height=earlier.height,
-                seen=seen,
-            )
+            "%(path)s: the network continues from block %(height)s, but the market has worked here "
+            "up to block %(seen)s; make a new network with `wattloom network from-solo`; to go on "
+            "without those blocks and their money, delete the read model",
+            path=folder.path,
+            height=earlier.height,
+            seen=seen,
         )
     return earlier
 

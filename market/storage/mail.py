@@ -26,7 +26,7 @@ import idna
 from identity import files
 from market.storage.settings import MAIL_ADDRESS, MailSettings
 from wattloom.errors import WattloomError
-from wattloom.messages import Message, Remedy, message_of, prefixed
+from wattloom.messages import Message, Remedy, TranslatedError, message_of, prefixed
 from wattloom.timely import answer_in_time
 from wattloom.tls import client_context
 
@@ -64,7 +64,7 @@ MAX_UNANSWERED: Final = 3
 """A batch ends after this many unanswered messages in a row, because such messages must not be sent again."""
 
 
-class MailError(WattloomError):
+class MailError(TranslatedError):
     """A message may not have been delivered; the error text contains no recipient's address."""
 
 
@@ -218,7 +218,7 @@ def send(
     if not (sender := ascii_address(sender)):
         raise NoMailServer(_with_settings(Message("the sender's domain is not valid")))
     if not (to := ascii_address(to)):
-        raise MailRefused(Message("the recipient's address is not valid"))
+        raise MailRefused("the recipient's address is not valid")
     # The library decodes what looks like an encoded word (RFC 2047), even to line breaks and invalid text.
     message = EmailMessage()
     subject = subject.replace("=?", "= ?")
@@ -240,7 +240,7 @@ def send(
     except OSError as error:
         if isinstance(server, _Server) and not server.has_message:
             raise NotSent(_ENDED) from error
-        raise MailError(Message("the mail server did not say whether it took the message")) from error
+        raise MailError("the mail server did not say whether it took the message") from error
     if code != OK:
         _blame_sender(code, reason, sender, has_message=True)
         raise _error_of(code, reason)(_answer(code, reason, sender))
@@ -290,9 +290,7 @@ def _name_parties(server: smtplib.SMTP, sender: str, to: str) -> None:
         raise NoMailServer(_ENDED) from error
     if code != OK:
         reply = f"{code}{_quoted(reason, sender)}"
-        raise NoMailServer(
-            Message("the mail server refuses %(sender)s with %(reply)s", sender=sender, reply=reply)
-        )
+        raise NoMailServer("the mail server refuses %(sender)s with %(reply)s", sender=sender, reply=reply)
     try:
         code, reason = server.rcpt(to)
     except OSError as error:

@@ -32,9 +32,8 @@ from market.storage.folder import KEY_DAYS, METER_RELAY, Town
 from market.storage.periods import FOR_EVER_S, earliest_day
 from market.storage.records import Records
 from market.storage.records.certified_meters import CertifiedMeter
-from wattloom.errors import WattloomError
 from wattloom.file_locks import lock_file
-from wattloom.messages import Message
+from wattloom.messages import Message, TranslatedError
 
 if TYPE_CHECKING:
     from identity.service.database import Database
@@ -50,7 +49,7 @@ SIMULATED_CALLS: Final = 10**6
 """Rate limit of a simulation, in which all meters call from one address."""
 
 
-class MeterRefused(WattloomError):
+class MeterRefused(TranslatedError):
     """A meter or a manufacturer cannot be entered as asked; nothing was changed."""
 
 
@@ -109,15 +108,13 @@ def trust_manufacturer(town: Town, root: bytes) -> str:
         name = verify_root(root)
     except IdentityError as error:
         raise MeterRefused(
-            Message(
-                "this is no manufacturer's root certificate; ask for its ca.pem; %(reason)s",
-                reason=certificate_fault(error),
-            )
+            "this is no manufacturer's root certificate; ask for its ca.pem; %(reason)s",
+            reason=certificate_fault(error),
         ) from None
     with lock_file(town.path / "keys.lock", wait=True):
         known = manufacturers_of(town).get(name)
         if known is not None and canonical_certificate(known) != canonical_certificate(root):
-            raise MeterRefused(Message("another root certificate of %(name)s is trusted already", name=name))
+            raise MeterRefused("another root certificate of %(name)s is trusted already", name=name)
         if not has_identity_service(town):
             _make_identity_folder(town)
         if known is None:
@@ -157,11 +154,9 @@ def genuine_meter(
         name = claimed_manufacturer(chain, lambda name: name in manufacturers or name == enrolled_under)
         if name not in manufacturers:
             raise MeterRefused(
-                Message(
-                    "the market does not trust the manufacturer %(name)s; add its root certificate with "
-                    "`wattloom market trust-manufacturer`",
-                    name=name,
-                )
+                "the market does not trust the manufacturer %(name)s; add its root certificate with "
+                "`wattloom market trust-manufacturer`",
+                name=name,
             )
         meter = verify_device(
             chain, manufacturers[name], manufactured_at_s=valid_from_s(chain), enrols_at_s=enrols_at_s
@@ -169,15 +164,11 @@ def genuine_meter(
         if enrols_at_s is not None and not enrolled_under:
             refuse_other_devices(chain[0])
             if enrols_at_s > meter.not_after_s:  # the ledger's rules let some expired certificates pass
-                raise MeterRefused(
-                    Message("the meter's certificate has expired; ask its manufacturer for a new one")
-                )
+                raise MeterRefused("the meter's certificate has expired; ask its manufacturer for a new one")
     except IdentityError as error:
         raise MeterRefused(
-            Message(
-                "this is no genuine meter's certificate; use its meter.pem; %(reason)s",
-                reason=certificate_fault(error),
-            )
+            "this is no genuine meter's certificate; use its meter.pem; %(reason)s",
+            reason=certificate_fault(error),
         ) from None
     return meter
 
@@ -202,10 +193,7 @@ def enrol_meters(
         for home, chain in chains.items():
             if home not in homes:
                 raise MeterRefused(
-                    Message(
-                        "the market has no home named %(home)s; choose one of the market's homes",
-                        home=home[:80],
-                    )
+                    "the market has no home named %(home)s; choose one of the market's homes", home=home[:80]
                 )
             before = known.get(lfdi(chain[0])) if chain else None
             enrolled_under = before.manufacturer if before else ""
@@ -213,24 +201,19 @@ def enrol_meters(
             meter_id = homes[home].meter
             if before is not None and before.revoked_s is not None:
                 raise MeterRefused(
-                    Message("the meter %(serial)s is revoked for good; fit another one", serial=found.serial)
+                    "the meter %(serial)s is revoked for good; fit another one", serial=found.serial
                 )
             if before is not None and before.meter != meter_id and before.meter in owners:
                 raise MeterRefused(
-                    Message(
-                        "the meter %(serial)s is that of %(home)s; change its meter first",
-                        serial=found.serial,
-                        home=owners[before.meter],
-                    )
+                    "the meter %(serial)s is that of %(home)s; change its meter first",
+                    serial=found.serial,
+                    home=owners[before.meter],
                 )
             if (other := in_use.get(meter_id)) is not None and other.lfdi != found.lfdi:
                 raise MeterRefused(
-                    Message(
-                        "%(home)s has the certified meter %(serial)s; enter a meter change, or revoke it "
-                        "first",
-                        home=home,
-                        serial=other.serial,
-                    )
+                    "%(home)s has the certified meter %(serial)s; enter a meter change, or revoke it first",
+                    home=home,
+                    serial=other.serial,
                 )
             meter = before or CertifiedMeter(
                 lfdi=found.lfdi,
@@ -257,11 +240,9 @@ def revoke_meter(
     today = town.settings.calendar.day(now_s)
     if distrust_from is not None and not (first := earliest_day(today)) <= distrust_from <= today:
         raise MeterRefused(
-            Message(
-                "the day %(day)s is not between %(first)s and today; earlier bills are final",
-                day=distrust_from,
-                first=first,
-            )
+            "the day %(day)s is not between %(first)s and today; earlier bills are final",
+            day=distrust_from,
+            first=first,
         )
     since_s = now_s if distrust_from is None else town.settings.slots_of(distrust_from).start
     void_from_s = min(since_s, now_s if meter.void_from_s is None else meter.void_from_s)
@@ -275,7 +256,7 @@ def meter_named(records: Records, name: str) -> CertifiedMeter:
     found = [each for each in records.certified_meters() if name in (each.lfdi, each.meter)]
     if not found:
         raise MeterRefused(
-            Message("there is no certified meter %(name)s; name its meter ID or its LFDI", name=name[:80])
+            "there is no certified meter %(name)s; name its meter ID or its LFDI", name=name[:80]
         )
     return found[-1]
 

@@ -14,7 +14,6 @@ from market.storage.folder import SETTINGS, Town
 from market.storage.settings import OFFICIAL_TEMPLATE, TEMPLATE, MarketKind, SettingsError
 from market.storage.settings_template import NetworkParameters, ServerParameters
 from wattloom.file_locks import locked
-from wattloom.messages import Message
 
 LEDGER_ADDRESS: Final = "127.0.0.1:7460"
 
@@ -76,11 +75,9 @@ def require_empty(folder: Path) -> None:
     """Raise `SettingsError` if a folder holds anything but the draft of an interrupted set-up."""
     if folder.exists() and (names := sorted({each.name for each in folder.iterdir()} - _NO_CONTENT)):
         raise SettingsError(
-            Message(
-                "%(folder)s: holds other files, such as %(name)s; name a new or empty folder",
-                folder=folder,
-                name=names[0],
-            )
+            "%(folder)s: holds other files, such as %(name)s; name a new or empty folder",
+            folder=folder,
+            name=names[0],
         )
 
 
@@ -117,7 +114,7 @@ def finish_set_up(folder: Path) -> None:
         for path in sorted(complete.iterdir(), key=lambda each: each.name == SETTINGS):
             if os.path.lexists(target := folder / path.name):
                 raise SettingsError(
-                    Message("%(target)s: is in the way of the new market; move it elsewhere", target=target)
+                    "%(target)s: is in the way of the new market; move it elsewhere", target=target
                 )
             path.rename(target)
         complete.rmdir()

@@ -66,9 +66,7 @@ def read_rounds(folder: Path) -> BillingRounds:
         inventory.require(folder / ROUNDS, BillingError)
         return BillingRounds()
     except msgspec.DecodeError as error:
-        raise BillingError(
-            Message("%(file)s: is damaged; restore it from a backup", file=folder / ROUNDS)
-        ) from error
+        raise BillingError("%(file)s: is damaged; restore it from a backup", file=folder / ROUNDS) from error
 
 
 def keep_rounds(folder: Path, rounds: BillingRounds) -> None:

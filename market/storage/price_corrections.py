@@ -20,7 +20,6 @@ from market.storage.own_prices import example_days, require_own_prices, tariff_w
 from market.tariffs.sealed import FixedPrices
 from market.tariffs.spot import SpotPrices
 from market.tariffs.tariff import Tariff
-from wattloom.messages import Message
 
 CORRECTIONS: Final = "tariffs/corrections.json"
 
@@ -34,7 +33,7 @@ def read_corrections(folder: Path) -> list[PriceCorrection]:
         return []
     except msgspec.DecodeError as error:
         raise BillingError(
-            Message("%(file)s: is damaged; restore it from a backup", file=folder / CORRECTIONS)
+            "%(file)s: is damaged; restore it from a backup", file=folder / CORRECTIONS
         ) from error
 
 

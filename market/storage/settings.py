@@ -24,10 +24,9 @@ from market.storage.settings_migration import RETIRED
 from market.storage.settings_template import SettingsTemplate
 from market.tariffs.spot import is_loopback
 from wattloom import ports
-from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
 from wattloom.logs import log
-from wattloom.messages import Message, join_messages, message_of, prefixed, system_reason
+from wattloom.messages import Message, TranslatedError, join_messages, message_of, prefixed, system_reason
 from wattloom.toml_form import locate, parse_form
 
 ClockTime = Annotated[
@@ -60,7 +59,7 @@ Above it, a day that needs all 100 iterations nears the time limit of a session 
 """
 
 
-class SettingsError(WattloomError):
+class SettingsError(TranslatedError):
     """`market.toml` cannot be used; the message names file, line, field and remedy."""
 
 

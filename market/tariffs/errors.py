@@ -8,11 +8,10 @@ TariffError  names the file, the line, the field and the remedy
 from datetime import date
 from typing import Self
 
-from wattloom.errors import WattloomError
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, TranslatedError
 
 
-class TariffError(WattloomError):
+class TariffError(TranslatedError):
     """A tariff cannot be used as it is."""
 
 

@@ -48,7 +48,7 @@ class TariffHistory:
             return sorted(date.fromisoformat(file.stem) for file in copies)
         except ValueError as error:
             raise TariffError(
-                Message("%(folder)s: a file's name is no day; take it away", folder=self.path)
+                "%(folder)s: a file's name is no day; take it away", folder=self.path
             ) from error
 
     def newest(self) -> Tariff | None:
@@ -68,7 +68,7 @@ class TariffHistory:
             if tariff.find(named.name) is None:
                 advice = Remedy("keep its name, and give it shares: false if no home has it any more")
                 raise TariffError(
-                    Message("the tariff %(name)s is missing under tariffs", name=named.name, remedy=advice)
+                    "the tariff %(name)s is missing under tariffs", name=named.name, remedy=advice
                 )
         if tariff.currency != kept.currency:
             raise TariffError(other_currency(tariff, kept.currency))
@@ -109,7 +109,7 @@ class TariffHistory:
         with suppress(OSError):  # `read_tariff` reports this error
             if (text := file.read_bytes()).startswith(FIRST_LINE) and LAST_LINE not in text:
                 raise TariffError(
-                    Message("%(file)s: is cut off before its last line; restore it from a backup", file=file)
+                    "%(file)s: is cut off before its last line; restore it from a backup", file=file
                 )
         return read_tariff(file, stored=True)
 

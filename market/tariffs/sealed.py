@@ -14,7 +14,6 @@ from market.local_time import Ints, local_time
 from market.tariffs.errors import TariffError
 from market.tariffs.spot import quarters_of
 from market.tariffs.tariff import Tariff
-from wattloom.messages import Message
 
 WITHHELD = "withheld"
 """Replaces the source of spot prices: a path or URL is private to the utility, and may hold a key."""
@@ -79,7 +78,7 @@ def unseal(sealed: str, start_s: int, end_s: int) -> tuple[Tariff, dict[date, In
     try:
         found = msgspec.json.decode(sealed, type=_Sealed)
     except (msgspec.MsgspecError, ValueError, ArithmeticError) as error:
-        raise TariffError(Message("the tariff cannot be read: %(reason)s", reason=error)) from error
+        raise TariffError("the tariff cannot be read: %(reason)s", reason=error) from error
     tariff, spot = found.tariff, {}
     first, last = (local_time(at_s, tariff.zone).date() for at_s in (start_s, end_s - 1))
     for day in (first + timedelta(days=more) for more in range((last - first).days + 1)):
@@ -87,9 +86,7 @@ def unseal(sealed: str, start_s: int, end_s: int) -> tuple[Tariff, dict[date, In
             quarters = len(quarters_of(day, tariff.zone))
             prices = found.spot_nano_per_wh.get(day, [tariff.spot.fallback_nano_per_wh] * quarters)
             if len(prices) != quarters or max(map(abs, prices)) > 2**31:
-                raise TariffError(
-                    Message("the tariff has no spot price for each quarter hour of %(day)s", day=day)
-                )
+                raise TariffError("the tariff has no spot price for each quarter hour of %(day)s", day=day)
             spot[day] = np.array(prices, dtype=np.int64)
     return tariff, spot
 

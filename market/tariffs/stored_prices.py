@@ -23,7 +23,6 @@ from market.local_time import Ints, local_time
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.errors import TariffError
 from market.tariffs.spot import by_clock, quarters_of
-from wattloom.messages import Message
 
 LOOK_BACK_DAYS: Final = 7
 """Maximum age of the prices that may replace a day's missing ones, days."""
@@ -122,11 +121,9 @@ class StoredPrices:
             inventory.require(file, TariffError)
             return None
         except (OSError, ValueError, ArithmeticError) as error:
-            raise TariffError(Message("%(file)s: is damaged; restore it from a backup", file=file)) from error
+            raise TariffError("%(file)s: is damaged; restore it from a backup", file=file) from error
         if list(starts) != self._starts(day):
-            raise TariffError(
-                Message("%(file)s: lacks quarter hours of its day; restore it from a backup", file=file)
-            )
+            raise TariffError("%(file)s: lacks quarter hours of its day; restore it from a backup", file=file)
         return self._final.setdefault(day, found) if stage is Stage.FINAL else found
 
     def write(self, day: date, stage: Stage, prices: DayPrices) -> None:

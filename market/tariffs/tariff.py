@@ -225,7 +225,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
             add = Remedy(
                 "add it under tariffs, or correct the name", page=PRICES_PAGE, arguments={"new_tariff": name}
             )
-            raise NoPrice(Message("the tariff file has no tariff %(name)s", name=name, remedy=add))
+            raise NoPrice("the tariff file has no tariff %(name)s", name=name, remedy=add)
         return Tariff(**msgspec.structs.asdict(self) | found.lists()).with_sources_of(self)
 
     def with_names(self) -> list[tuple[str, "Tariff"]]:
@@ -257,13 +257,11 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
                 "use the tariff of that day, or add its prices and move valid_until", page=PRICES_PAGE
             )
             raise NoPrice(
-                Message(
-                    "%(tariff)s holds from %(days)s, not on %(day)s",
-                    tariff=self.name,
-                    days=days,
-                    day=day,
-                    remedy=remedy,
-                )
+                "%(tariff)s holds from %(days)s, not on %(day)s",
+                tariff=self.name,
+                days=days,
+                day=day,
+                remedy=remedy,
             )
         return self._with_grid_prices(self._with_spot_prices(found, starts_s, exact=True))
 
@@ -376,9 +374,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         if lacking.any():
             day = date.fromordinal(int(calendar.day[lacking][0]))
             add = Remedy("add it under grid_prices", page=PRICES_PAGE)
-            raise NoPrice(
-                Message("%(tariff)s has no grid price on %(day)s", tariff=self.name, day=day, remedy=add)
-            )
+            raise NoPrice("%(tariff)s has no grid price on %(day)s", tariff=self.name, day=day, remedy=add)
         return replace(calendar, grid=sum_of_rates([self.grid_prices or ()], calendar))
 
     def _require_spot(self) -> None:

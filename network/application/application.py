@@ -15,11 +15,7 @@ from chaincode.api.execution import LEDGER
 from chaincode.api.history import HISTORY_QUERY, Journal, Rows, carried_rows
 from chaincode.api.records import encode
 from chaincode.api.state import Overlay
-from chaincode.api.versions import (
-    OLD_RECORDS_DROPPED,
-    PLUGINS_SHARE_BLOCKS,
-    UNDO_COMPRESSED,
-)
+from chaincode.api.versions import OLD_RECORDS_DROPPED, PLUGINS_SHARE_BLOCKS, UNDO_COMPRESSED
 from chaincode.genesis import GenesisState, write_genesis
 from chaincode.governance import consensus
 from chaincode.governance.seats import GOVERNANCE
@@ -42,23 +38,13 @@ from network.application.queries import Question
 from network.application.rules import RuleBook
 from network.application.timer_alarms import FAILED_TIMERS_QUERY, TimerMonitor
 from network.state import key_history
-from network.state.dropped import (
-    Kept,
-    forget_dropped,
-    kept_now,
-    write_dropped,
-    write_kept,
-)
+from network.state.dropped import Kept, forget_dropped, kept_now, write_dropped, write_kept
 from network.state.history import has_version
 from network.state.restore import Restore
 from network.state.store import HISTORY, META, Store
 from network.state.views import Batch
 from network.state.world import Prepared
-from network.transactions import (
-    BlockTooLarge,
-    DuplicateTransaction,
-    SignedTransaction,
-)
+from network.transactions import BlockTooLarge, DuplicateTransaction, SignedTransaction
 
 MAX_BLOCK_BYTES = 4 << 20
 

@@ -11,10 +11,7 @@ from chaincode.api.errors import ChaincodeError, InvalidArgument, UnknownFunctio
 from chaincode.api.execution import LEDGER, earliest_timer_s, resolve
 from chaincode.api.records import decode
 from chaincode.api.state import Overlay, Reader
-from chaincode.api.versions import (
-    PLUGINS_GUARDED,
-    PLUGINS_ISOLATED,
-)
+from chaincode.api.versions import PLUGINS_GUARDED, PLUGINS_ISOLATED
 from chaincode.genesis import CLOCK
 from chaincode.governance import consensus
 from chaincode.governance.consensus import ConsensusLimits
@@ -27,17 +24,11 @@ from chaincode.registry.errors import CertificateExpired, ClientRevoked
 from chaincode.registry.membership import Client, admit, find_client
 from network.application import rules as rule_books
 from network.application.admission import Admission
-from network.application.execution import (
-    LedgerFacts,
-)
+from network.application.execution import LedgerFacts
 from network.application.rules import RuleBook, open_state
 from network.state.proofs import StateProof
 from network.state.store import META, Store
-from network.transactions import (
-    MAX_VALIDITY_S,
-    READING,
-    SignedTransaction,
-)
+from network.transactions import MAX_VALIDITY_S, READING, SignedTransaction
 
 PLANNED_PAIR_S = 4
 """While new rules wait for their height, the ledger makes two blocks at this interval, s, to reach it."""

@@ -17,21 +17,14 @@ from chaincode.plugins.trial.errors import WorkerUnavailable
 from chaincode.plugins.trial.runner import TrialRunner
 from chaincode.registry.records import Client
 from network.application.committed import CommittedState
-from network.application.execution import (
-    context_of,
-)
+from network.application.execution import context_of
 from network.application.histories import admit_request
 from network.application.timer_alarms import TimerMonitor
 from network.state import key_history
-from network.state.dropped import (
-    DroppedReader,
-    read_kept,
-)
+from network.state.dropped import DroppedReader, read_kept
 from network.state.trees import Changes
 from network.state.views import View
-from network.transactions import (
-    SignedTransaction,
-)
+from network.transactions import SignedTransaction
 
 WITHHELD = "failed after it had read private data, which its error might quote: repeat it on a MemoryLedger"
 

@@ -15,15 +15,7 @@ from network.chain.validators import ValidatorSet
 from network.client import _answers
 from network.client._answers import Description, Event, LedgerBlock, ProvenValue, Receipt, TransactionStatus
 from network.client._attempts import LATE, Answer, Attempts
-from network.client._failover import (
-    CANCELLED,
-    CLOSED,
-    FOREIGN,
-    OPTIONS,
-    Failure,
-    Route,
-    failure_of,
-)
+from network.client._failover import CANCELLED, CLOSED, FOREIGN, OPTIONS, Failure, Route, failure_of
 from network.client._proofs import prove_state
 from network.client._steps import Arguments, Call, ClientSteps, Clock, Pause, Steps
 from network.client._streams import BlockCursor, Cursor, EventCursor, StreamRoute, SubmissionStream

@@ -34,15 +34,7 @@ from network.cometbft.chain_reader import ChainReader
 from network.cometbft.engine_process import inspect_stores
 from network.cometbft.rpc import RpcClient
 from network.consortium.layout import NodeFolder
-from network.replay import (
-    LedgerRejected,
-    Progress,
-    Replay,
-    Scratch,
-    Verified,
-    open_scratch,
-    require_trusted,
-)
+from network.replay import LedgerRejected, Progress, Replay, Scratch, Verified, open_scratch, require_trusted
 from network.state.history import read_version
 from network.state.store import Store
 from network.state.views import Snapshot

@@ -105,12 +105,7 @@ def readiness_command(
 
 def proposals_command(network: Network, as_json: AsJson = False) -> None:
     """List the proposals, their votes and their outcomes."""
-    from network.consortium.governance import (
-        TIMEOUT_S,
-        all_proposals,
-        any_administrator_client,
-        proposal_row,
-    )
+    from network.consortium.governance import TIMEOUT_S, all_proposals, any_administrator_client, proposal_row
     from network.consortium.parameter_votes import explain
 
     with answered():

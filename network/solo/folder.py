@@ -10,10 +10,9 @@ from network.chain.genesis import Genesis
 from network.state.damage import DATA_FILE, LOCK_FILE
 from network.state.store import FORMAT, Store
 from wattloom.clock_guard import ClockGuard
-from wattloom.errors import WattloomError
 from wattloom.formats import FolderFormat
 from wattloom.health import Part
-from wattloom.messages import Message, prefixed
+from wattloom.messages import Message, TranslatedError, prefixed
 
 if TYPE_CHECKING:
     from network.chain.validator_key import ValidatorKey
@@ -24,7 +23,7 @@ LEDGER_FOLDER = FolderFormat("solo ledger")
 SIGNED_TEXT = b"This ledger has signed blocks, so it never starts without them.\n"
 
 
-class LedgerFolderError(WattloomError):
+class LedgerFolderError(TranslatedError):
     """A folder is not a ledger, or already holds one."""
 
 
@@ -92,10 +91,8 @@ class LedgerFolder:
         key = ValidatorKey.load(self.validator_key_path)
         if key.public_key not in (validator.public_key for validator in self.genesis().validators):
             raise LedgerFolderError(
-                Message(
-                    "%(file)s is not the key of this ledger's validator: put that one back",
-                    file=self.validator_key_path,
-                )
+                "%(file)s is not the key of this ledger's validator: put that one back",
+                file=self.validator_key_path,
             )
         return key
 

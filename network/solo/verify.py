@@ -13,15 +13,7 @@ from network.chain.block import Block, SignedBlock, block_id
 from network.chain.genesis import Genesis
 from network.chain.validators import Commit
 from network.chain.verify import Tip
-from network.replay import (
-    LedgerRejected,
-    Progress,
-    Replay,
-    Scratch,
-    Verified,
-    open_scratch,
-    require_trusted,
-)
+from network.replay import LedgerRejected, Progress, Replay, Scratch, Verified, open_scratch, require_trusted
 from network.solo.folder import LedgerFolder
 from network.solo.start import record_results_hash, start_application, with_rules
 from network.state.views import Snapshot

@@ -7,7 +7,7 @@ import typer
 
 from wattloom.errors import WattloomError
 from wattloom.health import Check, CheckDefinition, Part, State
-from wattloom.messages import Message, Remedy, join_messages, message_of, prefixed
+from wattloom.messages import Message, Remedy, TranslatedError, join_messages, message_of, prefixed
 from wattloom.terminal import print_errors
 
 RAISE_LIMIT = Remedy("raise the limit", command=["wattloom", "market", "change-home", "my town", "ann"])
@@ -62,3 +62,14 @@ def test_a_check_from_another_process_keeps_the_message_of_its_probes_error():
     received = msgspec.json.decode(msgspec.json.encode(check), type=Check)
     assert (received.state, received.sentence) == (State.FAILING, f"a.csv: {IN_ENGLISH}")
     assert received.message.parts == {"text": TOO_HIGH}
+
+
+def test_an_error_takes_a_sentence_with_its_values_and_keeps_them_in_another_process():
+    error = TranslatedError(TOO_HIGH.sentence, home="ann", day=date(2026, 5, 4), remedy=RAISE_LIMIT)
+    assert str(error) == IN_ENGLISH
+    assert message_of(pickle.loads(pickle.dumps(error))) == TOO_HIGH
+
+
+def test_an_error_refuses_values_that_a_finished_message_would_lose():
+    with pytest.raises(TypeError, match="no further values"):
+        TranslatedError(TOO_HIGH, home="bob")

@@ -17,16 +17,7 @@ from msgspec.structs import replace
 from chaincode.api.context import Caller, Context, Position, Scheduled
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import BudgetExceeded, ChaincodeError
-from chaincode.api.execution import (
-    LEDGER,
-    TIMERS_PER_BLOCK,
-    Outcome,
-    Status,
-    apply,
-    failed,
-    refused,
-    resolve,
-)
+from chaincode.api.execution import LEDGER, TIMERS_PER_BLOCK, Outcome, Status, apply, failed, refused, resolve
 from chaincode.api.plugin_share import PluginShare
 from chaincode.api.recall import Recall
 from chaincode.api.records import decode

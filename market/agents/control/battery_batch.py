@@ -8,14 +8,7 @@ import numpy as np
 
 from market.agents.control.alone_battery import Follower
 from market.agents.control.expected_price import ExpectedPrice
-from market.agents.control.levels import (
-    Horizon,
-    HorizonPrices,
-    Levels,
-    Step,
-    levels_alone,
-    levels_of,
-)
+from market.agents.control.levels import Horizon, HorizonPrices, Levels, Step, levels_alone, levels_of
 from market.agents.control.peak_rule import Habit
 from market.agents.control.risk import possible_days_kwh
 from market.agents.forecast.community import UsualFlow

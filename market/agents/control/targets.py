@@ -14,12 +14,7 @@ from msgspec.structs import replace
 
 from market.agents.control.alone_battery import AloneBattery, Follower
 from market.agents.control.battery_batch import BatteryBatch, battery_export_limit_w
-from market.agents.control.levels import (
-    HorizonPrices,
-    Levels,
-    Step,
-    floors_wh,
-)
+from market.agents.control.levels import HorizonPrices, Levels, Step, floors_wh
 from market.agents.control.peak_rule import Habit
 from market.agents.forecast.community import UsualFlow
 from market.agents.grid.envelopes import Envelopes

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from market.agents.ports import DeviceError, Weather
 from market.homes.checks import FloatArray
 from market.units import WH_PER_KWH
-from wattloom.messages import Message, figure
+from wattloom.messages import figure
 
 LONGEST_GAP_S: Final = 3 * 3_600
 """Longest gap between two points of a forecast that is still bridged, s."""
@@ -88,13 +88,11 @@ def _check(solar_kw: FloatArray, clear_kw: FloatArray) -> None:
     is_too_low = 0 < peak_kw < PLAUSIBLE[0] * clear_kw.max(initial=0.0, where=known)
     if noon_kw >= CLEAR_ENOUGH_KW and (is_too_low or peak_kw > PLAUSIBLE[1] * noon_kw):
         raise DeviceError(
-            Message(
-                "The solar forecast is left out: it peaks at %(peak_kw)s kW, and the panels at "
-                "%(noon_kw)s kW on a clear day. Check its unit (W or kW), and that it is for this "
-                "roof.",
-                peak_kw=figure(peak_kw, ".3g"),
-                noon_kw=figure(noon_kw, ".3g"),
-            )
+            "The solar forecast is left out: it peaks at %(peak_kw)s kW, and the panels at "
+            "%(noon_kw)s kW on a clear day. Check its unit (W or kW), and that it is for this "
+            "roof.",
+            peak_kw=figure(peak_kw, ".3g"),
+            noon_kw=figure(noon_kw, ".3g"),
         )
 
 

@@ -28,14 +28,7 @@ from market.agents.private.trade import (
     is_usual,
     terms_of,
 )
-from market.negotiation.errors import (
-    BadAddress,
-    Ended,
-    OutOfTurn,
-    TermsRefused,
-    TooManyNegotiations,
-    damaged,
-)
+from market.negotiation.errors import BadAddress, Ended, OutOfTurn, TermsRefused, TooManyNegotiations, damaged
 from market.negotiation.negotiation import Negotiation
 from market.negotiation.sealing import NegotiationKey
 from market.negotiation.terms import Message, MessageKind, Side, Terms

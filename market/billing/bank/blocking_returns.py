@@ -12,9 +12,7 @@ from market.billing.bank.orders import Order, read_orders
 from market.billing.bank.pain import Instruction
 from market.billing.bank.reasons import ENDS_ACCOUNT, ENDS_MANDATE, NEW_ACCOUNT, NEW_MANDATE, reason_in_words
 from market.billing.index import IN_LIST, Index, ask_index
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 FIELDS: Final = ("iban.returned", "mandate.returned")
 """Field names of the faults that a return causes; the clerk may override these faults."""

@@ -23,9 +23,6 @@ from market.billing.bank.journal import (
 from market.billing.bank.matching import Matcher, share_out
 from market.billing.bank.orders import Order
 from market.billing.bills.key import BillingError
-from wattloom.messages import (
-    Message,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,12 +162,10 @@ def _decide(books: Receivables, movements: Sequence[Movement], unsure: set[str])
 def plan_setting_aside(books: Receivables, movement_ids: Sequence[str], today: date) -> JournalStep:
     """Return a step that detaches movements from all invoices; raise `BillingError` for an unknown one."""
     if not movement_ids:
-        raise BillingError(Message("choose at least one movement"))
+        raise BillingError("choose at least one movement")
     if unknown := [each for each in movement_ids if each not in books.journal.movements]:
         raise BillingError(
-            Message(
-                "there is no movement %(movement)s; take its ID from the list", movement=repr(unknown[0][:20])
-            )
+            "there is no movement %(movement)s; take its ID from the list", movement=repr(unknown[0][:20])
         )
     decisions = tuple(Decision(movement_id=each) for each in dict.fromkeys(movement_ids))
     books.follow(books.journal.after(step := JournalStep(booked_on=today, decisions=decisions)))
@@ -187,10 +182,8 @@ def plan_assignment(books: Receivables, movement_id: str, numbers: Sequence[int]
     before = books.journal
     if any(before.repeats.get(each) == movement_id for each in before.movements):
         raise BillingError(
-            Message(
-                "the single payments of movement %(movement_id)s are booked; assign those",
-                movement_id=movement_id,
-            )
+            "the single payments of movement %(movement_id)s are booked; assign those",
+            movement_id=movement_id,
         )
     step = plan_setting_aside(books, [movement_id], today)
     step = replace(step, decisions=(share_out(before.movements[movement_id], claims_of(books, numbers)),))
@@ -206,17 +199,13 @@ def plan_settlement(books: Receivables, numbers: Sequence[int], note: str, today
     BillingError : there is no such invoice, nothing is open of one, or there is no note
     """
     if not 0 < len(note.strip()) <= 140 or not note.isprintable():
-        raise BillingError(
-            Message("note: say in at most 140 characters how it was settled, such as: paid in cash")
-        )
+        raise BillingError("note: say in at most 140 characters how it was settled, such as: paid in cash")
     movements, decisions = [], []
     for claim in claims_of(books, numbers):
         number = claim.head.number
         cents = claim.open_cents if claim.open_cents > 0 else claim.unpaid_cents
         if not cents:
-            raise BillingError(
-                Message("invoice %(number)s: is paid; there is nothing to settle", number=number)
-            )
+            raise BillingError("invoice %(number)s: is paid; there is nothing to settle", number=number)
         name = f"clerk-{len(books.journal.steps) + 1}-{number}"
         movements.append(
             Movement(movement_id=name, source=MovementSource.CLERK, day=today, cents=cents, text=note)
@@ -230,12 +219,9 @@ def plan_settlement(books: Receivables, numbers: Sequence[int], note: str, today
 def claims_of(books: Receivables, numbers: Sequence[int]) -> list[Claim]:
     """Return the claims of invoices, each once; raise `BillingError` for none, or an unknown one."""
     if not numbers:
-        raise BillingError(Message("choose at least one invoice"))
+        raise BillingError("choose at least one invoice")
     if unknown := [each for each in numbers if each not in books.claims]:
         raise BillingError(
-            Message(
-                "there is no invoice %(number)s; compare the number with the list of invoices",
-                number=unknown[0],
-            )
+            "there is no invoice %(number)s; compare the number with the list of invoices", number=unknown[0]
         )
     return [books.claims[each] for each in dict.fromkeys(numbers)]

@@ -23,17 +23,11 @@ from market.billing.bank.journal import Decision, Journal, Movement, MovementSou
 from market.billing.bank.write_offs import changes_in
 from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, PrintedNumbers
-from market.billing.invoicing.trade_figures import (
-    BookedTrades,
-    TradedEnergy,
-)
+from market.billing.invoicing.trade_figures import BookedTrades, TradedEnergy
 from market.billing.vat import TREATMENTS
 from market.tariffs.invoice_lines import to_cents
 from market.units import money_figure
-from wattloom.messages import (
-    Message,
-    Text,
-)
+from wattloom.messages import Message, Text
 
 DIFFERENCE: Final = "difference"
 CHECK_NAMES: Final = {

@@ -21,11 +21,7 @@ from market.billing.bank.delivery import StatementError, documents_in, printable
 from market.billing.bank.journal import Movement, MovementSource, Summary
 from market.billing.bank.swiss import referenced_numbers
 from market.units import money_figure
-from wattloom.messages import (
-    Message,
-    Text,
-    prefixed,
-)
+from wattloom.messages import Message, Text, prefixed
 
 KINDS: Final = {
     "BkToCstmrAcctRpt/Rpt": MovementSource.REPORT,

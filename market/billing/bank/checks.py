@@ -12,9 +12,7 @@ from market.billing.bank import swiss
 from market.billing.bank.addresses import country_of_address, is_country, split_address
 from market.billing.bank.rules import EEA, MANDATE_YEARS, SEPA, sepa_text
 from market.billing.customers import Customer, Mandate, Utility, is_qr_iban
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 
 class FieldFault(NamedTuple):

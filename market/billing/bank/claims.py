@@ -8,13 +8,7 @@ from enum import StrEnum
 import msgspec
 
 from chaincode.api.records import split_party
-from market.billing.bank.journal import (
-    Decision,
-    Movement,
-    MovementSource,
-    Received,
-    WriteOff,
-)
+from market.billing.bank.journal import Decision, Movement, MovementSource, Received, WriteOff
 from market.billing.bank.orders import Order
 from market.billing.invoicing.issued import DocumentKind, PrintedNumbers
 

@@ -23,13 +23,7 @@ from market.billing.invoicing.numbering import BANK, last_banked
 from market.billing.letters.reminders import GRACE, transfers_asked
 from market.endpoint import LedgerClient
 from market.units import money_figure
-from wattloom.messages import (
-    Message,
-    Remedy,
-    Text,
-    join_messages,
-    joined,
-)
+from wattloom.messages import Message, Remedy, Text, join_messages, joined
 
 ANYWAY: Final = Remedy("or confirm that this is cleared", place="--anyway", page=SAME_FORM)
 
@@ -109,22 +103,18 @@ def _refuse_reminded(books: Receivables, claims: Sequence[Claim], today: date, *
             continue
         if today <= reminder.pay_by + GRACE:
             raise BillingError(
-                Message(
-                    "invoice %(number)s: reminder %(reminder)s asks for a transfer, so a debit could make "
-                    "the customer pay twice; wait for the transfer until %(day)s",
-                    number=number,
-                    reminder=reminder.number,
-                    day=reminder.pay_by + GRACE,
-                )
+                "invoice %(number)s: reminder %(reminder)s asks for a transfer, so a debit could make "
+                "the customer pay twice; wait for the transfer until %(day)s",
+                number=number,
+                reminder=reminder.number,
+                day=reminder.pay_by + GRACE,
             )
         if not anyway:
             raise BillingError(
-                Message(
-                    "invoice %(number)s: reminder %(reminder)s has asked for a transfer; book the latest "
-                    "statement, tell the customer not to transfer, and confirm that this is cleared",
-                    number=number,
-                    reminder=reminder.number,
-                )
+                "invoice %(number)s: reminder %(reminder)s has asked for a transfer; book the latest "
+                "statement, tell the customer not to transfer, and confirm that this is cleared",
+                number=number,
+                reminder=reminder.number,
             )
 
 
@@ -208,9 +198,6 @@ async def write_file(
             Message("%(number)s of %(home)s", number=each.number, home=each.home) for each in spent
         )
         raise BillingError(
-            Message(
-                "invoice %(invoices)s: the home has spent these earnings; leave it out for now",
-                invoices=invoices,
-            )
+            "invoice %(invoices)s: the home has spent these earnings; leave it out for now", invoices=invoices
         )
     store_bank_file(books.folder, file.name, file.content, guard)

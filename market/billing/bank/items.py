@@ -16,13 +16,7 @@ from market.billing.bank.claims import Claim as Claim
 from market.billing.bank.claims import InvoiceHead as InvoiceHead
 from market.billing.bank.claims import OpenItem as OpenItem
 from market.billing.bank.claims import State as State
-from market.billing.bank.journal import (
-    Decision,
-    Journal,
-    Movement,
-    Received,
-    read_journal,
-)
+from market.billing.bank.journal import Decision, Journal, Movement, Received, read_journal
 from market.billing.bank.order_lookup import orders_since
 from market.billing.bank.orders import Order, read_orders
 from market.billing.bank.set_off import set_off

@@ -20,9 +20,6 @@ from identity import files
 from market.billing.bills.key import BillingError, why_unreadable
 from market.billing.invoicing.numbering import BANK
 from wattloom.formats import read_stated
-from wattloom.messages import (
-    Message,
-)
 
 WITH_REPORTS: Final = 2
 """The format of a step that concerns an account report (camt.052); all other steps have format 1."""
@@ -264,11 +261,9 @@ def read_step(file: Path) -> JournalStep:
         return _read_step(file, (found.st_mtime_ns, found.st_ctime_ns))
     except (OSError, MalformedRecord) as error:
         raise BillingError(
-            Message(
-                "%(file)s: is damaged or missing: %(reason)s; restore it from a backup",
-                file=file,
-                reason=why_unreadable(error),
-            )
+            "%(file)s: is damaged or missing: %(reason)s; restore it from a backup",
+            file=file,
+            reason=why_unreadable(error),
         ) from error
 
 

@@ -20,10 +20,7 @@ from market.billing.bank.checks import FieldFault
 from market.billing.bills.key import BillingError, InvoicesRefused
 from market.billing.customers import Customer, Language, Utility
 from market.billing.invoicing.issued import IssuedInvoice
-from wattloom.messages import (
-    Message,
-    with_detail,
-)
+from wattloom.messages import Message, with_detail
 
 if TYPE_CHECKING:
     from xmlschema import XMLSchema
@@ -148,9 +145,9 @@ def draw_file(
 ) -> bytes:
     """Build the SEPA XML file of payments that passed `faults_of`, and validate it against the schema."""
     if len({each.cents > 0 for each in instructions}) != 1:
-        raise BillingError(Message("a bank file holds either debits or payouts, and at least one"))
+        raise BillingError("a bank file holds either debits or payouts, and at least one")
     if len({each.reference for each in instructions}) != len(instructions):
-        raise BillingError(Message("a bank file holds each payment once"))
+        raise BillingError("a bank file holds each payment once")
     is_debit = instructions[0].cents > 0
     schema = DEBIT_SCHEMA if is_debit else TRANSFER_SCHEMA
     root = ET.Element("Document", xmlns=f"urn:iso:std:iso:20022:tech:xsd:{schema}")

@@ -23,9 +23,7 @@ from market.billing.bank.pain import Instruction
 from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.numbering import BANK, remove_bank_file
 from wattloom.formats import read_stated
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 REGISTER: Final = "payouts.json"
 REGISTER_FORMAT: Final = 2
@@ -166,11 +164,9 @@ def refuse_held(numbers: set[int]) -> None:
     """Raise `BillingError` if there are documents whose payouts need approval."""
     if numbers:
         raise BillingError(
-            Message(
-                "the payment of invoice %(number)s waits: %(reason)s",
-                number=min(numbers),
-                reason=NEEDS_APPROVAL.message,
-            )
+            "the payment of invoice %(number)s waits: %(reason)s",
+            number=min(numbers),
+            reason=NEEDS_APPROVAL.message,
         )
 
 

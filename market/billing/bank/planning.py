@@ -25,10 +25,7 @@ from market.billing.bills.key import damaged_invoice
 from market.billing.customers import Customer, Customers, MarketCustomers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import ISSUED, issued_numbers, last_banked
-from wattloom.messages import (
-    Message,
-    join_messages,
-)
+from wattloom.messages import Message, join_messages
 
 UNCOVERED: Final = FieldFault(
     "account",

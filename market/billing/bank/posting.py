@@ -35,12 +35,7 @@ from market.endpoint import LedgerClient
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 from market.units import money_figure
 from network.client import Refused, whole
-from wattloom.messages import (
-    Message,
-    Text,
-    message_of,
-    prefixed,
-)
+from wattloom.messages import Message, Text, message_of, prefixed
 
 COUNTED: Final = "counted.json"
 """Kept outside `bank/`, so that a later copy of that folder cannot overwrite it after a restore."""

@@ -2,9 +2,7 @@
 
 from typing import Final
 
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 REASONS: Final = {
     "AC01": Message("The IBAN is wrong."),

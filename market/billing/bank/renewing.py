@@ -28,9 +28,7 @@ from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import BANK, issued_numbers
 from market.units import money_figure
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 
 class DebitNotice(msgspec.Struct, frozen=True, kw_only=True):
@@ -147,16 +145,12 @@ def plan_renewal(
     orders = {each.number: each for each in books.orders.values() if each.file == name}
     if not orders:
         raise BillingError(
-            Message(
-                "%(name)s is none of the files in %(folder)s; name one such as debits-1-200.xml",
-                name=repr(name[:80]),
-                folder=BANK,
-            )
+            "%(name)s is none of the files in %(folder)s; name one such as debits-1-200.xml",
+            name=repr(name[:80]),
+            folder=BANK,
         )
     if _is_booked(books, list(orders.values())):
-        raise BillingError(
-            Message("%(name)s: the bank has booked it; handing it in again would pay twice", name=name)
-        )
+        raise BillingError("%(name)s: the bank has booked it; handing it in again would pay twice", name=name)
     checker = Checker(folder, customers, today)
     renewal = RedatedFile(name, [], [], [], b"")
     checker.earlier = last_collections(each for each in orders_since(folder, date.min) if each.file != name)
@@ -178,11 +172,9 @@ def plan_renewal(
         renewal.waiting.append(HeldPayment(payment.invoice, [NEEDS_APPROVAL]))
     if held and name.startswith("refund"):
         raise BillingError(
-            Message(
-                "%(name)s: no second person has approved this refund to the new IBAN; enter the earlier "
-                "IBAN again",
-                name=name,
-            )
+            "%(name)s: no second person has approved this refund to the new IBAN; enter the earlier "
+            "IBAN again",
+            name=name,
         )
     if renewal.waiting and not name.startswith(("debits", "payouts")):  # only first payments can wait
         raise InvoicesRefused([each.message for each in renewal.waiting])

@@ -17,9 +17,6 @@ from market import inventory
 from market.billing.bank.order_lookup import orders_of
 from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.numbering import BANK, state_format
-from wattloom.messages import (
-    Message,
-)
 
 WAITING: Final = "waiting.json"
 
@@ -90,11 +87,9 @@ def release(folder: Path, numbers: set[int], *, returned: Set[int] = frozenset()
     cleared = numbers - waiting.in_doubt
     if others := cleared - returned:
         raise BillingError(
-            Message(
-                "invoice %(number)s: its payment is not held since a restore or a return, nor by "
-                "mark-paid; leave it out",
-                number=min(others),
-            )
+            "invoice %(number)s: its payment is not held since a restore or a return, nor by "
+            "mark-paid; leave it out",
+            number=min(others),
         )
     waiting = replace(waiting, numbers=waiting.numbers | cleared, released=waiting.released | cleared)
     write_waiting(folder, replace(waiting, in_doubt=waiting.in_doubt - numbers))

@@ -24,10 +24,7 @@ from market.billing.bills.services import ServicePayment, read_served
 from market.billing.bills.statement import Statement, find_sums
 from market.endpoint import LedgerClient
 from network.client import Refused, list_all_async, whole
-from wattloom.messages import (
-    Message,
-    Text,
-)
+from wattloom.messages import Message, Text
 
 PAGE_HOMES, PAGE_SLOTS = 1_000, 24_000
 """Page size of ledger queries: homes, and slots of their trades."""

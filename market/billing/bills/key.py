@@ -24,16 +24,9 @@ from market.tariffs.mistakes import no_prices
 from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import Tariff
 from wattloom import DAY_S
-from wattloom.errors import WattloomError
 from wattloom.form import FieldError, WrongField
 from wattloom.logs import log
-from wattloom.messages import (
-    Message,
-    day_and_time,
-    figure,
-    joined,
-    system_reason,
-)
+from wattloom.messages import Message, TranslatedError, day_and_time, figure, joined, system_reason
 from wattloom.yaml_form import read_form
 
 NANO_PER_WH_OF_CENT = 10_000
@@ -46,7 +39,7 @@ WAIT_S = 3 * DAY_S
 """How long after a period payment waits for its bills, s."""
 
 
-class BillingError(WattloomError):
+class BillingError(TranslatedError):
     """A key or readings cannot be billed."""
 
 
@@ -67,7 +60,7 @@ def damaged_file(file: Path, error: Exception) -> BillingError:
     """Return the error for a stored file that cannot be read."""
     reason = why_unreadable(error)
     return BillingError(
-        Message("%(file)s: is damaged: %(reason)s; restore it from a backup", file=file, reason=reason)
+        "%(file)s: is damaged: %(reason)s; restore it from a backup", file=file, reason=reason
     )
 
 
@@ -75,7 +68,7 @@ def damaged_invoice(file: Path, error: Exception) -> BillingError:
     """Return the error for a stored invoice that cannot be read."""
     reason = why_unreadable(error)
     return BillingError(
-        Message("%(file)s: is not an invoice: %(reason)s; restore it from a backup", file=file, reason=reason)
+        "%(file)s: is not an invoice: %(reason)s; restore it from a backup", file=file, reason=reason
     )
 
 
@@ -202,17 +195,15 @@ def make_period(
     starts = range(start_s, end_s, slot_s)
     if len(starts) > MAX_SLOTS:
         raise BillingError(
-            Message(
-                "%(count)s slots are too many for a period: take at most %(max_slots)s",
-                count=len(starts),
-                max_slots=MAX_SLOTS,
-            )
+            "%(count)s slots are too many for a period: take at most %(max_slots)s",
+            count=len(starts),
+            max_slots=MAX_SLOTS,
         )
     for doubt in no_prices(tariff):
         log.warning(doubt)
     if (day_key := key.on(first)) != key.on(first + timedelta(days=days - 1)):
         raise BillingError(
-            Message("the price of shared energy changes within the period; settle each price's days apart")
+            "the price of shared energy changes within the period; settle each price's days apart"
         )
     prices = narrowest_prices(tariff, starts, own_feed_in_nano_per_wh)
     highest = np.maximum(prices.utility - prices.neighbours, prices.feed_in)
@@ -253,13 +244,11 @@ def _require_gain(tariff: Tariff, starts: Sequence[int], inside: Ints, lowest: I
         low, paid, high = (Decimal(int(row[slot])) / NANO_PER_WH_OF_CENT for row in (lowest, inside, highest))
         when = local_time(starts[slot], tariff.zone)
         raise NoGain(
-            Message(
-                "%(when)s: a neighbour would be paid %(paid)s cents per kWh; the utility pays %(low)s, "
-                "and energy from neighbours is worth %(high)s after its charges: choose "
-                "inside_cents_per_kwh or inside_percent between them",
-                when=day_and_time(when),
-                paid=paid,
-                low=low,
-                high=high,
-            )
+            "%(when)s: a neighbour would be paid %(paid)s cents per kWh; the utility pays %(low)s, "
+            "and energy from neighbours is worth %(high)s after its charges: choose "
+            "inside_cents_per_kwh or inside_percent between them",
+            when=day_and_time(when),
+            paid=paid,
+            low=low,
+            high=high,
         )

@@ -55,13 +55,7 @@ from network.chain import merkle
 from network.chain.errors import ChainError, ProofRejected
 from network.client import Client, NotAnswered, Refused, list_all, whole
 from network.proofs import Lineage, StateProof, verify_state
-from wattloom.errors import WattloomError
-from wattloom.messages import (
-    Message,
-    figure,
-    message_of,
-    prefixed,
-)
+from wattloom.messages import Message, TranslatedError, figure, message_of, prefixed
 
 R = TypeVar("R", bound=Record)
 
@@ -86,7 +80,7 @@ ADDED_LATER: Final = "the home's tariff was entered afterwards, so its prices ar
 RULES_1: Final = "billed under rules 1: the file cannot prove that the home had no further trades"
 
 
-class ProofInvalid(WattloomError):
+class ProofInvalid(TranslatedError):
     """A proof file is invalid: it was altered, is incomplete, or belongs to another ledger."""
 
 
@@ -430,7 +424,7 @@ class _Findings:
             archive = self._get(keys.archive(organisation, archived_period.slot_start_s), Archive)
             if archive.phase is ArchivePhase.STATED:
                 raise ProofInvalid(
-                    Message("the ledger has not checked the archive of %(key)s", key=archived_period.row.key)
+                    "the ledger has not checked the archive of %(key)s", key=archived_period.row.key
                 )
             try:
                 merkle.verify(
@@ -440,9 +434,7 @@ class _Findings:
                 )
             except ProofRejected as error:
                 raise ProofInvalid(
-                    Message(
-                        "the ledger has not archived this value under %(key)s", key=archived_period.row.key
-                    )
+                    "the ledger has not archived this value under %(key)s", key=archived_period.row.key
                 ) from error
             self.state[archived_period.row.key] = archived_period.row.value
 
@@ -452,9 +444,9 @@ class _Findings:
         statement = proven.statement
         period, bill = billed.period, billed.bill
         if period.tariff_digest and period.tariff_digest != digest_of(proven.tariff):
-            raise ProofInvalid(Message("a tariff is not the one whose hash the ledger has"))
+            raise ProofInvalid("a tariff is not the one whose hash the ledger has")
         if self.billed and period.slot_s != self.billed[0].period.slot_s:
-            raise ProofInvalid(Message("its periods have slots of different lengths"))
+            raise ProofInvalid("its periods have slots of different lengths")
         try:
             tariff, spot = unseal(proven.tariff, period.slot_start_s, period.end_s)
         except TariffError as error:
@@ -502,7 +494,7 @@ class _Findings:
         """Recompute the figures and invoice of the periods that begin from `first` to `last`."""
         chosen = [at for at, bill in enumerate(self.bills) if first <= bill.day <= last]
         if not chosen:
-            raise ProofInvalid(Message("it has no bill for the days of its invoice"))
+            raise ProofInvalid("it has no bill for the days of its invoice")
         tariff = self.tariffs[chosen[0]]
         for at in chosen[1:]:
             if self.tariffs[at] != self.tariffs[at - 1]:
@@ -564,20 +556,20 @@ class _Findings:
 
     def _get(self, key: str, kind: type[R]) -> R:
         if (found := self._find(key, kind)) is None:
-            raise ProofInvalid(Message("it lacks the ledger's record %(key)s", key=key))
+            raise ProofInvalid("it lacks the ledger's record %(key)s", key=key)
         return found
 
     def _find(self, key: str, kind: type[R]) -> R | None:
         try:
             return decode(self.state[key].encode(), kind) if key in self.state else None
         except MalformedRecord as error:
-            raise ProofTooNew(Message("%(key)s needs a later release of Wattloom", key=key)) from error
+            raise ProofTooNew("%(key)s needs a later release of Wattloom", key=key) from error
 
 
 def _require_order(statements: Sequence[Statement]) -> None:
     starts = [each.slot_start_s for each in statements]
     if len({each.party_id for each in statements}) > 1 or starts != sorted(set(starts)):
-        raise ProofInvalid(Message("its statements are not those of one home, one period after the other"))
+        raise ProofInvalid("its statements are not those of one home, one period after the other")
 
 
 def _false_claims(proof: BillProof, total_nano: int | None, invoice_cents: int | None) -> Iterator[Message]:

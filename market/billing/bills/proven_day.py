@@ -12,9 +12,7 @@ from market.billing.bills.proof import BillProof, ProofInvalid, examine_proof
 from market.billing.invoicing.home_month import delivered_of, with_registers
 from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
 from market.tariffs.tariff import Tariff
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +32,7 @@ class ProvenDay:
     def of(cls, proof: BillProof, genesis_hash: bytes) -> "ProvenDay":
         """Verify the proof of a single day; raise `ProofInvalid` if it proves nothing."""
         if len(proof.periods) != 1:
-            raise ProofInvalid(Message("it is a proof of several days"))
+            raise ProofInvalid("it is a proof of several days")
         result, [billed], [tariff], faults = examine_proof(proof, genesis_hash)
         return cls(result.bills[0].day, billed, tariff, faults)
 

@@ -19,10 +19,7 @@ from market.billing.bills.split_statement import SplitStatement
 from market.meter_files.splits.points import PointDirection
 from network.chain.errors import ChainError
 from network.proofs import StateProof, verify_state
-from wattloom.messages import (
-    Message,
-    message_of,
-)
+from wattloom.messages import Message, message_of
 
 
 class SplitProof(Record, frozen=True, kw_only=True):
@@ -86,11 +83,11 @@ def check_split_proof(
     except ChainError as error:
         raise ProofInvalid(message_of(error)) from error
     except MalformedRecord as error:
-        raise ProofInvalid(Message("a record of the ledger in it cannot be read")) from error
+        raise ProofInvalid("a record of the ledger in it cannot be read") from error
     except KeyError as error:
-        raise ProofInvalid(Message("it lacks the ledger's bill of its statement")) from error
+        raise ProofInvalid("it lacks the ledger's bill of its statement") from error
     if bill.digest != stated.digest:  # (2) the statement is the one that was billed
-        raise ProofInvalid(Message("its statement is not the one that the ledger's bill names"))
+        raise ProofInvalid("its statement is not the one that the ledger's bill names")
     wrong = [  # (3) and makes the bill
         Message(
             "the ledger's bill has %(field)s %(billed)s, and the statement makes %(computed)s",

@@ -35,9 +35,7 @@ from identity.existence.receipts import reading_digest
 from market.billing.bills.array_bills import sum_up_homes
 from market.endpoint import LedgerClient
 from network.client import Refused, whole
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 Salt = Annotated[str, Meta(pattern=r"\A([0-9a-f]{2}){16,32}\Z", description="16 to 32 bytes, hexadecimal")]
 

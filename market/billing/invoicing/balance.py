@@ -16,11 +16,7 @@ from market.billing.invoicing.home_month import DayFigures
 from market.local_time import local_time
 from market.tariffs.tariff import Tariff
 from market.units import WH_PER_KWH
-from wattloom.messages import (
-    Message,
-    Text,
-    figure,
-)
+from wattloom.messages import Message, Text, figure
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,10 +14,7 @@ from msgspec.structs import asdict, replace
 
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, trades_of
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
-from market.billing.invoicing.trade_figures import (
-    BookedTrades,
-    add_up,
-)
+from market.billing.invoicing.trade_figures import BookedTrades, add_up
 from market.billing.vat import is_taxed_otherwise
 from market.tariffs.invoice_lines import COMPENSATION, MISSED_TRADES, NANO_PER_CENT
 

@@ -23,9 +23,7 @@ from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, last_num
 from market.billing.invoicing.slot_table import EMPTY_TABLE, slots_table
 from market.billing.pdf.logo import logo_of
 from market.tariffs.tariff import Tariff
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 
 def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:

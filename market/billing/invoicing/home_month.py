@@ -24,11 +24,7 @@ from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.split_statement import SplitStatement
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.meter_section import MeterShare
-from market.billing.invoicing.trade_figures import (
-    TradedSlots,
-    TradeTotals,
-    traded_energy_wh,
-)
+from market.billing.invoicing.trade_figures import TradedSlots, TradeTotals, traded_energy_wh
 from market.local_time import Ints, local_time
 from market.tariffs.invoice_lines import (
     NANO_PER_CENT,
@@ -40,10 +36,7 @@ from market.tariffs.invoice_lines import (
 )
 from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import SlotPrices, Tariff
-from wattloom.messages import (
-    Message,
-    figure,
-)
+from wattloom.messages import Message, figure
 
 MAX_ROUNDING_NANO = 2 * NANO_PER_CENT
 """Largest rounding difference: charges, VAT and income are each rounded by at most half a cent."""

@@ -17,9 +17,7 @@ from market.billing.invoicing.invoice_balance import InvoiceBalance, Remainder
 from market.billing.invoicing.meter_section import Metered, MeterShare
 from market.billing.invoicing.neighbour_energy import NeighbourEnergy
 from market.billing.invoicing.payment import InvoicePayment
-from market.billing.invoicing.trade_figures import (
-    BookedTrades,
-)
+from market.billing.invoicing.trade_figures import BookedTrades
 from market.tariffs.invoice_lines import Invoice
 
 

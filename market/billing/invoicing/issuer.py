@@ -69,9 +69,7 @@ from market.billing.vat import charged_percent, credited_percent, is_taxed_other
 from market.tariffs.invoice_lines import NANO_PER_CENT, rounded_upwards, with_producer_vat
 from market.tariffs.invoice_share import VatRates
 from market.tariffs.tariff import Tariff
-from wattloom.messages import (
-    Text,
-)
+from wattloom.messages import Text
 
 
 @dataclass(frozen=True, slots=True)

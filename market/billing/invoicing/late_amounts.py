@@ -20,10 +20,7 @@ from market.billing.invoicing.late_readings import with_readings
 from market.billing.invoicing.off_ledger_days import TariffDay
 from market.tariffs.invoice_lines import NANO_PER_CENT, InvoiceLine
 from market.tariffs.tariff import Tariff
-from wattloom.messages import (
-    Message,
-    Text,
-)
+from wattloom.messages import Message, Text
 
 SETTLED: Final = "Already settled"
 NOT_INVOICED: Final = Message(

@@ -30,11 +30,7 @@ from market.tariffs.invoice_lines import (
     rounded_upwards,
     with_charges,
 )
-from wattloom.messages import (
-    Message,
-    Text,
-    joined,
-)
+from wattloom.messages import Message, Text, joined
 
 NOBODY_PAYS = Message("no member has a weight for this meter; enter one, or end the meter's days")
 

@@ -18,12 +18,7 @@ from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days
 from market.local_time import local_time, named_days
 from market.tariffs.tariff import NoPrice, Tariff
-from wattloom.messages import (
-    Message,
-    Text,
-    message_of,
-    prefixed,
-)
+from wattloom.messages import Message, Text, message_of, prefixed
 
 DAY: Final = timedelta(days=1)
 

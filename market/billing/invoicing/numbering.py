@@ -29,10 +29,7 @@ from market import inventory
 from market.billing.bills.key import BillingError, damaged_file
 from wattloom.file_locks import lock_file
 from wattloom.formats import FolderFormat
-from wattloom.messages import (
-    Message,
-    system_reason,
-)
+from wattloom.messages import Message, system_reason
 
 REMINDERS: Final = "reminders"
 ISSUED, BANK, GAP = "issued", "bank", "restored.json"
@@ -162,9 +159,7 @@ def writing(folder: Path, *, patience_s: float = 0) -> Iterator[None]:
             time.sleep(LOOK_AGAIN_S)
         except OSError as error:
             raise BillingError(
-                Message(
-                    "%(folder)s: cannot be written (%(reason)s)", folder=folder, reason=system_reason(error)
-                )
+                "%(folder)s: cannot be written (%(reason)s)", folder=folder, reason=system_reason(error)
             ) from error
     with lock:
         yield

@@ -19,9 +19,7 @@ from market.billing.customers import Utility
 from market.billing.index import ask_index
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, PrintedNumbers
 from market.billing.invoicing.numbering import ISSUED, read_gap
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 PRINTED: Final = re.compile(
     r"(?<![A-Z])([A-Z]{1,8})[ -]?(2[0-9]{3})[ -]?([0-9]{4,9})(?![0-9])", re.IGNORECASE

@@ -16,10 +16,7 @@ from market.billing.customers import Customer, Utility
 from market.billing.invoicing.home_month import HomeMonth
 from market.billing.vat import TREATMENTS
 from market.tariffs.invoice_lines import NANO_PER_CENT, with_producer_vat
-from wattloom.messages import (
-    Message,
-    Text,
-)
+from wattloom.messages import Message, Text
 
 
 def vat_status(customer: Customer, first: date, invoiced_as: Customer | None) -> Customer:

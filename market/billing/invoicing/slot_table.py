@@ -12,10 +12,7 @@ from market.billing.bills.services import by_slot
 from market.billing.invoicing.home_month import HomeMonth
 from market.billing.invoicing.new_invoice import NewInvoice
 from market.billing.invoicing.split_invoice import split_table
-from market.billing.invoicing.trade_figures import (
-    TradedEnergy,
-    TradedSlots,
-)
+from market.billing.invoicing.trade_figures import TradedEnergy, TradedSlots
 from market.local_time import Ints, local_time
 from market.tariffs.charges import by_name, sum_of_rates
 from market.tariffs.private_energy import PrivateSlot

@@ -29,10 +29,7 @@ from market.billing.invoicing.numbering import issued_numbers
 from market.billing.letters.reminders import read_reminder, reminder_numbers
 from wattloom.file_locks import lock_file
 from wattloom.formats import read_stated
-from wattloom.messages import (
-    Message,
-    Text,
-)
+from wattloom.messages import Message, Text
 
 MAIL: Final = "mail"
 PRINTED: Final = f"{MAIL}/printed.json"
@@ -168,10 +165,8 @@ def split_name(document: str) -> tuple[str, int]:
     """Return kind and number of a name such as invoice-17. May raise `BillingError`."""
     if (found := DOCUMENT.fullmatch(document)) is None:
         raise BillingError(
-            Message(
-                "%(document)s names no document; write such as invoice-17 or reminder-3",
-                document=repr(document[:30]),
-            )
+            "%(document)s names no document; write such as invoice-17 or reminder-3",
+            document=repr(document[:30]),
         )
     return found[1], int(found[2])
 

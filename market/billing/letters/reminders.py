@@ -25,9 +25,6 @@ from market.billing.customers import Customer, Customers, Utility
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import REMINDERS, last_banked, last_lost
 from wattloom.formats import read_stated
-from wattloom.messages import (
-    Message,
-)
 
 GRACE: Final = timedelta(days=7)
 """The grace period after a due date; also the maximum age of the bank statements behind a reminder."""
@@ -229,11 +226,9 @@ def read_reminder(folder: Path, number: int) -> Reminder:
         return decode(data, Reminder)
     except (OSError, MalformedRecord) as error:
         raise BillingError(
-            Message(
-                "%(file)s: is not a reminder: %(reason)s; restore it from a backup",
-                file=file,
-                reason=why_unreadable(error),
-            )
+            "%(file)s: is not a reminder: %(reason)s; restore it from a backup",
+            file=file,
+            reason=why_unreadable(error),
         ) from error
 
 

@@ -11,9 +11,7 @@ import numpy as np
 
 from market.billing.bills.key import BillingError
 from market.billing.customers import Utility
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 if TYPE_CHECKING:
     from PIL import Image
@@ -48,16 +46,16 @@ def make_logo(content: bytes) -> Logo:
     from PIL import Image, ImageOps  # loads slowly
 
     if len(content) > MAX_LOGO_BYTES:
-        raise BadLogo(Message("the logo is larger than 1 MB; save a smaller copy"))
+        raise BadLogo("the logo is larger than 1 MB; save a smaller copy")
     try:
         with warnings.catch_warnings(action="ignore", category=Image.DecompressionBombWarning):
             original = Image.open(io.BytesIO(content), formats=("PNG", "JPEG"))
         if max(original.size) > MAX_LOGO_PIXELS:
-            raise BadLogo(Message("the logo has more than 4,000 pixels on a side; save a smaller copy"))
+            raise BadLogo("the logo has more than 4,000 pixels on a side; save a smaller copy")
         image = _in_8_bits(ImageOps.exif_transpose(original)).convert("RGBA")
     except (OSError, ValueError, SyntaxError, Image.DecompressionBombError) as error:
         raise BadLogo(
-            Message("the logo is not a readable PNG or JPEG file; save it in one of these formats")
+            "the logo is not a readable PNG or JPEG file; save it in one of these formats"
         ) from error
     mm_per_pixel = min(BOX_MM[0] / image.width, BOX_MM[1] / image.height)
     width_mm, height_mm = image.width * mm_per_pixel, image.height * mm_per_pixel
@@ -107,4 +105,4 @@ def _read(file: Path) -> Logo:
         with file.open("rb") as content:
             return make_logo(content.read(MAX_LOGO_BYTES + 1))
     except OSError as error:
-        raise BadLogo(Message("the logo cannot be read; put the file beside customers.yaml")) from error
+        raise BadLogo("the logo cannot be read; put the file beside customers.yaml") from error

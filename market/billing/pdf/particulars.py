@@ -11,11 +11,7 @@ import msgspec
 
 from market.billing.bank import swiss
 from market.billing.invoicing.issued import IssuedInvoice
-from wattloom.messages import (
-    Message,
-    Remedy,
-    Text,
-)
+from wattloom.messages import Message, Remedy, Text
 
 MAX_NAMED: Final = 5
 """Most homes or letters that one warning lists."""

@@ -7,13 +7,7 @@ from typing import Annotated
 
 import typer
 
-from market.billing.bank.account import (
-    WORDS,
-    AccountBalance,
-    AccountEntry,
-    AccountStatement,
-    balances_of,
-)
+from market.billing.bank.account import WORDS, AccountBalance, AccountEntry, AccountStatement, balances_of
 from market.billing.bank.booking import claims_of
 from market.billing.bank.items import Receivables
 from market.billing.bank.open_books import open_books

@@ -16,12 +16,7 @@ from market.portal.tour.steps import Milestone
 from market.service.duties.monthly_invoices import write_invoices
 from market.service.market import Market
 from market.service.private_trading import desk_of, keep_trading
-from market.simulation.replay.families import (
-    AHEAD_S,
-    OrderingFamilies,
-    scripted_homes,
-    trade_by_orders,
-)
+from market.simulation.replay.families import AHEAD_S, OrderingFamilies, scripted_homes, trade_by_orders
 from market.simulation.replay.holds import FUNDS_NANO, give_money, play_neighbour
 from market.simulation.replay.prepared_trades import (
     SALE_ID,

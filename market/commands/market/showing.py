@@ -34,10 +34,7 @@ from market.service.private_trading import desk_of
 from market.simulation.replay.clerk import book_first_payment
 from market.simulation.replay.cooling import cooling_costs
 from market.simulation.replay.failures import FailureLimit
-from market.simulation.replay.families import (
-    LOOK_S,
-    let_agents_answer,
-)
+from market.simulation.replay.families import LOOK_S, let_agents_answer
 from market.simulation.replay.prepared_trades import Family
 from market.simulation.replay.public_offers import begin_standing_sales, keep_buying, keep_offering
 from market.simulation.replay.skipping import is_night, skip_slot, skip_to

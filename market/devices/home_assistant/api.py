@@ -94,7 +94,7 @@ class HomeAssistant:
 
     def __init__(self, url: str, token_file: Path, ca: Path | None = None) -> None:
         if mistake := url_mistake(url):
-            raise DeviceError(Message("the URL of Home Assistant %(mistake)s", mistake=mistake))
+            raise DeviceError("the URL of Home Assistant %(mistake)s", mistake=mistake)
         self._url = url.rstrip("/")
         # The add-on's family has entered neither URL nor token, so no message may ask it to check them.
         self._is_supervised = urlsplit(url).path.strip("/") == SUPERVISOR_PATH
@@ -139,16 +139,12 @@ class HomeAssistant:
         advice = or_pick_anew(Message("correct it in the settings"))
         if alike:
             raise NotFound(
-                Message(
-                    "Home Assistant has no entity %(entity)s (did you mean %(alike)s?); %(advice)s",
-                    entity=entity_id,
-                    alike=alike[0],
-                    advice=advice,
-                )
+                "Home Assistant has no entity %(entity)s (did you mean %(alike)s?); %(advice)s",
+                entity=entity_id,
+                alike=alike[0],
+                advice=advice,
             )
-        raise NotFound(
-            Message("Home Assistant has no entity %(entity)s; %(advice)s", entity=entity_id, advice=advice)
-        )
+        raise NotFound("Home Assistant has no entity %(entity)s; %(advice)s", entity=entity_id, advice=advice)
 
     def call(self, action: str, data: dict[str, Any], *, answers: bool = False) -> Any:  # noqa: ANN401 - JSON
         """Perform an action such as `timer.start`. Success does not prove that a device has obeyed."""
@@ -158,7 +154,7 @@ class HomeAssistant:
         except _TimedOut:
             self.check(clock=False)  # it answers only when an action is done, which may wait for a cloud
             raise SlowAction(
-                Message("Home Assistant takes long to perform %(action)s; see its log", action=action)
+                "Home Assistant takes long to perform %(action)s; see its log", action=action
             ) from None
 
     def call_once(self, action: str, data: dict[str, Any]) -> None:
@@ -210,12 +206,10 @@ class HomeAssistant:
                     else Message("see its log")
                 )
                 raise DeviceError(
-                    Message(
-                        "Home Assistant refuses %(command)s (%(code)s); %(advice)s",
-                        command=command,
-                        code=code,
-                        advice=remedy,
-                    )
+                    "Home Assistant refuses %(command)s (%(code)s); %(advice)s",
+                    command=command,
+                    code=code,
+                    advice=remedy,
                 )
             return answer.get("result")
 
@@ -261,11 +255,9 @@ class HomeAssistant:
         if path.startswith("/api/services/") and (explanation := self._explanation(text)):
             action = path.removeprefix("/api/services/").replace("/", ".", 1)
             raise DeviceError(
-                Message(
-                    "Home Assistant refuses %(action)s: %(explanation)s",
-                    action=_with_entity(action, data),
-                    explanation=explanation,
-                )
+                "Home Assistant refuses %(action)s: %(explanation)s",
+                action=_with_entity(action, data),
+                explanation=explanation,
             )
         error = NotFound if status == HTTPStatus.NOT_FOUND else DeviceError
         raise error(self._wrong_status(_with_entity(path, data), status))
@@ -321,12 +313,9 @@ class HomeAssistant:
         except ssl.SSLCertVerificationError as error:
             self._connection.close()
             raise LinkDown(
-                Message(
-                    "the certificate of %(url)s is not trusted (%(reason)s); name its root certificate "
-                    "as `ca`",
-                    url=self._url,
-                    reason=distrust_of(error),
-                )
+                "the certificate of %(url)s is not trusted (%(reason)s); name its root certificate as `ca`",
+                url=self._url,
+                reason=distrust_of(error),
             ) from None
         except OSError as error:
             self._connection.close()
@@ -352,22 +341,16 @@ class HomeAssistant:
         token = read_secret(self._token_file, _TOKEN)
         if not token.isascii() or " " in token:
             raise DeviceError(
-                Message(
-                    "%(file)s must hold %(secret)s, and nothing else", file=self._token_file, secret=_TOKEN
-                )
+                "%(file)s must hold %(secret)s, and nothing else", file=self._token_file, secret=_TOKEN
             )
         return token
 
     def _refusal(self) -> DeviceError:
         if self._is_supervised:
-            return LinkDown(
-                Message("Home Assistant refuses the add-on; choose “Restart” on the add-on's page")
-            )
+            return LinkDown("Home Assistant refuses the add-on; choose “Restart” on the add-on's page")
         return LinkDown(
-            Message(
-                "Home Assistant refuses the token: it is wrong, deleted or expired; write %(secret)s "
-                "into %(file)s",
-                secret=_TOKEN,
-                file=self._token_file,
-            )
+            "Home Assistant refuses the token: it is wrong, deleted or expired; write %(secret)s "
+            "into %(file)s",
+            secret=_TOKEN,
+            file=self._token_file,
         )

@@ -6,7 +6,6 @@ from datetime import datetime
 from market.agents.ports import AlreadyOn, DeviceError
 from market.devices.home_assistant.api import HomeAssistant
 from market.households.appliances import STARTING_ENTITY, Appliance
-from wattloom.messages import Message
 
 
 def check_start(api: HomeAssistant, appliance: Appliance) -> int | None:
@@ -15,20 +14,16 @@ def check_start(api: HomeAssistant, appliance: Appliance) -> int | None:
     Returns the time at which its button was last pressed or its script last ran, in Unix seconds.
     """
     if not re.fullmatch(STARTING_ENTITY, appliance.started_by):
-        raise DeviceError(
-            Message("no button, switch or script of Home Assistant is named; add one to its settings")
-        )
+        raise DeviceError("no button, switch or script of Home Assistant is named; add one to its settings")
     api.check()
     entity = api.state(appliance.started_by)
     if entity.state == "unavailable":
         raise DeviceError(
-            Message(
-                "%(entity)s is unavailable in Home Assistant; check that remote start is allowed",
-                entity=entity.entity_id,
-            )
+            "%(entity)s is unavailable in Home Assistant; check that remote start is allowed",
+            entity=entity.entity_id,
         )
     if entity.state == "on":
-        raise AlreadyOn(Message("%(entity)s is on already", entity=entity.entity_id))
+        raise AlreadyOn("%(entity)s is on already", entity=entity.entity_id)
     # A button's state is the time of its last press, and "unknown" before the first.
     last_start = entity.attributes.get("last_triggered") or entity.state
     try:

@@ -146,9 +146,7 @@ class Control:
         named = self.wiring.named
         if not isinstance(named, CarEntities) or named.phases is None:
             advice = or_pick_anew(Message("add `phases` to [devices.home_assistant.car]"))
-            raise DeviceError(
-                Message("%(set_point)s is a current; %(advice)s", set_point=what, advice=advice)
-            )
+            raise DeviceError("%(set_point)s is a current; %(advice)s", set_point=what, advice=advice)
         return named.phases * named.volts
 
     @property
@@ -168,12 +166,10 @@ class Control:
         normal_c = to_celsius(normal, degrees, entity.entity_id)
         if band is None or not band.low_c - 0.3 <= normal_c <= band.high_c + 0.3:
             raise DeviceError(
-                Message(
-                    "%(setting)s of the heat pump, %(value)s %(unit)s, is outside the comfort band",
-                    setting=self._setting_of(entity),
-                    value=figure(normal, "g"),
-                    unit=degrees,
-                )
+                "%(setting)s of the heat pump, %(value)s %(unit)s, is outside the comfort band",
+                setting=self._setting_of(entity),
+                value=figure(normal, "g"),
+                unit=degrees,
             )
         step = number(entity, "target_temp_step") or 0.5
         if degrees == "°F":  # the step is in the device's own unit, and Home Assistant shows whole °F
@@ -223,7 +219,7 @@ class Control:
     def _check_number(self, entity: EntityState, step: ProfileStep) -> None:
         if step.to == "0" and domain_of(entity.entity_id) == "number" and (number(entity, "min") or 0) > 0:
             raise DeviceError(
-                Message("%(entity)s cannot be set to 0; choose an entity that can", entity=entity.entity_id)
+                "%(entity)s cannot be set to 0; choose an entity that can", entity=entity.entity_id
             )
         if not step.to.endswith("$power"):
             return
@@ -236,26 +232,22 @@ class Control:
                 Message("correct the profile") if self.wiring.named.profile else Message("name two options")
             )
             raise DeviceError(
-                Message(
-                    "%(entity)s takes no negative value; %(advice)s, for charge and discharge",
-                    entity=entity.entity_id,
-                    advice=remedy,
-                )
+                "%(entity)s takes no negative value; %(advice)s, for charge and discharge",
+                entity=entity.entity_id,
+                advice=remedy,
             )
         normal = float(self.normal.get(entity.entity_id, math.inf))
         if self.wiring.device == CAR and normal * watts < 0.9 * rated_w:
             raise DeviceError(
-                Message(
-                    "%(setting)s of the car is %(value)s %(unit)s, less than its power of %(rated_kw)s "
-                    "kW, so it would be late. That is the usual value of %(entity)s; raise it, or give "
-                    "the charger's power as %(normal_kw)s kW",
-                    setting=self._setting_of(entity),
-                    value=figure(normal, "g"),
-                    unit=entity.unit,
-                    rated_kw=figure(rated_w / 1000, "g"),
-                    entity=entity.entity_id,
-                    normal_kw=figure(normal * watts / 1000, "g"),
-                )
+                "%(setting)s of the car is %(value)s %(unit)s, less than its power of %(rated_kw)s "
+                "kW, so it would be late. That is the usual value of %(entity)s; raise it, or give "
+                "the charger's power as %(normal_kw)s kW",
+                setting=self._setting_of(entity),
+                value=figure(normal, "g"),
+                unit=entity.unit,
+                rated_kw=figure(rated_w / 1000, "g"),
+                entity=entity.entity_id,
+                normal_kw=figure(normal * watts / 1000, "g"),
             )
 
 
@@ -291,12 +283,10 @@ def _check_options(entity: EntityState, wanted: list[Value | None]) -> None:
     for option in wanted:
         if option is not None and option not in options:
             raise DeviceError(
-                Message(
-                    "%(entity)s has no option %(option)s; it has %(options)s",
-                    entity=entity.entity_id,
-                    option=repr(option),
-                    options=", ".join(options)[:300],
-                )
+                "%(entity)s has no option %(option)s; it has %(options)s",
+                entity=entity.entity_id,
+                option=repr(option),
+                options=", ".join(options)[:300],
             )
 
 
@@ -307,12 +297,10 @@ def _check_scale(entity: EntityState, watts: float, rated_w: float) -> None:
         high * watts < rated_w / 20 or (watts >= 1_000 and high * watts > 200 * rated_w)
     ):
         raise DeviceError(
-            Message(
-                "%(entity)s goes up to %(highest)s %(unit)s, and the device has %(rated_kw)s kW; W "
-                "and kW seem to be mixed up, so correct its unit",
-                entity=entity.entity_id,
-                highest=figure(high, "g"),
-                unit=entity.unit,
-                rated_kw=figure(rated_w / 1000, "g"),
-            )
+            "%(entity)s goes up to %(highest)s %(unit)s, and the device has %(rated_kw)s kW; W "
+            "and kW seem to be mixed up, so correct its unit",
+            entity=entity.entity_id,
+            highest=figure(high, "g"),
+            unit=entity.unit,
+            rated_kw=figure(rated_w / 1000, "g"),
         )

@@ -46,10 +46,8 @@ class FirstValues:
                 self._found = msgspec.json.decode(self._file.read_bytes(), type=dict[str, FoundValues])
             except (OSError, ValueError, msgspec.MsgspecError):
                 raise DeviceError(
-                    Message(
-                        "%(file)s cannot be read; give your devices their usual settings, and delete it",
-                        file=self._file,
-                    )
+                    "%(file)s cannot be read; give your devices their usual settings, and delete it",
+                    file=self._file,
                 ) from None
 
     def of(self, device: str) -> FoundValues:
@@ -68,6 +66,6 @@ class FirstValues:
             is_invalid = isinstance(error, msgspec.ValidationError)
             reason = Message("an entity has an invalid value") if is_invalid else message_of(error)
             raise DeviceError(
-                Message("the first values of the devices cannot be stored: %(reason)s", reason=reason)
+                "the first values of the devices cannot be stored: %(reason)s", reason=reason
             ) from None
         self._found[device] = found

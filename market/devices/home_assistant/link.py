@@ -83,7 +83,7 @@ class HomeAssistantDevices:
         has_modes_only = BATTERY in self._wirings and self._wirings[BATTERY].profile.modes_only
         if has_modes_only and battery is not None and not battery.has_modes_only:
             advice = or_pick_anew(Message("add modes_only = true to [battery] in home.toml"))
-            raise DeviceError(Message("the battery takes no power; %(advice)s", advice=advice))
+            raise DeviceError("the battery takes no power; %(advice)s", advice=advice)
         self._steerings = {device: Steering(api, each, self._first) for device, each in self._wirings.items()}
         self._traits = {
             device: _traits(self._wirings[device])
@@ -118,10 +118,8 @@ class HomeAssistantDevices:
         grid_w = self._measure("grid_w", WATTS, named.grid, named.grid_minus)
         if grid_w is None:
             raise DeviceError(
-                Message(
-                    "%(entity)s is unavailable in Home Assistant; check the meter's connection",
-                    entity=self._absent[0],
-                )
+                "%(entity)s is unavailable in Home Assistant; check the meter's connection",
+                entity=self._absent[0],
             )
         battery_w = self._measure("battery_w", WATTS, battery.power, battery.power_minus) if battery else None
         if battery and battery_w and battery.power_positive == "discharging":
@@ -302,10 +300,8 @@ class HomeAssistantDevices:
             unplugged = ("off",)
         elif unplugged == ("off",):
             raise DeviceError(
-                Message(
-                    "%(entity)s needs a profile that lists its states; choose a binary sensor",
-                    entity=car.plugged_in,
-                )
+                "%(entity)s needs a profile that lists its states; choose a binary sensor",
+                entity=car.plugged_in,
             )
         contact = self._api.state(car.plugged_in)
         if not contact.is_available:

@@ -186,11 +186,9 @@ def load_profile(name: str, folder: Path | None = None) -> DeviceProfile:
     if name not in shipped_names():
         known = ", ".join(shipped_names())
         raise DeviceError(
-            Message(
-                "the profile %(name)s is unknown; write one of %(known)s, or a file NAME.yaml",
-                name=repr(name),
-                known=known,
-            )
+            "the profile %(name)s is unknown; write one of %(known)s, or a file NAME.yaml",
+            name=repr(name),
+            known=known,
         )
     return _shipped(name)
 

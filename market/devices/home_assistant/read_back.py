@@ -21,7 +21,6 @@ from market.devices.home_assistant.values import (
 )
 from market.devices.home_assistant.wiring import Wiring
 from market.devices.links import READ_BACK_S, Misbehaves, device_label
-from wattloom.messages import Message
 
 WAIT_S: Final = 2.0
 """Timeout of the read-back right after a write, s. After that, later reads go on checking."""
@@ -186,12 +185,10 @@ class WrittenEntities:
 
     def _not_taken(self, entity_id: str) -> Misbehaves:
         return Misbehaves(
-            Message(
-                "%(entity)s was set to %(written)s, and shows %(value)s; check that Home Assistant "
-                "may steer %(device)s",
-                entity=entity_id,
-                written=as_text(self.expected[entity_id]),
-                value=in_message(self._shown(self.states[entity_id])),
-                device=device_label(self._wiring.device),
-            )
+            "%(entity)s was set to %(written)s, and shows %(value)s; check that Home Assistant "
+            "may steer %(device)s",
+            entity=entity_id,
+            written=as_text(self.expected[entity_id]),
+            value=in_message(self._shown(self.states[entity_id])),
+            device=device_label(self._wiring.device),
         )

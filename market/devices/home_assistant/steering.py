@@ -37,14 +37,7 @@ from market.devices.home_assistant.values import (
     shown,
 )
 from market.devices.home_assistant.wiring import Wiring, reach
-from market.devices.links import (
-    BATTERY,
-    CAR,
-    MANUAL_OVERRIDE_S,
-    LinkDown,
-    ReadBack,
-    device_label,
-)
+from market.devices.links import BATTERY, CAR, MANUAL_OVERRIDE_S, LinkDown, ReadBack, device_label
 from market.devices.plausibility import NOISE_W
 from wattloom.messages import Message, Text, joined
 
@@ -474,9 +467,7 @@ class Steering:
 
     def _not_steered(self, problem: Text) -> DeviceError:
         return DeviceError(
-            Message(
-                "%(device)s is not steered: %(problem)s", device=device_label(self._device), problem=problem
-            )
+            "%(device)s is not steered: %(problem)s", device=device_label(self._device), problem=problem
         )
 
     def _call_timer(self, action: str, **data: int) -> None:

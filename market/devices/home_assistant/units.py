@@ -5,7 +5,6 @@ from typing import Final
 
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
-from wattloom.messages import Message
 
 WATTS: Final = {"mW": 1e-3, "W": 1.0, "kW": 1e3, "MW": 1e6}
 WATT_HOURS: Final = {"Wh": 1.0, "kWh": 1e3, "MWh": 1e6}
@@ -20,17 +19,13 @@ def factor(entity: EntityState, units: Mapping[str, float]) -> float:
     known = ", ".join(units)
     if not entity.unit:
         raise DeviceError(
-            Message(
-                "%(entity)s has no unit; choose an entity in %(units)s", entity=entity.entity_id, units=known
-            )
+            "%(entity)s has no unit; choose an entity in %(units)s", entity=entity.entity_id, units=known
         )
     raise DeviceError(
-        Message(
-            "%(entity)s has the unit %(unit)s; choose an entity in %(units)s",
-            entity=entity.entity_id,
-            unit=entity.unit[:20],
-            units=known,
-        )
+        "%(entity)s has the unit %(unit)s; choose an entity in %(units)s",
+        entity=entity.entity_id,
+        unit=entity.unit[:20],
+        units=known,
     )
 
 
@@ -43,11 +38,9 @@ def number(entity: EntityState, attribute: str | None = None) -> float | None:
         return float(value)
     except (TypeError, ValueError):
         raise DeviceError(
-            Message(
-                "%(entity)s reads %(value)s; choose an entity with a number",
-                entity=entity.entity_id,
-                value=repr(str(value)[:40]),
-            )
+            "%(entity)s reads %(value)s; choose an entity with a number",
+            entity=entity.entity_id,
+            value=repr(str(value)[:40]),
         ) from None
 
 
@@ -61,11 +54,9 @@ def to_celsius(value: float, unit: str, entity_id: str) -> float:
     """Convert a temperature from `unit` to °C; raise `DeviceError` for an unknown unit."""
     if unit not in DEGREES:
         raise DeviceError(
-            Message(
-                "%(entity)s has no unit of temperature; choose an entity in %(units)s",
-                entity=entity_id,
-                units=", ".join(DEGREES),
-            )
+            "%(entity)s has no unit of temperature; choose an entity in %(units)s",
+            entity=entity_id,
+            units=", ".join(DEGREES),
         )
     per_kelvin, zero = DEGREES[unit]
     return (value - zero) / per_kelvin

@@ -76,15 +76,11 @@ def typed(entity_id: str, value: Value) -> Value:
         except ValueError:
             pass
         raise DeviceError(
-            Message(
-                "%(entity)s cannot be set to %(value)s; write a number", entity=entity_id, value=repr(value)
-            )
+            "%(entity)s cannot be set to %(value)s; write a number", entity=entity_id, value=repr(value)
         )
     if domain_of(entity_id) == "switch" and value not in ("on", "off"):
         raise DeviceError(
-            Message(
-                "%(entity)s cannot be set to %(value)s; write on or off", entity=entity_id, value=repr(value)
-            )
+            "%(entity)s cannot be set to %(value)s; write on or off", entity=entity_id, value=repr(value)
         )
     return value if isinstance(value, str) else as_text(value)
 

@@ -18,7 +18,7 @@ from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.units import to_celsius
 from market.devices.links import Moment, SunForecast
 from market.devices.settings import FORECAST_SOLAR, HomeAssistantSettings
-from wattloom.messages import Message, message_of
+from wattloom.messages import message_of
 
 SOLCAST: Final = "detailedForecast"
 OPEN_METEO: Final = "watts"
@@ -132,15 +132,13 @@ def forecast_solar_w(api: HomeAssistant) -> dict[int, float]:
         found = [forecasts[entry["entry_id"]] for entry in entries if entry["entry_id"] in forecasts]
         roofs = msgspec.convert(found, list[_EnergyForecast])
     except (KeyError, TypeError, msgspec.ValidationError):
-        raise DeviceError(Message("the forecast of Forecast.Solar cannot be read; see its log")) from None
+        raise DeviceError("the forecast of Forecast.Solar cannot be read; see its log") from None
     sun_w = Counter[int]()
     for roof in roofs:
         sun_w.update(_by_quarter_w({int(moment.timestamp()): wh for moment, wh in roof.wh_hours.items()}))
     if not sun_w:
         raise DeviceError(
-            Message(
-                "Forecast.Solar gives no forecast; choose it for your solar panels in the energy dashboard"
-            )
+            "Forecast.Solar gives no forecast; choose it for your solar panels in the energy dashboard"
         )
     return dict(sun_w)
 
@@ -167,7 +165,7 @@ def has_hourly_forecast(entity: EntityState) -> bool:
 
 def _sun_w(entity: EntityState) -> dict[int, float]:
     if not entity.is_available:
-        raise DeviceError(Message("%(entity)s is unavailable in Home Assistant", entity=entity.entity_id))
+        raise DeviceError("%(entity)s is unavailable in Home Assistant", entity=entity.entity_id)
     try:
         if SOLCAST in entity.attributes:
             periods = msgspec.convert(entity.attributes[SOLCAST], list[_SolcastPeriod])
@@ -175,12 +173,10 @@ def _sun_w(entity: EntityState) -> dict[int, float]:
         watts: SunForecast = msgspec.convert(entity.attributes.get(OPEN_METEO), SunForecast)
     except msgspec.ValidationError:
         raise DeviceError(
-            Message(
-                "%(entity)s is no solar forecast; choose one with the attribute %(first)s or %(second)s",
-                entity=entity.entity_id,
-                first=SOLCAST,
-                second=OPEN_METEO,
-            )
+            "%(entity)s is no solar forecast; choose one with the attribute %(first)s or %(second)s",
+            entity=entity.entity_id,
+            first=SOLCAST,
+            second=OPEN_METEO,
         ) from None
     return {int(moment.timestamp()): value for moment, value in watts.items()}
 
@@ -193,7 +189,5 @@ def _hours(api: HomeAssistant, entity: EntityState) -> list[_Hour]:
         return msgspec.convert(answer["service_response"][entity.entity_id]["forecast"], list[_Hour])
     except (KeyError, TypeError, msgspec.ValidationError):
         raise DeviceError(
-            Message(
-                "%(entity)s has no hourly forecast; choose another weather entity", entity=entity.entity_id
-            )
+            "%(entity)s has no hourly forecast; choose another weather entity", entity=entity.entity_id
         ) from None

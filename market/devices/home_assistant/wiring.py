@@ -122,12 +122,10 @@ def _joined(
     wanted = profile.entities.keys() - set(SENSORS)
     if profile.device != device:
         raise DeviceError(
-            Message(
-                "[%(table)s]: the profile %(profile)s is for a %(device)s; choose another",
-                table=table,
-                profile=named.profile,
-                device=profile.device,
-            )
+            "[%(table)s]: the profile %(profile)s is for a %(device)s; choose another",
+            table=table,
+            profile=named.profile,
+            device=profile.device,
         )
     for part, given, known in (("entities", entity_ids, wanted), ("first", named.first, profile.restored)):
         if unknown := sorted(given.keys() - set(known)):
@@ -137,42 +135,34 @@ def _joined(
                 else Message("remove it")
             )
             raise DeviceError(
-                Message(
-                    "[%(table)s.%(part)s]: %(name)s is unknown; %(advice)s",
-                    table=table,
-                    part=part,
-                    name=unknown[0],
-                    advice=remedy,
-                )
+                "[%(table)s.%(part)s]: %(name)s is unknown; %(advice)s",
+                table=table,
+                part=part,
+                name=unknown[0],
+                advice=remedy,
             )
     for name in sorted(wanted):
         domain = profile.entities[name].domain
         if name not in entity_ids and profile.entities[name].needs is None:
             raise DeviceError(
-                Message(
-                    "[%(table)s.entities] lacks %(name)s; add it, with a %(domain)s entity",
-                    table=table,
-                    name=name,
-                    domain=domain,
-                )
+                "[%(table)s.entities] lacks %(name)s; add it, with a %(domain)s entity",
+                table=table,
+                name=name,
+                domain=domain,
             )
         if name in entity_ids and domain_of(entity_ids[name]) != domain:
             raise DeviceError(
-                Message(
-                    "[%(table)s.entities]: %(name)s is %(entity)s; choose a %(domain)s entity",
-                    table=table,
-                    name=name,
-                    entity=entity_ids[name],
-                    domain=domain,
-                )
+                "[%(table)s.entities]: %(name)s is %(entity)s; choose a %(domain)s entity",
+                table=table,
+                name=name,
+                entity=entity_ids[name],
+                domain=domain,
             )
     if len(set(entity_ids.values())) < len(entity_ids):
-        raise DeviceError(
-            Message("[%(table)s.entities] names one entity twice; give each name its own", table=table)
-        )
+        raise DeviceError("[%(table)s.entities] names one entity twice; give each name its own", table=table)
     if "$device" in profile.variables and named.device_id is None:
         advice = or_pick_anew(Message("`wattloom home init` finds it"))
-        raise DeviceError(Message("[%(table)s] lacks device_id; %(advice)s", table=table, advice=advice))
+        raise DeviceError("[%(table)s] lacks device_id; %(advice)s", table=table, advice=advice)
     stated = {name: named.first.get(name, profile.entities[name].normal) for name in profile.restored}
     fixed = {
         entity_ids[name]: typed(entity_ids[name], value)
@@ -247,11 +237,9 @@ def _cooling(heating: Wiring, named: HeatPumpEntities) -> Wiring | None:
     steps = [step for _, step in heating.profile.steps()]
     if len(steps) != 1 or steps[0].to != "$temperature" or [*map(domain_of, heating.restored)] != ["climate"]:
         raise DeviceError(
-            Message(
-                "[devices.home_assistant.heat_pump]: the profile %(profile)s cannot cool; choose one "
-                "that only sets a thermostat's target, or remove normal_cooling",
-                profile=named.profile,
-            )
+            "[devices.home_assistant.heat_pump]: the profile %(profile)s cannot cool; choose one "
+            "that only sets a thermostat's target, or remove normal_cooling",
+            profile=named.profile,
         )
     fixed: Values = dict.fromkeys(heating.restored, named.normal_cooling)
     return replace(heating, device=COOLING, fixed=fixed, mode_digest="")

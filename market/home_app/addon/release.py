@@ -13,7 +13,6 @@ from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import HomeAssistant, NotFound
 from market.devices.home_assistant.release import automation_id, script_id, timer_id
 from market.devices.links import COOLING, SET_POINT_OF
-from wattloom.messages import Message
 
 FILES: Final = {"script": "scripts.yaml", "automation": "automations.yaml"}
 """Where Home Assistant's editors save each kind; scripts come first, because automations call them."""
@@ -37,11 +36,9 @@ def install_release(api: HomeAssistant, package: str) -> bool:
             if key not in stored:
                 if api.find(f"timer.{key}") is not None:
                     raise DeviceError(
-                        Message(
-                            "Home Assistant has timer.%(key)s from elsewhere; delete packages/wattloom.yaml "
-                            "of an earlier installation, and restart Home Assistant",
-                            key=key,
-                        )
+                        "Home Assistant has timer.%(key)s from elsewhere; delete packages/wattloom.yaml "
+                        "of an earlier installation, and restart Home Assistant",
+                        key=key,
                     )
                 ask("timer/create", name=key)  # the first name becomes the ID
             if not timer.items() <= stored.get(key, {}).items():
@@ -71,13 +68,11 @@ def _save(api: HomeAssistant, kind: str, key: str, config: dict[str, Any]) -> No
     api.call(f"{kind}.reload", {})  # saving does that too, but answers before it is done
     if api.find(f"{kind}.{key}") is None:
         raise DeviceError(
-            Message(
-                "Home Assistant does not load %(kind)s.%(key)s; its configuration.yaml needs the "
-                "line `%(kind)s ui: !include %(file)s`",
-                kind=kind,
-                key=key,
-                file=FILES[kind],
-            )
+            "Home Assistant does not load %(kind)s.%(key)s; its configuration.yaml needs the "
+            "line `%(kind)s ui: !include %(file)s`",
+            kind=kind,
+            key=key,
+            file=FILES[kind],
         )
 
 

@@ -77,7 +77,7 @@ class HomePrices:
     def of_day(self, day: date, /) -> Ints:
         """Return the exchange's prices of a day; raise `NoPrice` if they have not arrived."""
         if (prices := self._kept.nano_per_wh.get(day)) is None:
-            raise NoPrice(Message("the spot prices of %(day)s have not arrived", day=day))
+            raise NoPrice("the spot prices of %(day)s have not arrived", day=day)
         return block_means(np.array(prices, dtype=np.int64), self._quarters)
 
     def expected(self, day: date, /) -> Ints | None:
@@ -113,10 +113,10 @@ class HomePrices:
             problem = self._kept.message or self._kept.problem
             if self.expected(day) is None:
                 raise NoPrice(
-                    Message("%(problem)s. Until they arrive, plans assume one price all day", problem=problem)
+                    "%(problem)s. Until they arrive, plans assume one price all day", problem=problem
                 )
             raise NoPrice(
-                Message("%(problem)s. Until they arrive, plans assume the last known prices", problem=problem)
+                "%(problem)s. Until they arrive, plans assume the last known prices", problem=problem
             )
         return day in self._kept.nano_per_wh
 

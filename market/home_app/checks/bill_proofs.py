@@ -73,16 +73,14 @@ def _verify(proof: BillProof, genesis_hash: bytes, shown: SettledDay, party_id: 
     try:
         proven = ProvenDay.of(proof, genesis_hash)  # (1) the validators of the trusted ledger have signed it
     except (ValueError, ArithmeticError, LookupError) as error:  # no honest portal sends such a proof
-        raise ProofInvalid(Message("it cannot be computed")) from error
+        raise ProofInvalid("it cannot be computed") from error
     if proven.billed.bill.party_id != party_id:  # (2) for this home
-        raise ProofInvalid(Message("it is the proof of another home"))
+        raise ProofInvalid("it is the proof of another home")
     if (proven.day, proven.billed.period.slot_start_s) != (shown.day, shown.start_s):  # (3) and this day
         raise ProofInvalid(
-            Message(
-                "it is the proof of %(day)s, which begins at %(start_s)s",
-                day=proven.day,
-                start_s=proven.billed.period.slot_start_s,
-            )
+            "it is the proof of %(day)s, which begins at %(start_s)s",
+            day=proven.day,
+            start_s=proven.billed.period.slot_start_s,
         )
     return proven
 

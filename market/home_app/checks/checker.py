@@ -29,9 +29,8 @@ from market.home_app.store import HomeStore
 from network.client import AsyncClient, NotAnswered, ProofRefused, Refused
 from network.proofs import Lineage, StateProof
 from wattloom import DAY_S
-from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, TranslatedError, message_of
 
 ASK_AGAIN_S: Final = 3_600
 """Interval at which the portal is asked again for bills that are not checked, in seconds of market time."""
@@ -46,7 +45,7 @@ CATCH_UP_S: Final = 20
 """Real seconds for which the portal may lag behind the ledger before a difference counts."""
 
 
-class OtherLedger(WattloomError):
+class OtherLedger(TranslatedError):
     """A gateway's proof does not follow from the genesis hash that the portal has named."""
 
 
@@ -170,16 +169,14 @@ class BillChecker:
             try:  # a restored ledger may have lost a change of validators that the agent knows
                 proof = await client.prove_state(keys, None)
             except ProofRefused as error:
-                raise OtherLedger(Message("the gateway's proofs are not valid; tell your utility")) from error
+                raise OtherLedger("the gateway's proofs are not valid; tell your utility") from error
         proven_hash = proof.lineage.genesis_hash.hex()
         if proven_hash != self.report.genesis_hash:
             raise OtherLedger(
-                Message(
-                    "the portal names the genesis hash %(named)s, but the gateway's ledger has "
-                    "%(proven)s, so your bills may not be those of the ledger; tell your utility",
-                    named=self.report.genesis_hash,
-                    proven=proven_hash,
-                )
+                "the portal names the genesis hash %(named)s, but the gateway's ledger has "
+                "%(proven)s, so your bills may not be those of the ledger; tell your utility",
+                named=self.report.genesis_hash,
+                proven=proven_hash,
             )
         self._remember(proof.lineage)
         return proof

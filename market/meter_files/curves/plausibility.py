@@ -17,8 +17,7 @@ from market.meter_files.columns import Channel, Unit
 from market.meter_files.curves.recording import NET_DIRECTION, RawSeries, Recording, read_options
 from market.meter_files.curves.series import TimeSeries
 from market.meter_files.findings import WarningKind
-from wattloom.errors import WattloomError
-from wattloom.messages import Message, figure, join_messages
+from wattloom.messages import Message, TranslatedError, figure, join_messages
 
 OVER_CONNECTION = 2.0
 """Readings may exceed the connection limit by this factor; no fuse carries more for a whole interval."""
@@ -40,7 +39,7 @@ MAX_IN_WHOLE_KWH = 100.0
 """A day of whole numbers above this many kWh is assumed to be in Wh, if the connection is unknown."""
 
 
-class NotAConnection(WattloomError):
+class NotAConnection(TranslatedError):
     """An option's value is not a home's name with its connection limit, such as `school=80`."""
 
 
@@ -55,7 +54,7 @@ def parse_connections(given: Iterable[str]) -> dict[str, float]:
             home = ""
         if not home or not 0 < found[home] <= IMPOSSIBLE_KW:
             raise NotAConnection(
-                Message("--connection-kw %(text)s: write the home and its kW, such as school=80", text=text)
+                "--connection-kw %(text)s: write the home and its kW, such as school=80", text=text
             )
     return found
 

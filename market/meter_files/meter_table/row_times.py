@@ -19,10 +19,7 @@ from market.meter_files.findings import WarningKind
 from market.meter_files.meter_table.header import Header
 from market.meter_files.meter_table.time_columns import header_times, no_intervals
 from market.meter_files.tables.coded import Coded, row_keys
-from market.meter_files.tables.moments import (
-    Moment,
-    NotAMoment,
-)
+from market.meter_files.tables.moments import Moment, NotAMoment
 from market.meter_files.tables.table import DataError, clean
 from market.meter_files.tables.times import Samples, TimeCells, TimeColumns, as_step
 from market.meter_files.tables.zones import Bools, is_shuffled

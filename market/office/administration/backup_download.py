@@ -55,7 +55,7 @@ def backup_to_download(town: Town, records: Records, by: ChangeAuthor) -> Iterat
         raise BillingError(_ONLY_BY_COMMAND)
     state = RecoveryCode(town.keys).ensure()
     if state.is_unannounced:  # a download has no folder in which a temporary key could lie
-        raise BillingError(Message("print and confirm the recovery code first"))
+        raise BillingError("print and confirm the recovery code first")
     records.require_writable()  # no download without its entry in the log
     with TemporaryDirectory(prefix="wattloom-backup-") as folder:
         problem = _take(town, Path(folder))

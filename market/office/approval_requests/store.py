@@ -12,9 +12,7 @@ from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeLog, ChangeSubject, LoggedChange
 from market.units import money
 from wattloom.errors import WattloomError
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 
 class ApprovalNeeded(WattloomError):

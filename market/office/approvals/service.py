@@ -67,9 +67,6 @@ from market.office.prices.price_corrections import CorrectionPlan, plan_correcti
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeWay
-from wattloom.messages import (
-    Message,
-)
 
 
 class ApprovalRefused(BillingError):
@@ -262,7 +259,7 @@ class ApprovalService:
     def approve(self, request: ApprovalRequest) -> bool:
         """Carry out a request exactly as it was previewed; return False if it needs a further person."""
         if self.by.way is ChangeWay.TOKEN or is_own(self.records, self.by, request):
-            raise ApprovalRefused(Message("This is your own request. Ask a colleague to approve it."))
+            raise ApprovalRefused("This is your own request. Ask a colleague to approve it.")
         if needs_two_more(self.town, request):
             return self._approve_first(request)
         action = request.action
@@ -311,7 +308,7 @@ class ApprovalService:
         for current in waiting_requests(self.records):
             if current.number == request.number:
                 return self.approve(current)
-        raise ApprovalRefused(Message("This request has been approved or rejected already."))
+        raise ApprovalRefused("This request has been approved or rejected already.")
 
     def _pay_out(self, request: ApprovalRequest, action: Payouts) -> None:
         with writing(self.town.invoices, patience_s=TIMEOUT_S):
@@ -382,7 +379,7 @@ class ApprovalService:
 
     def _close(self, request: ApprovalRequest, decision: str) -> None:
         if not close_request(self.records, self.by, request, decision):
-            raise ApprovalRefused(Message("This request has been approved or rejected already."))
+            raise ApprovalRefused("This request has been approved or rejected already.")
 
     def _plan(self, action: CorrectedPrice) -> tuple[CorrectionPlan, Preview]:
         plan = plan_correction(self.town, self.records, action.cells, self.today)
@@ -408,5 +405,5 @@ class ApprovalService:
 
 def _outdated() -> ApprovalRefused:
     return ApprovalRefused(
-        Message("Amounts or bank accounts have changed since this request. Reject it, and ask again.")
+        "Amounts or bank accounts have changed since this request. Reject it, and ask again."
     )

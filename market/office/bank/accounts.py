@@ -21,12 +21,7 @@ from market.office.customers.lookup import customers_of
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
-from wattloom.messages import (
-    Message,
-    Remedy,
-    Text,
-    joined,
-)
+from wattloom.messages import Message, Remedy, Text, joined
 
 LONGEST_NOTE: Final = 140
 
@@ -42,7 +37,7 @@ def plan_write_off(
     """
     if not 0 < len(note.strip()) <= LONGEST_NOTE or not note.isprintable():
         raise BillingError(
-            Message("note: say why in at most %(most)s characters, such as: insolvent", most=LONGEST_NOTE)
+            "note: say why in at most %(most)s characters, such as: insolvent", most=LONGEST_NOTE
         )
     claims = claims_of(books, numbers)
     reasons = ((each.head.number, _hindrance(each, today, undo=undo)) for each in claims)
@@ -101,7 +96,7 @@ def join(
     customers = customers_of(town, records).homes
     homes = list(dict.fromkeys(homes))
     if len(homes) < 2 - separate:
-        raise BillingError(Message("name the homes, such as home0001 home0002; at least two to join them"))
+        raise BillingError("name the homes, such as home0001 home0002; at least two to join them")
     with writing(folder, patience_s=TIMEOUT_S):
         require_resumed(folder)
         books = open_books(folder)
@@ -111,17 +106,15 @@ def join(
                 command=["wattloom", "market", "homes", town.path],
                 page="homes.show",
             )
-            raise BillingError(Message("%(home)s has no customer", home=repr(unknown[0][:80]), remedy=remedy))
+            raise BillingError("%(home)s has no customer", home=repr(unknown[0][:80]), remedy=remedy)
         names = sorted({customers[each].name for each in homes if each in customers})
         if len(names) > 1 and not (separate or anyway):
             raise BillingError(
-                Message(
-                    "the homes' customers are %(names)s and %(last)s: each would see and pay the "
-                    "other's invoices",
-                    names=joined(names[:-1]),
-                    last=names[-1],
-                    remedy=Remedy("confirm that they are one customer", place="--anyway", page=SAME_FORM),
-                )
+                "the homes' customers are %(names)s and %(last)s: each would see and pay the "
+                "other's invoices",
+                names=joined(names[:-1]),
+                last=names[-1],
+                remedy=Remedy("confirm that they are one customer", place="--anyway", page=SAME_FORM),
             )
         tenancies = {books.tenancies.get(each, each) for each in homes}
         concerned = {each for home in homes for each in books.terms.homes_of(books.account_of(home))}

@@ -33,9 +33,7 @@ from market.office.cells import Say
 from market.office.customers.home_table import write_table
 from market.storage.folder import Town
 from network.client import ClientError
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 
 def export_month(

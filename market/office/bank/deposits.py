@@ -22,9 +22,7 @@ from market.storage.folder import Town
 from market.storage.read_model_lag import lag_of
 from market.tariffs.invoice_lines import to_cents
 from wattloom.databases import DatabaseUnusable
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 PAID_IN, PAID_BACK = "deposit", "repaid"
 """How the ledger's references of deposits begin, which keeps them apart from those of invoices."""

@@ -23,9 +23,6 @@ from market.office.invoice_runs.single_documents import DocumentService
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.units import money_figure
-from wattloom.messages import (
-    Message,
-)
 
 MAX_FEE_CENTS: Final = 5_000
 """A higher fee is taken for a slip, such as cents typed as euros."""
@@ -114,19 +111,15 @@ def _choose(
 ) -> tuple[list[Reminder], list[ListedReminder]]:
     if not 0 <= fee_cents <= MAX_FEE_CENTS:
         raise BillingError(
-            Message(
-                "fee: %(fee)s is too much; write at most %(most)s",
-                fee=money_figure(fee_cents),
-                most=money_figure(MAX_FEE_CENTS),
-            )
+            "fee: %(fee)s is too much; write at most %(most)s",
+            fee=money_figure(fee_cents),
+            most=money_figure(MAX_FEE_CENTS),
         )
     owing = [(each, {books.heads[line.number].home for line in each.reminder.lines}) for each in due]
     if others := sorted(set(homes).difference(*(own for _, own in owing))):
         raise BillingError(
-            Message(
-                "%(home)s: is no home that owes for over a week; see `wattloom market arrears`",
-                home=others[0][:70],
-            )
+            "%(home)s: is no home that owes for over a week; see `wattloom market arrears`",
+            home=others[0][:70],
         )
     due = [each for each, own in owing if not homes or own.intersection(homes)]
     passing = {None, Hindrance.STATEMENTS} if anyway else {None}

@@ -51,11 +51,7 @@ from market.units import money
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import (
-    Message,
-    Text,
-    message_of,
-)
+from wattloom.messages import Message, Text, message_of
 
 TIMEOUT_S: Final = 5.0
 """Timeout for the lock on the invoices, s."""
@@ -132,9 +128,7 @@ class BankService:
         """Match bank statements, given as (name, content), to invoices; book them if `book`, else preview."""
         async with self._books(will_write=book) as books:
             if not books.heads:
-                raise BillingError(
-                    Message("there is no invoice yet that a statement could pay; write invoices first")
-                )
+                raise BillingError("there is no invoice yet that a statement could pay; write invoices first")
             written = customers_in_file(self.town)
             newest = books.heads[max(books.heads)]
             ibans = {each.utility.iban for each in books.heads.values()}

@@ -31,7 +31,6 @@ from market.storage.records.change_log import (
 )
 from market.storage.settings import MAIL_ADDRESS
 from wattloom import DAY_S
-from wattloom.messages import Message
 from wattloom.processes import check_stop
 
 FORMER_S: Final = 90 * DAY_S
@@ -143,7 +142,7 @@ def mark_posted(records: Records, numbers: Collection[int], by: ChangeAuthor) ->
         for number in sorted(set(numbers)):
             if (notice := waiting.get(number)) is None:
                 raise BillingError(
-                    Message("notice %(number)s: waits for no letter; look at the list again", number=number)
+                    "notice %(number)s: waits for no letter; look at the list again", number=number
                 )
             log.set_state(notice, NoticeState.POSTED)
             fields = (FieldChange("address", "", notice.address),)

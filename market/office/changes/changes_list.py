@@ -10,9 +10,7 @@ from market.office.customers.second_person import waiting_for_approval
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeLog, ChangeNotice, ChangeSubject, LoggedChange
-from wattloom.messages import (
-    message_of,
-)
+from wattloom.messages import message_of
 
 LAST_NUMBER = 2**63 - 1
 """The largest number that a database compares."""

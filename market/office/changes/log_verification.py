@@ -12,9 +12,7 @@ from market.storage.records.log_chain import BEFORE_FIRST, fits
 from network.client import AsyncClient, Refused, list_all_async
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 
 class LogTampered(WattloomError):

@@ -25,7 +25,7 @@ from market.office.customers.second_person import (
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.tariffs.tariff import Tariff
-from wattloom.messages import Message, Remedy, system_reason
+from wattloom.messages import Remedy, system_reason
 
 CUSTOMERS: Final = "customers.yaml"
 """The file with the utility's invoice details and hand-kept customers; no invoice is written without it."""
@@ -41,11 +41,9 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
     written = customers_in_file(town)
     if written is None:
         raise BillingError(
-            Message(
-                "%(path)s: does not exist; write the utility's name, address and IBAN into it",
-                path=town.path / CUSTOMERS,
-                remedy=Remedy("or enter them in the console", page="office.community.show"),
-            )
+            "%(path)s: does not exist; write the utility's name, address and IBAN into it",
+            path=town.path / CUSTOMERS,
+            remedy=Remedy("or enter them in the console", page="office.community.show"),
         )
     stored = records.customers()
     households = records.households()
@@ -131,7 +129,7 @@ def customers_in_file(town: Town) -> Customers | None:
             digest = hashlib.file_digest(content, "sha256").digest()
     except OSError as error:
         raise BillingError(
-            Message("%(file)s: cannot be read: %(reason)s", file=file, reason=system_reason(error))
+            "%(file)s: cannot be read: %(reason)s", file=file, reason=system_reason(error)
         ) from error
     return _read(file, digest)
 

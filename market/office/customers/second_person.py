@@ -30,7 +30,6 @@ from market.storage.records.change_log import (
     LoggedChange,
 )
 from wattloom.databases import DatabaseUnusable, read_once
-from wattloom.messages import Message
 
 _ACCOUNTS: Final = table(
     "accounts", column("name"), column("role"), column("permissions"), column("invited_by")
@@ -151,11 +150,11 @@ def approve(records: Records, numbers: Collection[int], by: ChangeAuthor) -> lis
         for number in sorted(set(numbers)):
             if (entry := waiting.get(number)) is None:
                 raise BillingError(
-                    Message("change %(number)s: waits for no approval; look at the list again", number=number)
+                    "change %(number)s: waits for no approval; look at the list again", number=number
                 )
             if by.way is ChangeWay.TOKEN or authorship.is_own(by, entry.by, number):
                 raise BillingError(
-                    Message("change %(number)s: is your own; ask a colleague to approve it", number=number)
+                    "change %(number)s: is your own; ask a colleague to approve it", number=number
                 )
             log.mark_approved(entry)
             approvals.append(

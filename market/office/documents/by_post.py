@@ -15,7 +15,7 @@ from market.billing.bills.key import BillingError
 from market.billing.letters import outbox
 from market.billing.letters.outbox import Mailing, MailState
 from market.office.documents.dispatch import Dispatch
-from wattloom.messages import Message, Remedy
+from wattloom.messages import Remedy
 
 TO_PRINT: Final = (MailState.BY_POST, MailState.REFUSED, MailState.UNSURE)
 """The states of the documents that wait in a batch. Each state has batches of its own."""
@@ -78,7 +78,7 @@ def find_batch(dispatch: Dispatch, name: str) -> PrintBatch:
             return batch
     command = ["wattloom", "market", "by-post", dispatch.town.path]
     remedy = Remedy("look at the list again", command=command, page="office.letters.mail")
-    raise BillingError(Message("these are no longer the documents that go by post", remedy=remedy))
+    raise BillingError("these are no longer the documents that go by post", remedy=remedy)
 
 
 def draw_batch(dispatch: Dispatch, batch: PrintBatch, *, is_two_sided: bool) -> bytes:

@@ -29,12 +29,7 @@ from market.office.customers.lookup import customers_of
 from market.storage.folder import Town
 from market.storage.mail import ascii_address
 from market.storage.records import Records
-from wattloom.messages import (
-    Message,
-    Remedy,
-    Text,
-    message_of,
-)
+from wattloom.messages import Message, Remedy, Text, message_of
 
 DAMAGED: Final = ".damaged"
 """The suffix of an empty file in `MAIL`. It says which PDFs to check again, since checking all takes long."""

@@ -34,11 +34,7 @@ from market.storage.records import Records
 from market.storage.records.change_log import ChangeSubject
 from market.storage.settings import MailSettings
 from wattloom import DAY_S
-from wattloom.messages import (
-    Message,
-    Remedy,
-    message_of,
-)
+from wattloom.messages import Message, Remedy, message_of
 from wattloom.processes import check_stop
 
 RETRY_AFTER_S: Final = 1_800
@@ -101,9 +97,7 @@ class PostRoom:
                 raise BillingError(_unknown(kind, number))
             if not again and name in known and known[name].state in {MailState.SENT, MailState.UNSURE}:
                 remedy = Remedy("confirm a second e-mail", place="--again", page=SAME_FORM)
-                raise BillingError(
-                    Message("%(name)s: may have reached the customer", name=name, remedy=remedy)
-                )
+                raise BillingError("%(name)s: may have reached the customer", name=name, remedy=remedy)
             found.append(Mailing(document=name))
         return found
 
@@ -118,7 +112,7 @@ class PostRoom:
         """
         if (settings := self.town.mail) is None:
             remedy = Remedy("set up e-mail", place="[mail] in market.toml", page="office.mail_settings.show")
-            raise BillingError(Message("there is no mail server", remedy=remedy))
+            raise BillingError("there is no mail server", remedy=remedy)
         require_resumed(self.town.invoices)
         if documents:
             self.records.require_writable()
@@ -129,7 +123,7 @@ class PostRoom:
                 if mailing.last_s and abs(self.now_s - mailing.last_s) < pause_s:
                     continue
                 if unanswered == MAX_UNANSWERED:
-                    raise NoMailServer(Message("the mail server has ended the connection"))
+                    raise NoMailServer("the mail server has ended the connection")
                 utility = self.dispatch.customers.utility
                 try:
                     letter = self._letter(mailing.document)

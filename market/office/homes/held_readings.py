@@ -31,13 +31,12 @@ from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from market.storage.records.held import HeldDay
 from market.units import WH_PER_KWH
-from wattloom.errors import WattloomError
-from wattloom.messages import Message
+from wattloom.messages import TranslatedError
 
 LARGEST_PEAK_KW: Final = OVER_CONNECTION * LARGEST_CONNECTION_KW
 
 
-class DecisionRefused(WattloomError):
+class DecisionRefused(TranslatedError):
     """A decision on held readings cannot be stored; nothing has changed."""
 
 
@@ -94,13 +93,11 @@ def accept(town: Town, records: Records, chosen: Sequence[HighDay], by: ChangeAu
     for each in chosen:
         if each.needed_kw is None:
             raise DecisionRefused(
-                Message(
-                    "%(home)s has %(power)s kW on %(day)s, which no connection carries; "
-                    "refuse that day, or import correct readings",
-                    home=each.home,
-                    power=f"{each.peak_kw:.0f}",
-                    day=each.day,
-                )
+                "%(home)s has %(power)s kW on %(day)s, which no connection carries; "
+                "refuse that day, or import correct readings",
+                home=each.home,
+                power=f"{each.peak_kw:.0f}",
+                day=each.day,
             )
         needed_kw[each.home] = max(each.needed_kw, each.connection_kw, needed_kw.get(each.home, 0))
     for each in chosen:
@@ -163,9 +160,7 @@ def _require_unchanged(town: Town, records: Records, chosen: Sequence[HighDay]) 
 
 def changed_meanwhile() -> DecisionRefused:
     """Return the error for a decision on readings that are no longer what the clerk has seen."""
-    return DecisionRefused(
-        Message("these readings have changed, or are decided already; check the list again")
-    )
+    return DecisionRefused("these readings have changed, or are decided already; check the list again")
 
 
 def _log(records: Records, by: ChangeAuthor, home: str, decision: str, texts: dict[str, str]) -> None:

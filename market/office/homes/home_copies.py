@@ -19,9 +19,7 @@ from market.storage.own_servers import HOLD_NODE, hold_node_path
 from wattloom.errors import WattloomError
 from wattloom.health import reason_of
 from wattloom.logs import log
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 
 @contextmanager

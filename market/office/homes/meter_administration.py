@@ -21,7 +21,7 @@ from market.storage.periods import homes_by_meter
 from market.storage.records import Records
 from market.storage.records.certified_meters import CertifiedMeter
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
-from wattloom.messages import Message, Remedy
+from wattloom.messages import Remedy
 
 
 class MeterRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -106,14 +106,12 @@ def enrol_from_files(
         homes = by_serial[serial.casefold()] if named is None else [named]
         if len(homes) != 1:
             raise MeterRefused(
-                Message(
-                    "the serial number %(serial)s is not the meter ID of exactly one home",
-                    serial=serial,
-                    remedy=Remedy("write the home's name before its certificate"),
-                )
+                "the serial number %(serial)s is not the meter ID of exactly one home",
+                serial=serial,
+                remedy=Remedy("write the home's name before its certificate"),
             )
         if homes[0] in chains:
-            raise MeterRefused(Message("%(home)s is given two certificates", home=homes[0]))
+            raise MeterRefused("%(home)s is given two certificates", home=homes[0])
         chains[homes[0]] = chain
     meters = dict(zip(chains, enrol_meters(town, records, chains, now_s=now_s), strict=True))
     for home, meter in meters.items():
@@ -128,7 +126,7 @@ def _read_certificate(file: Path) -> tuple[Sequence[bytes], str]:
         return chain, parse_device(chain[0]).serial
     except IdentityError:
         raise MeterRefused(
-            Message("%(name)s: this is no genuine meter's certificate; use its meter.pem", name=file.name)
+            "%(name)s: this is no genuine meter's certificate; use its meter.pem", name=file.name
         ) from None
 
 

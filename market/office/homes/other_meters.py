@@ -30,7 +30,6 @@ from market.office.prices.price_kinds import Limits, read_number
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
-from wattloom.messages import Message
 
 WEIGHT: Final = Limits(1_000_000, 2, ("%", "\N{PER MILLE SIGN}", "m²", "m2"))
 TIMEOUT_S: Final = 5.0
@@ -67,7 +66,7 @@ def save_weights(
     ApprovalNeeded : the weights change invoiced months, and wait for a second person
     """
     if not town.mode.has_other_meters:
-        raise BillingError(Message("only a community that supplies its members in full can split a meter"))
+        raise BillingError("only a community that supplies its members in full can split a meter")
     with writing(town.invoices, patience_s=TIMEOUT_S):
         new = plan_weights(town, records, meter, cells, today=today)
         if not is_approved and new.since < first_month(town, records, meter) and has_four_eyes(town):

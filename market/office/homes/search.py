@@ -21,9 +21,7 @@ from market.office.customers.search import NOBODY, customers_version, home_index
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.size_cache import SizeCache
-from wattloom.messages import (
-    message_of,
-)
+from wattloom.messages import message_of
 
 
 class HomeState(StrEnum):

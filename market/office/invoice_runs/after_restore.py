@@ -17,10 +17,7 @@ from market.office.changes.change_log import author_of
 from market.office.invoice_runs.months import TownMonth
 from market.storage.folder import Town
 from market.storage.records import Records
-from wattloom.messages import (
-    Message,
-    Text,
-)
+from wattloom.messages import Message, Text
 
 
 def in_lost_period(customers: Customers, terms: InvoiceTerms, month: date, gap: Gap) -> set[str]:

@@ -14,10 +14,7 @@ from market.households.household import Household
 from market.meter_files.splits.points import PointDirection
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.storage.records.points import MeteringPoint
-from wattloom.messages import (
-    Message,
-    Text,
-)
+from wattloom.messages import Message, Text
 
 
 def billed_to_erased(

@@ -26,11 +26,7 @@ from market.office.invoice_runs.uneven_accounts import evening_reference, find_u
 from market.storage.folder import Town
 from market.tariffs.invoice_lines import to_cents
 from market.units import money_figure
-from wattloom.messages import (
-    Message,
-    Text,
-    join_messages,
-)
+from wattloom.messages import Message, Text, join_messages
 
 ROUNDING_CENTS: Final = 2
 """The difference that may remain in an account because corrections below one cent get no document."""

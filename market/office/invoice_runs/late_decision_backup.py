@@ -26,9 +26,7 @@ from market.office.invoice_runs.report import ask_for_run
 from market.storage.folder import Town
 from market.storage.readings.day_readings import readings_of
 from market.storage.records import Records
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 DECISIONS: Final = "decisions.json"
 

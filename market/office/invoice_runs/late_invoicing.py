@@ -38,12 +38,7 @@ from market.storage.readings.day_readings import readings_of
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from market.units import money, money_figure
-from wattloom.messages import (
-    Message,
-    joined,
-    prefixed,
-    year_and_month,
-)
+from wattloom.messages import Message, joined, prefixed, year_and_month
 
 LATE_CORRECTIONS: Final = "late-corrections.json"
 """The file with the days that the ledger closed during a stop."""

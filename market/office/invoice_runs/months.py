@@ -40,12 +40,7 @@ from market.tariffs.errors import NoPrice
 from market.tariffs.stored_prices import DayPrices, Stage, StoredPrices
 from market.tariffs.tariff import Tariff
 from network.client import Refused, whole
-from wattloom.messages import (
-    Message,
-    Text,
-    message_of,
-    prefixed,
-)
+from wattloom.messages import Message, Text, message_of, prefixed
 
 NOT_SHARED: Final = Message("readings are not billed yet; bill the days that wait")
 NOT_BILLED_YET: Final = Message("readings are not billed yet")

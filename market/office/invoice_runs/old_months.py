@@ -16,11 +16,7 @@ from market.billing.invoicing.terms import InvoiceTerms
 from market.office.invoice_runs.missed_days import first_closed_day
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.storage.folder import SETTINGS
-from wattloom.messages import (
-    Message,
-    Text,
-    year_and_month,
-)
+from wattloom.messages import Message, Text, year_and_month
 
 
 class OldMonths(NamedTuple):

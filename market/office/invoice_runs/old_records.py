@@ -11,10 +11,7 @@ from identity import files
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeSubject
-from wattloom.messages import (
-    Message,
-    Text,
-)
+from wattloom.messages import Message, Text
 
 KNOWN_TO_RECORDS: Final = "known-to-records"
 

@@ -48,13 +48,7 @@ from market.office.invoice_runs.months import (
 )
 from market.office.invoice_runs.old_records import old_records_warning
 from market.office.invoice_runs.refunds import propose_refunds
-from market.office.invoice_runs.report import (
-    Document,
-    Held,
-    Pending,
-    RunReport,
-    last_run,
-)
+from market.office.invoice_runs.report import Document, Held, Pending, RunReport, last_run
 from market.office.invoice_runs.scope import RunScope, choose_months
 from market.office.invoice_runs.split_bills import make_split_bills, settle_split
 from market.office.invoice_runs.tariff_entry import follow_tariff_file
@@ -65,13 +59,7 @@ from market.storage.folder import SETTINGS
 from market.storage.modes import MONTHS
 from market.storage.price_corrections import read_corrections, with_corrections
 from market.tariffs.tariff import Tariff
-from wattloom.messages import (
-    Message,
-    Text,
-    joined,
-    prefixed,
-    year_and_month,
-)
+from wattloom.messages import Message, Text, joined, prefixed, year_and_month
 
 BY_HAND: Final = "bill by hand the days on which the market was closed"
 """The words with which earlier releases asked the clerk, in the journal, to bill closed days by hand."""

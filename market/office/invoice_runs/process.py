@@ -34,11 +34,7 @@ from market.storage.ledger import endpoint_of
 from network.client import Client, ClientError
 from wattloom.health import is_foreseen, reason_of
 from wattloom.logs import configure, log
-from wattloom.messages import (
-    Message,
-    message_of,
-    raised_message,
-)
+from wattloom.messages import Message, message_of, raised_message
 
 LOCK_TRIES: Final = 10
 """Attempts to lock a job: a page that only asks whether one runs holds the lock for an instant."""
@@ -174,14 +170,12 @@ class Invoicing:
             await process.wait()
             raise
         if code < 0:
-            raise BillingError(
-                Message("the process that writes invoices was killed, perhaps for lack of memory")
-            )
+            raise BillingError("the process that writes invoices was killed, perhaps for lack of memory")
         if code:
-            raise BillingError(Message("the process that writes invoices has failed; see the log"))
+            raise BillingError("the process that writes invoices has failed; see the log")
         answer = msgspec.json.decode(output, type=_Answer)
         if answer.run is None:
-            raise InvoicesBusy if answer.is_busy else BillingError(answer.problem)
+            raise InvoicesBusy if answer.is_busy else BillingError(answer.problem or "")
         log.info("invoices end", written=len(answer.run.invoices), held=len(answer.run.held))
         return answer.run
 

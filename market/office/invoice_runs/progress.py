@@ -16,9 +16,7 @@ from market.office.invoice_runs.plan import Progress
 from market.office.invoice_runs.report import RunReport
 from market.storage.folder import Town
 from wattloom.file_locks import lock_file
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 JOB_FILE: Final = "run/invoices.json"
 

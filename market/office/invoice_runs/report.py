@@ -19,14 +19,7 @@ from market.storage.agenda import DONE, INCOMPLETE, Duty, DutyResult, NoteKind
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.size_cache import SizeCache
-from wattloom.messages import (
-    Message,
-    Text,
-    join_messages,
-    joined,
-    prefixed,
-    year_and_month,
-)
+from wattloom.messages import Message, Text, join_messages, joined, prefixed, year_and_month
 
 LAST_RUN: Final = "last-run.json"
 

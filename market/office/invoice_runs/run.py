@@ -32,13 +32,7 @@ from market.office.invoice_runs.drafts import forget_drafts
 from market.office.invoice_runs.months import InvoiceRunContext, read_known_accounts
 from market.office.invoice_runs.old_records import note_last_invoice
 from market.office.invoice_runs.plan import Progress, make_plan, price_late_corrections
-from market.office.invoice_runs.report import (
-    CHANGED,
-    RunReport,
-    keep_run,
-    last_change,
-    last_run,
-)
+from market.office.invoice_runs.report import CHANGED, RunReport, keep_run, last_change, last_run
 from market.office.invoice_runs.single_documents import finish_reissue
 from market.office.invoice_runs.uneven_accounts import book_void_bills
 from market.office.invoice_runs.waiting_days import bill_waiting_days
@@ -50,11 +44,7 @@ from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
 from wattloom.health import reason_of
 from wattloom.logs import log
-from wattloom.messages import (
-    Message,
-    joined,
-    prefixed,
-)
+from wattloom.messages import Message, joined, prefixed
 
 FROM_CUT_RUN: Final = Message("is from a run that was interrupted; hand it in only once")
 

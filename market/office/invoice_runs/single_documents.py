@@ -43,9 +43,6 @@ from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from market.typed_numbers import PERCENT, parse_cents, parse_number
 from market.units import money
-from wattloom.messages import (
-    Message,
-)
 
 TIMEOUT_S: Final = 5.0
 MAX_TEXT: Final = 140
@@ -53,10 +50,7 @@ MAX_DAYS_BACK: Final = 3 * 366
 
 
 class DocumentRefused(BillingError):
-    """A clerk's entry cannot be used; the arguments are those of a `Message`."""
-
-    def __init__(self, sentence: str, **values: object) -> None:
-        super().__init__(Message(sentence, remedy=None, **values))
+    """A clerk's entry cannot be used."""
 
 
 class TermsOfHome(msgspec.Struct, frozen=True, kw_only=True):

@@ -49,15 +49,7 @@ from market.storage.readings.split_months import (
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from market.units import NANO
 from network.client import AsyncClient, Refused, list_all_async, whole
-from wattloom.messages import (
-    Message,
-    Text,
-    figure,
-    joined,
-    message_of,
-    prefixed,
-    year_and_month,
-)
+from wattloom.messages import Message, Text, figure, joined, message_of, prefixed, year_and_month
 
 AT_ONCE, BILLS_AT_ONCE = 50, 250
 """Accounts that are opened together, and bills in one transaction."""
@@ -175,7 +167,7 @@ async def make_split_bills(
     """
     if (await _client(office).describe()).rules_version < OFFICIAL_SPLITS_BILLED:
         raise BillingError(
-            Message("bills by the official split need rules 3; let the network's members vote for them")
+            "bills by the official split need rules 3; let the network's members vote for them"
         )
     settings = office.town.settings
     start_s = settings.slots_of(first).start

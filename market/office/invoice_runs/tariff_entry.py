@@ -23,9 +23,7 @@ from market.tariffs.marketable import require_marketable
 from market.tariffs.tariff import Tariff, TariffError
 from wattloom.file_locks import lock_file
 from wattloom.logs import log
-from wattloom.messages import (
-    Message,
-)
+from wattloom.messages import Message
 
 NEXT: Final = "next.json"
 

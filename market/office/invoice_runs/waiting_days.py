@@ -11,7 +11,6 @@ from market.storage.on_demand import ASKED, is_asked, read_rounds
 from market.storage.own_prices import require_own_prices
 from market.storage.records import Records
 from wattloom.file_locks import lock_file
-from wattloom.messages import Message
 
 LOOK_S: Final = 0.5
 """Interval at which the service looks for a request, and a command for its end, s."""
@@ -41,4 +40,4 @@ async def bill_waiting_days(town: Town, records: Records, today: date) -> None:
 
 def _require_service(town: Town) -> None:
     if not town.is_served():
-        raise BillingError(Message("the market is not running; start it, and try again"))
+        raise BillingError("the market is not running; start it, and try again")

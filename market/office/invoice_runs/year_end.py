@@ -35,9 +35,7 @@ def require_year_end(folder: Path, today: date) -> date:
     """Return the result of `year_end`, or raise `BillingError`."""
     if (day := year_end(folder, today)) is None:
         raise BillingError(
-            Message(
-                "invoices can be dated 31 December only in January, and only until a document has a date "
-                "in the new year; write them with today's date"
-            )
+            "invoices can be dated 31 December only in January, and only until a document has a date "
+            "in the new year; write them with today's date"
         )
     return day

@@ -37,9 +37,8 @@ from market.tariffs.unit_slips import is_below_one_cent
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 from market.units import WH_PER_KWH
 from network.client import Client, Refused, list_all, whole
-from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import Message, figure
+from wattloom.messages import TranslatedError, figure
 
 DEFAULT_MOST_KW: Final = 1_000
 FIRST_DAY_WITHIN: Final = 366
@@ -57,7 +56,7 @@ SHORT_ID: Final = 12
 """Number of characters of a charter's hash that people compare and type."""
 
 
-class CharterError(WattloomError):
+class CharterError(TranslatedError):
     """A charter cannot be proposed, signed or left; nothing has changed."""
 
     exit_code = 2
@@ -152,10 +151,8 @@ def _ledger_time_s(client: Client) -> int:
     ledger = client.describe()
     if ledger.rules_version < JOINT_COMMUNITIES:
         raise CharterError(
-            Message(
-                "joint communities need rules %(rules)s; the members vote to take them up",
-                rules=JOINT_COMMUNITIES,
-            )
+            "joint communities need rules %(rules)s; the members vote to take them up",
+            rules=JOINT_COMMUNITIES,
         )
     return ledger.block_time_s
 
@@ -192,10 +189,8 @@ def find_charter(charters: Sequence[OwnCharter], typed: str) -> OwnCharter:
     found = [each for each in charters if len(typed) >= SHORT_ID and each.charter_id.startswith(typed)]
     if len(found) != 1:
         raise CharterError(
-            Message(
-                "no charter of yours has this ID; copy its %(count)s characters from the list of charters",
-                count=SHORT_ID,
-            )
+            "no charter of yours has this ID; copy its %(count)s characters from the list of charters",
+            count=SHORT_ID,
         )
     return found[0]
 
@@ -205,7 +200,7 @@ def parse_day(text: str) -> date:
     try:
         return date.fromisoformat(text.strip())
     except ValueError:
-        raise CharterError(Message("give the first day as year, month and day, such as 2027-03-01")) from None
+        raise CharterError("give the first day as year, month and day, such as 2027-03-01") from None
 
 
 def parse_price(text: str) -> Decimal | None:
@@ -214,16 +209,12 @@ def parse_price(text: str) -> Decimal | None:
         return None
     cents = parse_number(text, decimals=4, units=CENTS)
     if cents is None or cents.is_signed():
-        raise CharterError(
-            Message("give the price of energy in cents per kWh with up to four decimals, such as 6.5")
-        )
+        raise CharterError("give the price of energy in cents per kWh with up to four decimals, such as 6.5")
     if is_below_one_cent(cents) and not has_cent_unit(text):
         raise CharterError(
-            Message(
-                "the price %(cents)s is less than one cent per kWh; write it in cents, or confirm it by "
-                "writing %(cents)s ct",
-                cents=figure(cents, "f"),
-            )
+            "the price %(cents)s is less than one cent per kWh; write it in cents, or confirm it by "
+            "writing %(cents)s ct",
+            cents=figure(cents, "f"),
         )
     return cents
 
@@ -234,9 +225,7 @@ def parse_limits(texts: Sequence[str]) -> dict[str, int]:
     for text in texts:
         member, _, power = text.rpartition("=")
         if not re.fullmatch(r"[0-9]{1,9}", power) or member in limits_kw:
-            raise CharterError(
-                Message("give each limit of power once and in whole kW, such as 500 or east=200")
-            )
+            raise CharterError("give each limit of power once and in whole kW, such as 500 or east=200")
         limits_kw[member] = int(power)
     return limits_kw
 
@@ -262,26 +251,21 @@ def draft_charter(
     members = sorted({settings.organisation, *partners})
     if not 2 <= len(members) <= MAX_MEMBERS or not all(re.fullmatch(NAME, each) for each in members):
         raise CharterError(
-            Message(
-                "name between 1 and %(most)s other utilities by their names on the ledger",
-                most=MAX_MEMBERS - 1,
-            )
+            "name between 1 and %(most)s other utilities by their names on the ledger", most=MAX_MEMBERS - 1
         )
     if not re.fullmatch(NAME, name):
         raise CharterError(
-            Message("the name may have up to 64 lower-case letters, digits and hyphens, such as valley")
+            "the name may have up to 64 lower-case letters, digits and hyphens, such as valley"
         )
     if not today < first_day <= today + timedelta(days=FIRST_DAY_WITHIN):
-        raise CharterError(
-            Message("the first day must be after today, %(today)s, and within a year", today=today)
-        )
+        raise CharterError("the first day must be after today, %(today)s, and within a year", today=today)
     if strangers := sorted(limits_kw.keys() - {"", *members}):
         raise CharterError(
-            Message("there is a limit of power for %(name)s, which is no member", name=strangers[0][:64])
+            "there is a limit of power for %(name)s, which is no member", name=strangers[0][:64]
         )
     highest_kw = MAX_OFFERED_WH * 3_600 // settings.slot_s // WH_PER_KWH
     if not all(1 <= each <= highest_kw for each in limits_kw.values()):
-        raise CharterError(Message("a member's limit of power is between 1 and %(most)s kW", most=highest_kw))
+        raise CharterError("a member's limit of power is between 1 and %(most)s kW", most=highest_kw)
     start_s = day_start_s(first_day, settings.zone)
     session_s = moment_s(today, settings.day.session, settings)
     charter = Charter(
@@ -308,9 +292,7 @@ def draft_charter(
         require_fit(town, decode(encode(charter), Charter))
     except MalformedRecord as error:
         log.warning("the market's settings do not fit a charter", reason=str(error))
-        raise CharterError(
-            Message("the market's settings do not fit a charter; the log names the value")
-        ) from error
+        raise CharterError("the market's settings do not fit a charter; the log names the value") from error
     return charter
 
 
@@ -321,9 +303,7 @@ def _energy_price(client: Client, cents_per_kwh: Decimal | None) -> int:
     if (nano_per_wh := int(cents_per_kwh * NANO_PER_WH_OF_CENT)) > rules.highest_price_cap_nano_per_wh:
         highest = Decimal(rules.highest_price_cap_nano_per_wh) / NANO_PER_WH_OF_CENT
         raise CharterError(
-            Message(
-                "the price of energy is between 0 and %(highest)s cents per kWh", highest=figure(highest, "f")
-            )
+            "the price of energy is between 0 and %(highest)s cents per kWh", highest=figure(highest, "f")
         )
     return nano_per_wh
 
@@ -333,17 +313,15 @@ def require_fit(town: Town, charter: Charter) -> None:
     settings = town.settings
     if not town.mode.bills_automatically:
         raise CharterError(
-            Message("only a market that supplies its homes and bills each morning can join a community")
+            "only a market that supplies its homes and bills each morning can join a community"
         )
     if settings.trading.kind == "peer-to-peer":
-        raise CharterError(Message("a peer-to-peer market shares nothing, so it cannot join a community"))
+        raise CharterError("a peer-to-peer market shares nothing, so it cannot join a community")
     if town.sharing_key().rounds[-1] is not Rule.USE:
-        raise CharterError(
-            Message("the last round of your sharing key must be `use`; add that round to the key")
-        )
+        raise CharterError("the last round of your sharing key must be `use`; add that round to the key")
     require_same_units(town, charter)
     if settings.calendar.slots_of(settings.calendar.day(charter.start_s)).start != charter.start_s:
-        raise CharterError(Message("the charter does not begin at midnight; ask for a new charter"))
+        raise CharterError("the charter does not begin at midnight; ask for a new charter")
 
 
 def require_same_units(town: Town, charter: Charter) -> None:
@@ -357,12 +335,10 @@ def require_same_units(town: Town, charter: Charter) -> None:
     for name, own, common in compared:
         if own != common:
             raise CharterError(
-                Message(
-                    "the charter's %(setting)s is %(common)s and yours is %(own)s; they must be the same",
-                    setting=name,
-                    common=common,
-                    own=own,
-                )
+                "the charter's %(setting)s is %(common)s and yours is %(own)s; they must be the same",
+                setting=name,
+                common=common,
+                own=own,
             )
 
 
@@ -371,22 +347,16 @@ def require_signable(client: Client, town: Town, charter: Charter) -> None:
     require_fit(town, charter)
     now_s = _ledger_time_s(client)
     if charter.start_s <= now_s:
-        raise CharterError(
-            Message("the charter's first day has begun; propose it again with a later first day")
-        )
+        raise CharterError("the charter's first day has begun; propose it again with a later first day")
     if _has_peer_to_peer_day(client, town, charter.start_s):
-        raise CharterError(
-            Message("a day under the charter is open as peer-to-peer; propose a later first day")
-        )
+        raise CharterError("a day under the charter is open as peer-to-peer; propose a later first day")
     for name in charter.organisations:
         current = _charter_in_force(client, name, charter.start_s)
         if current is not None and current != charter and current.has_planned(charter.start_s, at_s=now_s):
             raise CharterError(
-                Message(
-                    "the community of %(name)s has already planned the charter's first day; propose it "
-                    "again with a later first day",
-                    name=name,
-                )
+                "the community of %(name)s has already planned the charter's first day; propose it "
+                "again with a later first day",
+                name=name,
             )
 
 
@@ -409,7 +379,7 @@ def sign_charter(utility: Client, town: Town, charter: Charter) -> bool:
         if refusal.code == NotFound.code:
             unknown = str(refusal.details["key"]).rpartition("/")[2]
             raise CharterError(
-                Message("%(name)s is no member of this ledger; check the member's name", name=unknown)
+                "%(name)s is no member of this ledger; check the member's name", name=unknown
             ) from refusal
         if refusal.code == InvalidArgument.code:  # the first day may have been planned just now
             require_signable(utility, town, charter)
@@ -425,9 +395,7 @@ def first_day_without(client: Client, town: Town, charter: OwnCharter) -> date |
     Raises `CharterError` if this utility cannot leave the charter.
     """
     if not charter.can_be_left_by(town.settings.organisation):
-        raise CharterError(
-            Message("you have not signed this charter, or you have left it already, or it is over")
-        )
+        raise CharterError("you have not signed this charter, or you have left it already, or it is over")
     if charter.state is CharterState.WAITING:
         return None
     planned_s = _ledger_time_s(client) + charter.terms.planning.lead_s + LEAVING_MARGIN_S

@@ -28,8 +28,7 @@ from market.office.partners.shared_energy import EPOCH, SharedEnergy, SharedMont
 from market.storage.folder import Town
 from market.units import NANO, money_figure
 from network.client import Client, Refused, list_all, whole
-from wattloom.errors import WattloomError
-from wattloom.messages import Message, year_and_month
+from wattloom.messages import TranslatedError, year_and_month
 
 CENT_NANO: Final = NANO // 100
 
@@ -73,7 +72,7 @@ LINES: Final = {
 """Labels of statement lines by (contract, kind): one for amounts owed to us, one for those we owe."""
 
 
-class UtilitiesError(WattloomError):
+class UtilitiesError(TranslatedError):
     """A statement cannot be shown or booked; nothing has changed."""
 
     exit_code = 2
@@ -153,14 +152,14 @@ class UtilitiesMonth(msgspec.Struct, frozen=True, kw_only=True):
 def parse_month(text: str) -> date:
     """Return the first day of a month such as 2026-06. May raise `UtilitiesError`."""
     if not re.fullmatch(r"2[01][0-9]{2}-(0[1-9]|1[0-2])", text):
-        raise UtilitiesError(Message("give the month as year and number, such as 2026-06"))
+        raise UtilitiesError("give the month as year and number, such as 2026-06")
     return date.fromisoformat(f"{text}-01")
 
 
 def parse_cents(text: str) -> int:
     """Return an amount such as 12.34 or 12,34 in cents. May raise `UtilitiesError`."""
     if not (cents := typed_numbers.parse_cents(text, below=10**9)):
-        raise UtilitiesError(Message("give the amount that your bank has received, such as 12.34"))
+        raise UtilitiesError("give the amount that your bank has received, such as 12.34")
     return cents
 
 
@@ -173,9 +172,7 @@ def read_month(client: Client, organisation: str, month: date | None = None) -> 
     """Return the statements of a month, or of the running one; raise `UtilitiesError` or `ClientError`."""
     ledger = client.describe()
     if ledger.rules_version < DEBTS_ITEMISED:
-        raise UtilitiesError(
-            Message("statements between utilities need rules 3; the members vote to take them up")
-        )
+        raise UtilitiesError("statements between utilities need rules 3; the members vote to take them up")
     today = datetime.fromtimestamp(ledger.block_time_s, UTC).date()
     first = (month or today).replace(day=1)
     debts = list_all(client, "accounts:list_debts", PageOfOrganisations(), Debt)
@@ -215,7 +212,7 @@ def book_payment(bank: Client, organisation: str, month: date, partner: str, cen
     except Refused as refusal:
         if refusal.code == IssuingLimitReached.code:
             raise UtilitiesError(
-                Message("with this money you would pass your issuing limit; ask the members to raise it")
+                "with this money you would pass your issuing limit; ask the members to raise it"
             ) from refusal
         if refusal.code in (AlreadyExists.code, LessOwed.code):  # a colleague was faster
             _check_payment(read_month(bank, organisation, month), partner, cents)
@@ -226,29 +223,22 @@ def _check_payment(found: UtilitiesMonth, partner: str, cents: int) -> None:
     owed = next((each for each in found.statements if each.partner == partner), None)
     if owed is None:
         raise UtilitiesError(
-            Message("there is no statement with %(partner)s; check the member's name", partner=partner[:64])
+            "there is no statement with %(partner)s; check the member's name", partner=partner[:64]
         )
     if not found.is_final:
         month = year_and_month(parse_month(found.month))
-        raise UtilitiesError(
-            Message("%(month)s is not over yet (UTC); book an earlier month, or wait", month=month)
-        )
+        raise UtilitiesError("%(month)s is not over yet (UTC); book an earlier month, or wait", month=month)
     if owed.booked_month:
         month = year_and_month(parse_month(owed.booked_month))
-        raise UtilitiesError(Message("this is booked already, with the statement of %(month)s", month=month))
+        raise UtilitiesError("this is booked already, with the statement of %(month)s", month=month)
     if owed.due_cents <= 0:
         raise UtilitiesError(
-            Message(
-                "%(partner)s owes you nothing by this statement; the member that is paid books",
-                partner=partner,
-            )
+            "%(partner)s owes you nothing by this statement; the member that is paid books", partner=partner
         )
     if cents > owed.due_cents:
         raise UtilitiesError(
-            Message(
-                "the statement asks for only %(amount)s; book that, and send the rest back",
-                amount=money_figure(owed.due_cents),
-            )
+            "the statement asks for only %(amount)s; book that, and send the rest back",
+            amount=money_figure(owed.due_cents),
         )
 
 

@@ -258,7 +258,7 @@ def save_plan(town: Town, records: Records, plan: PricePlan, by: ChangeAuthor) -
     """Replace the tariff file and the sharing key; raise `BillingError` while days are being billed."""
     with lock_file(town.path / "tariff.lock", wait=True):
         if is_asked(town.path):
-            raise BillingError(Message("days are being billed; wait until that is done"))
+            raise BillingError("days are being billed; wait until that is done")
         with changing_tariff(town, records, by):
             files.replace(town.path / town.settings.tariff, plan.text.encode(), mode=files.PUBLIC)
             if plan.key != plan.key_before:

@@ -15,12 +15,7 @@ from market.office.cells import BadCells, CellProblem, Cells, noting, read_text
 from market.office.prices.price_kinds import ENERGY, KINDS, MEMBER_FEE, PriceKind, is_for_all, read_price
 from market.storage.countries import LINE_NAMES
 from market.storage.folder import Town
-from market.tariffs.charges import (
-    Charge,
-    ChargePart,
-    EnergyFrom,
-    Rate,
-)
+from market.tariffs.charges import Charge, ChargePart, EnergyFrom, Rate
 from market.tariffs.price_lines import (
     PER_KWH,
     PRICE_FIELDS,

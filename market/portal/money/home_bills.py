@@ -26,10 +26,7 @@ from market.billing.bills.own_bills import at_own_prices
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.home_month import delivered_of, with_registers
 from market.billing.invoicing.self_billing import vat_status
-from market.billing.invoicing.trade_figures import (
-    TradeTotals,
-    traded_energy_wh,
-)
+from market.billing.invoicing.trade_figures import TradeTotals, traded_energy_wh
 from market.households.household import Household
 from market.local_time import Ints
 from market.office.customers.lookup import customer_of

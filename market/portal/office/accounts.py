@@ -16,9 +16,7 @@ from market.office.customers.search import Searchable, SearchIndex, matching_hom
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
-from wattloom.messages import (
-    message_of,
-)
+from wattloom.messages import message_of
 
 bp = Blueprint("accounts", __name__)
 

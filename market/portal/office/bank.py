@@ -32,9 +32,7 @@ from market.portal.office.message_words import answer_text
 from market.portal.office.uploads import uploaded
 from market.portal.paging import page_of
 from market.tariffs.invoice_lines import NANO_PER_CENT
-from wattloom.messages import (
-    message_of,
-)
+from wattloom.messages import message_of
 
 T = TypeVar("T")
 

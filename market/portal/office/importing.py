@@ -23,11 +23,7 @@ from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.permissions import PRICES
 from market.portal.remedy_links import link_to
 from market.storage.readings.inbox import take_again
-from wattloom.messages import (
-    Message,
-    Remedy,
-    join_messages,
-)
+from wattloom.messages import Message, Remedy, join_messages
 
 bp = Blueprint("importing", __name__)
 

@@ -30,9 +30,7 @@ from market.portal.language import gettext, translated
 from market.portal.office.bank import at_desk
 from market.portal.office.message_words import answer_text
 from market.portal.paging import page_of
-from wattloom.messages import (
-    Text,
-)
+from wattloom.messages import Text
 
 bp = Blueprint("letters", __name__)
 

@@ -11,12 +11,7 @@ from market.office.invoice_runs.late_invoicing import NO_READINGS
 from market.office.invoice_runs.months import HELD_FOR_CLERK
 from market.portal.language import gettext, translated
 from market.portal.office.importing import column_name
-from wattloom.messages import (
-    Message,
-    Remedy,
-    Text,
-    message_of,
-)
+from wattloom.messages import Message, Remedy, Text, message_of
 
 FOR_CLERKS: Final = {
     NO_BILL.sentence: Message("There is no bill yet. Import the readings; the next morning bills them."),

@@ -53,9 +53,7 @@ from market.portal.remedy_links import link_to, with_remedy
 from market.storage.records.points import MeteringPoint
 from network.client import ClientError
 from wattloom.errors import WattloomError
-from wattloom.messages import (
-    message_of,
-)
+from wattloom.messages import message_of
 
 PAGES: Final[tuple[Blueprint, ...]] = (
     community.bp,

@@ -42,8 +42,7 @@ from market.portal.people.visits import Visits
 from market.portal.trading.placed import PlacedOrders
 from market.storage.folder import Town
 from wattloom import DAY_S, databases
-from wattloom.errors import WattloomError
-from wattloom.messages import Message
+from wattloom.messages import TranslatedError
 
 INVITED_S: Final = 14 * DAY_S
 SHORTEST_PASSWORD, LONGEST_PASSWORD = 10, 200
@@ -84,7 +83,7 @@ OFFICE: Final = frozenset({Role.STAFF, Role.AUDITOR})
 """The utility's own people."""
 
 
-class AccountError(WattloomError):
+class AccountError(TranslatedError):
     """A user's input is invalid; the message is meant for them."""
 
 
@@ -292,9 +291,7 @@ class Accounts:
         AccountError : name or password cannot be used, the name is taken, or the code has been used
         """
         invitation = self.invitation(code, now_s=now_s)
-        ended = AccountError(
-            Message("This invitation was used or is too old. Ask your utility for a new one.")
-        )
+        ended = AccountError("This invitation was used or is too old. Ask your utility for a new one.")
         if invitation is None:
             raise ended
         returns = bool(invitation.account)
@@ -308,7 +305,7 @@ class Accounts:
             if link is None or (returns and (not known or known["subject"])):
                 raise ended
             if known and not returns:
-                raise AccountError(Message("This name is taken. Choose another one."))
+                raise AccountError("This name is taken. Choose another one.")
             sessions = known["sessions"] + 1 if known else secrets.randbits(30)  # the name may be an old one
             connection.execute(delete(invitations).where(same))
             if known:
@@ -354,11 +351,9 @@ class Accounts:
             asked = {"name": name if name.isprintable() else ""}
             row = connection.execute(_ACCOUNT, asked).mappings().first()
             if row is None or (account := _account(row)).role is not Role.STAFF:
-                raise AccountError(Message("There is no such account. It may have been removed already."))
+                raise AccountError("There is no such account. It may have been removed already.")
             if not account.is_local:
-                raise AccountError(
-                    Message("This account gets its permissions from its groups at each sign-in.")
-                )
+                raise AccountError("This account gets its permissions from its groups at each sign-in.")
             if Permission.ADMINISTRATION not in permissions:
                 _keep_an_administrator(connection, account)
             own = update(accounts).where(accounts.c.name == name)
@@ -430,7 +425,7 @@ class Accounts:
         """
         known = self.sign_in(name, old)
         if known is None:
-            raise AccountError(Message("Your old password is wrong."))
+            raise AccountError("Your old password is wrong.")
         _check(name, new)
         self._end_sessions(name, password=generate_password_hash(new))
         return self.account(name) or known
@@ -473,7 +468,7 @@ class Accounts:
             name = name if name.isprintable() else ""
             row = connection.execute(_ACCOUNT, {"name": name}).mappings().first()
             if row is None:
-                raise AccountError(Message("There is no such account. It may have been removed already."))
+                raise AccountError("There is no such account. It may have been removed already.")
             account = _account(row)
             same = accounts.c.role == row["role"], accounts.c.home == account.home, accounts.c.name != name
             peers = connection.execute(select(func.count()).where(*same)).scalar_one()
@@ -481,9 +476,7 @@ class Accounts:
             confirmed = connection.scalar(select(func.count()).where(*same, accounts.c.invited_by == "")) or 0
             needed = min(fewest_staff, 1) if account.unconfirmed_inviter else fewest_staff
             if account.role is Role.STAFF and confirmed < needed:
-                raise AccountError(
-                    Message("Too few staff would stay. Ask the operator to remove this account.")
-                )
+                raise AccountError("Too few staff would stay. Ask the operator to remove this account.")
             if peers:  # the only staff account may go, because the operator can invite a new one
                 _keep_an_administrator(connection, account)
             is_last = account.role is Role.HOME and not peers
@@ -583,9 +576,7 @@ def _keep_an_administrator(connection: Connection, leaving: Account) -> None:
         return
     others = select(accounts).where(accounts.c.role == Role.STAFF.value, accounts.c.name != leaving.name)
     if not any(_is_local_administrator(_account(each)) for each in connection.execute(others).mappings()):
-        raise AccountError(
-            Message("This is the last administrator with a password. Appoint another one first.")
-        )
+        raise AccountError("This is the last administrator with a password. Appoint another one first.")
 
 
 def _is_local_administrator(account: Account) -> bool:
@@ -682,15 +673,13 @@ def plain_name(name: str) -> str:
 def _check(name: str, password: str) -> None:
     """Raise `AccountError` unless an account can have this stored name and this password."""
     if not name or not name.isprintable():
-        raise AccountError(Message("Choose a name, such as your e-mail address."))
+        raise AccountError("Choose a name, such as your e-mail address.")
     if not SHORTEST_PASSWORD <= len(password) <= LONGEST_PASSWORD:
-        raise AccountError(Message("Choose a password with at least 10 characters, such as three words."))
+        raise AccountError("Choose a password with at least 10 characters, such as three words.")
     if name in password.casefold():
-        raise AccountError(Message("Your password holds your name. Choose one that is harder to guess."))
+        raise AccountError("Your password holds your name. Choose one that is harder to guess.")
     if _is_common(password):
-        raise AccountError(
-            Message("This password is too common. Choose another one, such as three unrelated words.")
-        )
+        raise AccountError("This password is too common. Choose another one, such as three unrelated words.")
 
 
 def _is_common(password: str) -> bool:

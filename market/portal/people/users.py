@@ -20,7 +20,6 @@ from market.storage.records.change_log import (
     FieldChange,
     LoggedChange,
 )
-from wattloom.messages import Message
 
 
 class PortalUser(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,9 +71,9 @@ def confirm_colleague(accounts: Accounts, records: Records, account: Account, by
     """Let an account that a colleague has invited approve requests; raise `AccountError` if refused."""
     records.require_writable()
     if account.unconfirmed_inviter and not may_confirm(by, account):
-        raise AccountError(Message("Somebody who has not invited this account must confirm it."))
+        raise AccountError("Somebody who has not invited this account must confirm it.")
     if not accounts.confirm(account):
-        raise AccountError(Message("This account does not wait for a confirmation."))
+        raise AccountError("This account does not wait for a confirmation.")
     log_action(records, by, ChangeSubject.CONFIRMATION, "", {}, {"user": staff_label(account.name)})
 
 

@@ -8,9 +8,7 @@ import msgspec
 from flask import Blueprint, render_template
 
 from chaincode.auction.records import Order
-from market.billing.invoicing.trade_figures import (
-    TradeTotals,
-)
+from market.billing.invoicing.trade_figures import TradeTotals
 from market.households.household import Household
 from market.negotiation.terms import Side
 from market.portal.answers import PageResponse, show

@@ -74,7 +74,7 @@ class Cluster:
         """Return the result of a packed task, or raise `WorkersFailed`."""
         connection = self._connection
         if connection is None:
-            raise WorkersFailed(Message("the cluster is not connected"))
+            raise WorkersFailed("the cluster is not connected")
         computing = asyncio.create_task(connection.compute(packed, timeout_s))
         outcomes: list[asyncio.Future[Any]] = [computing, connection.fault]
         try:
@@ -261,7 +261,7 @@ class _Connection:
                 return bytes(await future)
         except TimeoutError:
             raise WorkersFailed(
-                Message("a task has not ended within %(seconds)s s", seconds=f"{timeout_s:.0f}")
+                "a task has not ended within %(seconds)s s", seconds=f"{timeout_s:.0f}"
             ) from None
         except Exception as error:  # Dask passes on whatever a worker raises
             raise WorkersFailed(_describe(error)) from error
@@ -273,7 +273,7 @@ class _Connection:
 
     def _submit(self, packed: bytes) -> "Future[bytes]":
         if not self._usable:
-            raise WorkersFailed(Message("no worker takes tasks"))
+            raise WorkersFailed("no worker takes tasks")
         return self._client.submit(
             run_packed, release(), packed, pure=False, workers=list(self._usable), allow_other_workers=True
         )
@@ -285,22 +285,18 @@ def load_security(settings: ClusterSettings, folder: Path) -> Security:
     for name, file in files.items():
         if not file.is_file():
             raise SettingsError(
-                Message(
-                    "%(file)s is missing; put it there, or correct cluster.%(setting)s in market.toml",
-                    file=file,
-                    setting=name,
-                )
+                "%(file)s is missing; put it there, or correct cluster.%(setting)s in market.toml",
+                file=file,
+                setting=name,
             )
     try:
         context = ssl.create_default_context(cafile=files["ca"])
         context.load_cert_chain(files["certificate"], files["key"], password="")
     except OSError as error:
         raise SettingsError(
-            Message(
-                "the files under [cluster] in market.toml cannot be used (%(reason)s); they must be "
-                "readable PEM files, and the key must belong to the certificate and have no password",
-                reason=system_reason(error),
-            )
+            "the files under [cluster] in market.toml cannot be used (%(reason)s); they must be "
+            "readable PEM files, and the key must belong to the certificate and have no password",
+            reason=system_reason(error),
         ) from error
     note_loaded(files["ca"])
     note_loaded(files["certificate"], is_chain=True)

@@ -19,8 +19,7 @@ from msgspec.structs import replace
 from market.homes.home import Home
 from market.households.aliases import alias_of
 from market.households.household import Household
-from wattloom.errors import WattloomError
-from wattloom.messages import Message, with_detail
+from wattloom.messages import Message, TranslatedError, with_detail
 
 YOUNG_OBJECTS: Final = 50_000
 """The garbage collector's threshold in a worker. Tasks create many objects, but hardly any cycles."""
@@ -44,7 +43,7 @@ PLANNING_FIELDS: Final = (
 """The fields of a household that a cluster gets. Any other field, including a new one, stays with us."""
 
 
-class WorkersFailed(WattloomError):
+class WorkersFailed(TranslatedError):
     """Workers have not computed a task, so it must run elsewhere."""
 
 
@@ -98,11 +97,7 @@ def run_packed(needed_release: str, packed: bytes) -> bytes:
     """Run a task in a worker, and return its serialised result, or its own error, for `result_of`."""
     if release() != needed_release:
         raise WorkersFailed(
-            Message(
-                "a worker runs %(found)s, but the service runs %(needed)s",
-                found=release(),
-                needed=needed_release,
-            )
+            "a worker runs %(found)s, but the service runs %(needed)s", found=release(), needed=needed_release
         )
     gc.set_threshold(YOUNG_OBJECTS)
     try:

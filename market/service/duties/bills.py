@@ -143,9 +143,7 @@ async def _period_to_bill(market: Market, day: date) -> Period | DutyResult:
     if is_closed and not await reopen(market, period):
         return DutyResult(TOO_LATE, INCOMPLETE, NoteKind.DAY_CLOSED)
     if period.provisional and day in market.town.spot_prices.waiting_days():
-        raise PricesAwaited(
-            Message("its spot prices are not set")
-        )  # a bill would make the fallback price final
+        raise PricesAwaited("its spot prices are not set")  # a bill would make the fallback price final
     return period
 
 

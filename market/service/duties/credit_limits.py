@@ -98,7 +98,7 @@ def _read_raised(file: Path) -> set[str]:
         return set()
     except msgspec.DecodeError as error:
         raise BillingError(
-            Message("%(file)s: is damaged; restore it from a backup, or delete it", file=file)
+            "%(file)s: is damaged; restore it from a backup, or delete it", file=file
         ) from error
 
 

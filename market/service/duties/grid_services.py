@@ -219,7 +219,7 @@ async def proof_of(
     baselines = records.baselines(event.baselines.digest) or remade or {}
     if not baselines and digest_of(baselines) != event.baselines.digest:
         raise GridError(
-            Message("its baselines are not in the records; deliver the meter files since the backup again")
+            "its baselines are not in the records; deliver the meter files since the backup again"
         )
     statements = records.statements(event.period_start_s, event.period_start_s + 1)
     metered_wh = {

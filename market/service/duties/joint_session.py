@@ -40,11 +40,10 @@ from market.transactive.hosted_plan import Beginning, begin_joint
 from market.transactive.sessions import circle_seats, enter_joint, read_joint
 from market.transactive.waiting import read_circle, until_ended
 from network.client import ClientError, Refused, whole
-from wattloom.errors import WattloomError
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, TranslatedError, message_of
 
 
-class SessionAwaited(WattloomError):
+class SessionAwaited(TranslatedError):
     """A session cannot begin yet, because the joint session opens later."""
 
 
@@ -84,10 +83,7 @@ async def community_to_plan_with(market: Market, period: Period) -> Community | 
     opens_s = period.slot_start_s - community.charter.planning.lead_s
     if opens_s >= market.settings.calendar.start_of(int(market.clock.seconds())) + period.slot_s:
         raise SessionAwaited(
-            Message(
-                "the session waits until the joint session opens at %(time)s",
-                time=_time_of_day(market, opens_s),
-            )
+            "the session waits until the joint session opens at %(time)s", time=_time_of_day(market, opens_s)
         )
     if opens_s > market.clock.seconds():
         await market.clock.wait_until(opens_s)

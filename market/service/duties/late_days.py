@@ -29,7 +29,6 @@ from market.tariffs.tariff import TariffError
 from network.client import Refused
 from wattloom import DAY_S
 from wattloom.logs import log
-from wattloom.messages import Message
 
 SEARCHED_DAYS: Final = 400
 """Number of past days among which missed ones are looked for; the longest invoice period is a year."""
@@ -47,7 +46,7 @@ async def open_late(market: Market, day: date) -> Period | None:
             raise PricesAwaited(vote)
         request = await _request_to_open(market, day)
     except (TariffError, BillingError) as error:
-        raise PricesAwaited(Message("the day cannot be opened yet: %(reason)s", reason=error)) from error
+        raise PricesAwaited("the day cannot be opened yet: %(reason)s", reason=error) from error
     await market.utility.submit("metering:open_late_period", request)
     return await market.period(day, to_bill=True)
 
@@ -66,7 +65,7 @@ async def reopen(market: Market, period: Period) -> bool:
             return False
         await market.utility.submit("metering:reopen_period", ReopenPeriod(slot_start_s=period.slot_start_s))
     except (TariffError, BillingError) as error:
-        raise PricesAwaited(Message("the day cannot be opened yet: %(reason)s", reason=error)) from error
+        raise PricesAwaited("the day cannot be opened yet: %(reason)s", reason=error) from error
     except Refused as refusal:
         if refusal.code != InvalidArgument.code:
             raise
@@ -79,7 +78,7 @@ async def _may_open(market: Market, day: date) -> bool:
     if not market.records.has_readings(market.slots_of(day).start) or not await _to_open(market, [day]):
         return False
     if read_gap(town.invoices).held_since_s is not None and town.mode.bills_automatically:
-        raise PricesAwaited(Message("an invoice that the restore has lost may have this day"))
+        raise PricesAwaited("an invoice that the restore has lost may have this day")
     return True
 
 

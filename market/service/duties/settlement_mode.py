@@ -22,10 +22,8 @@ async def key_to_open(market: Market, day: date) -> SharingKey:
         return market.town.sharing_key()
     if await _is_under_charter(market, day):
         raise BillingError(
-            Message(
-                "a member of a joint community cannot be peer-to-peer; leave the charter, or set "
-                'kind = "sharing" under [trading]'
-            )
+            "a member of a joint community cannot be peer-to-peer; leave the charter, or set "
+            'kind = "sharing" under [trading]'
         )
     return NO_SHARING
 

@@ -28,9 +28,8 @@ from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff
 from network.client import Refused
 from wattloom import DAY_S
-from wattloom.errors import WattloomError
 from wattloom.logs import log
-from wattloom.messages import Message, message_of
+from wattloom.messages import Message, TranslatedError, message_of
 
 DAY: Final = timedelta(days=1)
 
@@ -55,7 +54,7 @@ BILLED_BY: Final = {
 }
 
 
-class PricesAwaited(WattloomError):
+class PricesAwaited(TranslatedError):
     """A day's spot prices have not arrived, or a missed day cannot be opened yet."""
 
 
@@ -135,7 +134,7 @@ async def _set_day(market: Market, day: date, exchange: ExchangeQuery) -> list[M
     notes = list[Message]()
     eve_s = moment_s(day - DAY, "00:00", market.settings)
     if market.clock.seconds() < eve_s:
-        raise PricesAwaited(Message("the spot prices of %(day)s come the day before", day=day))
+        raise PricesAwaited("the spot prices of %(day)s come the day before", day=day)
     tariff = market.town.tariff(before=day + DAY)
     period = await market.period(day)
     opening = kept.read(day, Stage.PROVISIONAL)
@@ -185,9 +184,7 @@ async def _find(
     now_s = market.clock.seconds()
     until_s = moment_s(day - DAY, spot.wait_until, market.settings)
     if now_s < min(until_s, moment_s(day - DAY, market.settings.day.session, market.settings)):
-        raise PricesAwaited(
-            Message("the spot prices of %(day)s are asked for at the session's time", day=day)
-        )
+        raise PricesAwaited("the spot prices of %(day)s are asked for at the session's time", day=day)
     asked_s, reason = market.spot_asked
     if now_s >= until_s or abs(now_s - asked_s) >= ASK_AGAIN_S:  # the clock may have been set back
         try:
@@ -198,16 +195,12 @@ async def _find(
                 since_s = market.spot_unavailable_s.setdefault(day, now_s)
                 if now_s < (last_s := _bills_wait_until_s(market, period, since_s)):
                     raise _SourceAwaited(
-                        Message(
-                            "%(reason)s; the day stays open until %(day)s",
-                            reason=reason,
-                            day=market.day(last_s),
-                        )
+                        "%(reason)s; the day stays open until %(day)s", reason=reason, day=market.day(last_s)
                     ) from error
             market.spot_asked = now_s, reason
     if now_s < until_s:
         raise PricesAwaited(
-            Message("%(reason)s; the session waits until %(time)s", reason=reason, time=spot.wait_until)
+            "%(reason)s; the session waits until %(time)s", reason=reason, time=spot.wait_until
         )
     prices = _substitute(market, spot, day, opening)
     return prices, [

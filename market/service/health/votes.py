@@ -15,12 +15,7 @@ from market.storage.agenda import AHEAD, Duty, NoteKind, moment_s
 from market.storage.order_books import read_book
 from market.tariffs.tariff import Tariff, TariffError
 from network.client import Client, Refused, list_all
-from network.consortium.parameter_risks import (
-    LONGEST_GATE_S,
-    RECEIPT_RISKS,
-    USUAL_EXISTENCE,
-    USUAL_MARKET,
-)
+from network.consortium.parameter_risks import LONGEST_GATE_S, RECEIPT_RISKS, USUAL_EXISTENCE, USUAL_MARKET
 from network.consortium.parameter_votes import present_parameters
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part

@@ -54,7 +54,7 @@ def take_signed(
     found = records.meter_with_chain(reading.lfdi) if reading.lfdi.isalnum() else None
     if found is None:
         raise MeterUnknown(
-            Message("enrolled meter %(meter)s; a clerk must enrol it first", meter=ascii(reading.lfdi[:40]))
+            "enrolled meter %(meter)s; a clerk must enrol it first", meter=ascii(reading.lfdi[:40])
         )
     (meter, chain), calendar = found, town.settings.calendar
     first = earliest_day(calendar.day(now_s))

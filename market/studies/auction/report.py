@@ -10,17 +10,7 @@ from matplotlib import colormaps
 from matplotlib.axes import Axes
 from rich.table import Table
 
-from market.pages import (
-    ALONE,
-    INK,
-    SUN,
-    TRADING,
-    as_png,
-    draw_figure,
-    hour_axis,
-    slot_middles,
-    write_page,
-)
+from market.pages import ALONE, INK, SUN, TRADING, as_png, draw_figure, hour_axis, slot_middles, write_page
 from market.studies.auction.inputs import HOUR_S, HOURS
 from market.studies.auction.simulation import Costs, RunResult
 from market.studies.auction.study import SHARES_COMPARED, ReportedCost, Study, paper_claims

@@ -12,13 +12,7 @@ from msgspec import Meta, structs
 
 from chaincode.transactive.terms import Form, RhoSchedule
 from market.homes.home import Community
-from market.simulation.sample_homes.equipment import (
-    Equipment,
-    Positive,
-    Price,
-    Section,
-    seeded_uniform,
-)
+from market.simulation.sample_homes.equipment import Equipment, Positive, Price, Section, seeded_uniform
 from market.simulation.sample_homes.folder import community_of, read_first_that_fits
 from market.simulation.sample_homes.synthetic import synthetic_community
 from wattloom.errors import WattloomError

@@ -4,25 +4,12 @@ from msgspec.structs import replace
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.api import Forbidden, InvalidArgument, NotFound
 from chaincode.auction import records
-from chaincode.auction.errors import (
-    BookClosed,
-    OtherSide,
-    PriceOutOfBounds,
-    TooManyOrders,
-    WrongForm,
-)
+from chaincode.auction.errors import BookClosed, OtherSide, PriceOutOfBounds, TooManyOrders, WrongForm
 from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import OrderTerms, Sealing, Side
 from chaincode.metering.errors import BeyondCapacity
 from chaincode.testing import caller
-from tests.chaincode.auction.neighbourhood import (
-    FEED_IN,
-    GATE_S,
-    GRID,
-    MARKET,
-    SLOT_S,
-    Neighbourhood,
-)
+from tests.chaincode.auction.neighbourhood import FEED_IN, GATE_S, GRID, MARKET, SLOT_S, Neighbourhood
 
 
 def test_a_bid_locks_the_most_it_can_cost_and_an_ask_nothing(street):

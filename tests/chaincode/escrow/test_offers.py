@@ -7,15 +7,7 @@ from chaincode.api import AlreadyExists, InvalidArgument, NotFound, Page
 from chaincode.api.records import encode
 from chaincode.escrow import keys
 from chaincode.escrow.errors import NotAPurse, OtherPurpose, SoldOut, TooManyOffers
-from chaincode.escrow.offers import (
-    MAX_OFFERS,
-    SETTLE_S,
-    Offer,
-    Offered,
-    OfferRef,
-    PageOfOffers,
-    PublicOffer,
-)
+from chaincode.escrow.offers import MAX_OFFERS, SETTLE_S, Offer, Offered, OfferRef, PageOfOffers, PublicOffer
 from chaincode.escrow.records import Paid, Purse
 from chaincode.escrow.statements import publication_statement, purpose_of
 from chaincode.existence.errors import ProofRefused

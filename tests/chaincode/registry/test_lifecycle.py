@@ -4,14 +4,7 @@ import pytest
 
 from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound
 from chaincode.registry.errors import CertificateRefused, ClientRevoked, PartyBound
-from chaincode.registry.records import (
-    Binding,
-    ClientId,
-    Home,
-    HomeId,
-    Installation,
-    Succession,
-)
+from chaincode.registry.records import Binding, ClientId, Home, HomeId, Installation, Succession
 from chaincode.testing import caller
 from identity.certificates import Authority
 from identity.digests import succession_statement

@@ -11,11 +11,7 @@ from chaincode.testing import caller
 from chaincode.transactive.congestion import hidden
 from chaincode.transactive.errors import NotAParticipant, WrongShape
 from chaincode.transactive.grid_limits import overlaid, per_slot_wh
-from chaincode.transactive.grid_records import (
-    MAX_GROUPS,
-    Limited,
-    Window,
-)
+from chaincode.transactive.grid_records import MAX_GROUPS, Limited, Window
 from chaincode.transactive.records import Phase
 from tests.chaincode.transactive.community import COORDINATOR
 from tests.chaincode.transactive.feeder import START_S, TOWN, Feeder

@@ -13,15 +13,7 @@ from market.agents.simulated import SimulatedDevices
 from market.households.devices import CarWish, DeviceState, HeatPump, HomeCar
 from market.households.household import Household
 from market.households.readings import Source
-from tests.market.agents.support import (  # noqa: F401 - fixtures
-    AROUND,
-    BATTERY,
-    at,
-    day_of,
-    ledger,
-    started,
-    store_of,
-)
+from tests.market.agents.support import AROUND, BATTERY, at, day_of, ledger, started, store_of  # noqa: F401 - fixtures
 
 HOME = Household(home="ann", meter="AT1")
 

@@ -24,9 +24,62 @@ def sources():
 
 
 @cache
+def parsed(file):
+    return ast.parse(sources()[file])
+
+
+@cache
+def errors_with_sentences():
+    """Return the names of `TranslatedError` and of the subclasses that have no constructor of their own."""
+    error_class = re.compile(r"^class (\w+)\(([\w, ]+)\):\n((?:(?: .*)?\n)*)", re.MULTILINE)
+    bases = [
+        (name, set(parents.split(", ")))
+        for text in sources().values()
+        for name, parents, body in error_class.findall(text)
+        if "def __init__" not in body
+    ]
+    names = {"TranslatedError"}
+    while subclasses := {name for name, parents in bases if parents & names} - names:
+        names |= subclasses
+    return names
+
+
+@cache
 def modules_with_messages():
-    importers = [file for file, text in sources().items() if "from wattloom.messages import" in text]
-    return [ROOT / "wattloom" / "messages.py", *importers]
+    words = re.compile(rf"from wattloom.messages import|({'|'.join(errors_with_sentences())})\(")
+    return [file for file, text in sources().items() if words.search(text)]
+
+
+def called_name(node):
+    return getattr(node.func, "id", "") if isinstance(node, ast.Call) else ""
+
+
+def has_literal_sentence(call):
+    return bool(call.args) and isinstance(call.args[0], ast.Constant)
+
+
+def builds_message(node):
+    """Tell whether a node calls `Message`, or gives an error the arguments of a message."""
+    if called_name(node) in errors_with_sentences():
+        return has_literal_sentence(node) or bool(node.args and node.keywords)
+    return called_name(node) == "Message"
+
+
+@cache
+def calls_in_modules_with_messages():
+    nodes = ((file, node) for file in modules_with_messages() for node in ast.walk(parsed(file)))
+    return [(file, node) for file, node in nodes if isinstance(node, ast.Call)]
+
+
+def message_calls():
+    """Return each call that builds a message, with its file."""
+    return [(file, call) for file, call in calls_in_modules_with_messages() if builds_message(call)]
+
+
+def literal_sentences():
+    """Return the sentences of all messages, errors and remedies."""
+    calls = (call for _, call in calls_in_modules_with_messages() if has_literal_sentence(call))
+    return {call.args[0].value for call in calls if builds_message(call) or called_name(call) == "Remedy"}
 
 
 @cache
@@ -39,7 +92,7 @@ def modules_with_checks():
 @cache
 def check_definitions():
     """Return each call that defines a health check, with its file."""
-    nodes = ((file, node) for file in modules_with_checks() for node in ast.walk(ast.parse(sources()[file])))
+    nodes = ((file, node) for file in modules_with_checks() for node in ast.walk(parsed(file)))
     calls = ((file, node) for file, node in nodes if isinstance(node, ast.Call))
     return [(file, call) for file, call in calls if getattr(call.func, "id", "") in DEFINITIONS]
 
@@ -84,7 +137,7 @@ def descriptions_of_fields():
     """Return what the fields of tariffs and customers expect, which their errors quote."""
     patterns = ("market/tariffs/*.py", "market/billing/customers.py", "market/home_app/alone/tariff.py")
     files = (file for pattern in patterns for file in ROOT.glob(pattern))
-    nodes = (node for file in files for node in ast.walk(ast.parse(sources()[file])))
+    nodes = (node for file in files for node in ast.walk(parsed(file)))
     calls = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func).endswith("Meta"))
     stated = (each.value for call in calls for each in call.keywords if each.arg == "description")
     return {each.value for each in stated if isinstance(each, ast.Constant)}

@@ -41,10 +41,7 @@ from tests.market.portal.bank_office import (
 )
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.service.town import FIRST
-from wattloom.messages import (
-    Message,
-    prefixed,
-)
+from wattloom.messages import Message, prefixed
 
 pytestmark = pytest.mark.long
 

@@ -27,9 +27,7 @@ from market.storage.folder import SETTINGS
 from market.storage.settings import SettingsError
 from network.client import NotAnswered
 from tests.market.portal.demos import SLOW_SHARING, check_clean_stop, read_until, started_demo
-from tests.market.portal.visitor import (
-    signed_in,
-)
+from tests.market.portal.visitor import signed_in
 from tests.market.simulation.replay.days import write_days
 from tests.network.waiting import TIMEOUT_S, wait_for
 from tests.releases.shell import attempt

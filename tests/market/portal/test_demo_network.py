@@ -13,10 +13,7 @@ from market.storage.agenda import WAITS
 from market.storage.folder import Town
 from tests.market.portal.demos import BUG, SLOW_SHARING, running_demo
 from tests.market.portal.touring import STEPS, check_past, follow_tour, incomplete_duties, skip_to
-from tests.market.portal.visitor import (
-    sell_in_private,
-    signed_in,
-)
+from tests.market.portal.visitor import sell_in_private, signed_in
 from tests.network.waiting import wait_for
 
 

@@ -16,11 +16,7 @@ from market.storage.folder import Town
 from tests.market.portal.browsers import STILL, running_chromium
 from tests.market.portal.demos import running_demo
 from tests.market.portal.touring import STEPS, follow_tour, incomplete_duties, skip_to
-from tests.market.portal.visitor import (
-    place_suggested_order,
-    sell_as_suggested,
-    signed_in,
-)
+from tests.market.portal.visitor import place_suggested_order, sell_as_suggested, signed_in
 from tests.network.waiting import wait_for
 
 SHOWN_AT_STOP = {

@@ -3,7 +3,7 @@ import re
 from collections import Counter
 from pathlib import Path
 
-from babel.messages.extract import extract_from_dir, extract_from_file
+from babel.messages.extract import extract_from_dir
 
 import market.home_app.page
 import market.office
@@ -25,13 +25,13 @@ from market.translation import read_entries
 from tests.market.portal.message_sources import (
     check_definitions,
     descriptions_of_fields,
-    modules_with_messages,
+    literal_sentences,
     names_of_checks,
     texts_of_checks,
     texts_of_ledger,
 )
 
-WORDS = dict.fromkeys(("gettext", "_", "AccountError", "CellProblem", "NoHomeTable", "DocumentRefused"))
+WORDS = dict.fromkeys(("gettext", "_", "CellProblem", "NoHomeTable"))
 VALUE = r"%\(\w+\)s"
 ENGLISH = "%(english)s"
 """The value that holds the ledger's own sentence, which translations leave out."""
@@ -40,9 +40,7 @@ READERS = [("**.py", "python"), ("**.html", "jinja2")]
 
 
 def sentences_of_messages():
-    keywords = dict.fromkeys(("Message", "Remedy"))
-    found = (each for file in modules_with_messages() for each in extract_from_file("python", file, keywords))
-    return {each[1] for each in found if needs_translation(each[1])}
+    return {each for each in literal_sentences() if needs_translation(each)}
 
 
 def needs_translation(sentence):

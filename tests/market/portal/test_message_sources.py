@@ -2,11 +2,10 @@
 
 import ast
 import re
-from functools import cache
 
 import pytest
 
-from tests.market.portal.message_sources import ROOT, modules_with_messages
+from tests.market.portal.message_sources import ROOT, builds_message, called_name, message_calls, parsed
 
 SHOWN_ON_PAGES = (
     "market/billing/bank/*.py",
@@ -31,36 +30,20 @@ SHOWN_ON_PAGES = (
 )
 """The modules whose errors reach pages."""
 
-TAKE_SENTENCES = {"Message", "Remedy", "CellProblem", "NoHomeTable", "DocumentRefused", "ApprovalRefused"}
+TAKE_SENTENCES = {"Remedy", "CellProblem", "NoHomeTable"}
 BUGS = {"AssertionError", "NotImplementedError", "RuntimeError", "TypeError"}
 PROSE = re.compile(r"(?<![\w-])[a-z]{2,} [a-z]+ [a-z]{2,}\b")
-
-
-@cache
-def parsed(file):
-    return ast.parse(file.read_text("utf-8"))
-
-
-def called_name(node):
-    return getattr(node.func, "id", "") if isinstance(node, ast.Call) else ""
 
 
 def place_of(file, node):
     return f"{file.relative_to(ROOT)}:{node.lineno}"
 
 
-def message_calls():
-    for file in modules_with_messages():
-        for node in ast.walk(parsed(file)):
-            if called_name(node) == "Message":
-                yield file, node
-
-
 def finished_texts(node):
     """Yield the English texts below a node that are not the sentence of a message."""
     if isinstance(node, ast.Constant) and isinstance(node.value, str) and PROSE.search(node.value):
         yield node
-    elif called_name(node) not in TAKE_SENTENCES | BUGS:
+    elif not builds_message(node) and called_name(node) not in TAKE_SENTENCES | BUGS:
         for child in ast.iter_child_nodes(node):
             yield from finished_texts(child)
 

@@ -10,9 +10,7 @@ from market.commands.market.example import PASSWORD
 from market.storage.agenda import INCOMPLETE
 from market.storage.folder import Town
 from tests.market.portal.browsers import DESKTOP, STILL, running_chromium
-from tests.market.portal.visitor import (
-    signed_in,
-)
+from tests.market.portal.visitor import signed_in
 from tests.network.waiting import TIMEOUT_S, wait_for
 
 STEPS = ["home", "devices", "admm", "auction", "escrow", "meter", "invoices", "ledger", "load-test"]

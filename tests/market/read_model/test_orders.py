@@ -5,14 +5,7 @@ from contextlib import AsyncExitStack
 
 from chaincode.accounts.records import Amount, Party
 from chaincode.api import Int64Array
-from chaincode.auction.messages import (
-    CommitOrder,
-    OpenMarket,
-    OrderRef,
-    RevealOrder,
-    SealedTerms,
-    SetTariff,
-)
+from chaincode.auction.messages import CommitOrder, OpenMarket, OrderRef, RevealOrder, SealedTerms, SetTariff
 from chaincode.auction.orders import order_digest
 from chaincode.auction.records import OrderTerms, SealedOrder, Sealing, Side
 from chaincode.registry.records import Home

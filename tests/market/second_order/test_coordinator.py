@@ -7,18 +7,8 @@ import pytest
 
 from market.second_order.coordinator import coordinate
 from market.second_order.homes import Homes
-from market.second_order.questions import (
-    DEFAULT_SETTINGS,
-    Breakdown,
-    NotConverged,
-    QuestionKind,
-)
-from tests.market.second_order.in_process import (
-    SLOTS,
-    check_clearing_prices,
-    community,
-    sides,
-)
+from market.second_order.questions import DEFAULT_SETTINGS, Breakdown, NotConverged, QuestionKind
+from tests.market.second_order.in_process import SLOTS, check_clearing_prices, community, sides
 
 
 def conclude(ask, homes, *, settings=DEFAULT_SETTINGS):

@@ -10,12 +10,7 @@ from market.homes.devices.loads_and_renewables import MustRun
 from market.homes.home import DemandResponse, Home, SlotTariff
 from market.homes.solver import HomeSolver
 from market.second_order.homes import Homes, run_in_process
-from market.second_order.questions import (
-    DEFAULT_SETTINGS,
-    Breakdown,
-    QuestionKind,
-    from_upper_triangle,
-)
+from market.second_order.questions import DEFAULT_SETTINGS, Breakdown, QuestionKind, from_upper_triangle
 from market.studies.admm import repair
 from market.studies.papers.models import MODELS
 from tests.market.second_order.in_process import SLOTS, community, optimum

@@ -37,13 +37,7 @@ from network.client import Refused
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine
 from network.solo.start import write_ledger
-from tests.market.backup.towns import (
-    ANY_PORT,
-    TlsFolder,
-    connected,
-    endpoint_at,
-    town_on_a_network,
-)
+from tests.market.backup.towns import ANY_PORT, TlsFolder, connected, endpoint_at, town_on_a_network
 from tests.market.service.support import MANDATE, as_agent, authorise
 from tests.market.service.town import OPENS, make_town, start_s
 from tests.market.simulation.replay.days import TARIFF

@@ -15,10 +15,7 @@ from network.private.files import PayloadFiles
 from network.solo.sequencer import SoloEngine
 from network.solo.start import create_ledger
 from network.wire.gateway_pb2_grpc import GatewayStub
-from tests.chaincode.plugins.private_assets import (
-    Asset,
-    assets,
-)
+from tests.chaincode.plugins.private_assets import Asset, assets
 from tests.chaincode.plugins.private_bids import bids
 from tests.network.private.support import new_asset
 

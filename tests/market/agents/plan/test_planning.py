@@ -10,14 +10,7 @@ from market.agents.plan.planning import plan_on
 from market.homes.home import SlotTariff
 from market.households.devices import DeviceState, HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
-from tests.market.agents.plan.support import (
-    CHEAP_FROM_TWO_TO_SIX,
-    MONDAY,
-    NOTHING,
-    during,
-    outlook,
-    plan,
-)
+from tests.market.agents.plan.support import CHEAP_FROM_TWO_TO_SIX, MONDAY, NOTHING, during, outlook, plan
 
 
 @pytest.mark.parametrize(

@@ -7,12 +7,7 @@ from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.customers.lookup import customers_of
-from market.office.invoice_runs.late_invoicing import (
-    choose,
-    decision_on,
-    matching,
-    preview_of,
-)
+from market.office.invoice_runs.late_invoicing import choose, decision_on, matching, preview_of
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.plan import price_late_corrections
 from market.office.invoice_runs.run import write_run

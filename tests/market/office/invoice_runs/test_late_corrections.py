@@ -14,12 +14,7 @@ from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Language, Wording
 from market.households.household import Household
 from market.office.homes.moves import MeterChange, Move, change_meter, move
-from market.office.invoice_runs.late_invoicing import (
-    add_late_correction,
-    choose,
-    mark_outdated,
-    marked_homes,
-)
+from market.office.invoice_runs.late_invoicing import add_late_correction, choose, mark_outdated, marked_homes
 from market.service.duties.erasure import erase_due
 from market.storage.late_marking import mark_late
 from market.storage.proofs import latest_invoice

@@ -15,15 +15,7 @@ from market.service.health.checks import town_checks
 from market.service.mailing import keep_logging
 from market.storage.mail import NoMailServer, NotSent
 from market.storage.records.change_log import NoticeState
-from tests.market.portal.changes.conftest import (
-    CUSTOMERS,
-    NEW,
-    OLD,
-    PAGE,
-    change,
-    edit,
-    logged,
-)
+from tests.market.portal.changes.conftest import CUSTOMERS, NEW, OLD, PAGE, change, edit, logged
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.mail_server import mail_server
 from tests.releases.shell import ask, attempt

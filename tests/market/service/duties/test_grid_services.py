@@ -19,11 +19,7 @@ from market.grid.baselines import digest_of
 from market.grid.operator import list_promises, read_board, read_event
 from market.read_model.records import MovementKind
 from market.read_model.views import Views
-from market.service.duties.grid_services import (
-    audit_event,
-    fix_baselines,
-    serve_grid,
-)
+from market.service.duties.grid_services import audit_event, fix_baselines, serve_grid
 from market.service.duties.registration import gather
 from market.service.hosted_services import HostedServices
 from market.service.run import run
@@ -51,13 +47,7 @@ from tests.market.service.duties.grid_week import (
     write_day,
 )
 from tests.market.service.duties.invoiced_month import invoices_of
-from tests.market.service.town import (
-    FIRST,
-    morning_after,
-    opened,
-    result_of_morning_after,
-    write_readings,
-)
+from tests.market.service.town import FIRST, morning_after, opened, result_of_morning_after, write_readings
 
 
 async def balance_nano(market, name):

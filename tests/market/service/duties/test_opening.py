@@ -24,14 +24,7 @@ from market.tariffs.files import read_tariff
 from network.client import AsyncClient
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.duties.support import bill, june, open_on, state, town_of
-from tests.market.service.town import (
-    FIRST,
-    HOMES,
-    OPENS,
-    make_town,
-    opened,
-    start_s,
-)
+from tests.market.service.town import FIRST, HOMES, OPENS, make_town, opened, start_s
 from tests.market.simulation.replay.days import TARIFF
 from wattloom import DAY_S
 

@@ -23,15 +23,7 @@ from network.client import Refused
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.duties.spot_market import EUR_PER_MWH, TARIFF, at, publish
 from tests.market.service.duties.support import june, open_on, state, town_of
-from tests.market.service.town import (
-    FIRST,
-    HOMES,
-    OPENS,
-    morning_after,
-    opened,
-    start_s,
-    write_readings,
-)
+from tests.market.service.town import FIRST, HOMES, OPENS, morning_after, opened, start_s, write_readings
 
 FALLBACK = 103_000 + 85_000
 """Nano per Wh from the utility at the fallback price."""
