@@ -18,7 +18,7 @@ from identity.passphrases import KeyPassphraseFile, PassphraseFile, read_passphr
 from identity.service import commands as service_commands
 from identity.tls import TLS_DAYS, TlsAuthority, renew_tls
 from wattloom import DAY_S
-from wattloom.terminal import Commands
+from wattloom.terminal import AsJson, Commands
 
 INTERMEDIATE: Final = "intermediate"
 """The subfolder of a manufacturer's folder that holds the intermediate CA, which certifies meters."""
@@ -187,7 +187,7 @@ def show(
     file: Annotated[
         Path, typer.Argument(help="PEM file with one or more certificates, such as keys/ann/client.pem.")
     ],
-    as_json: Annotated[bool, typer.Option("--json", help="Print JSON instead of text.")] = False,
+    as_json: AsJson = False,
 ) -> None:
     """Show the certificates in a file, without verifying them."""
     described = [describe(certificate) for certificate in load_pem(file)]

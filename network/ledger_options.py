@@ -4,13 +4,11 @@ A command that is decorated by `with_ledger` has all these options, and is hande
 """
 
 import asyncio
-import inspect
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from functools import wraps
 from pathlib import Path
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Final, TypeVar
 
 import msgspec
 import typer
@@ -20,6 +18,7 @@ from identity.passphrases import PassphraseFile, read_passphrase
 from network.client import AsyncClient, Client, connect_async
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError
+from wattloom.option_groups import with_options
 from wattloom.terminal import host_and_port
 from wattloom.toml_form import parse_form
 
@@ -224,20 +223,5 @@ class _TownSettings(msgspec.Struct, frozen=True):
     ledger: LedgerSettings = LedgerSettings()
 
 
-OPTIONS: Final = inspect.signature(LedgerOptions).parameters
-"""The options as `typer` reads them."""
-
-
-def with_ledger(command: Callable[..., None]) -> Callable[..., None]:
-    """Replace a command's `ledger` parameter by the connection options, passed as `LedgerOptions`."""
-    own = [each for each in inspect.signature(command).parameters.values() if each.name != "ledger"]
-    together = [each.replace(kind=inspect.Parameter.KEYWORD_ONLY) for each in (*own, *OPTIONS.values())]
-
-    @wraps(command)
-    def run(**given: Any) -> None:  # noqa: ANN401 - whatever the command takes
-        options = LedgerOptions(**{name: given.pop(name) for name in OPTIONS})
-        command(ledger=options, **given)
-
-    run.__signature__ = inspect.Signature(together)  # type: ignore[attr-defined]
-    run.__annotations__ = {each.name: each.annotation for each in together}
-    return run
+with_ledger: Final = with_options("ledger", LedgerOptions)
+"""Replaces a command's `ledger` parameter by the connection options, passed as `LedgerOptions`."""

@@ -30,7 +30,7 @@ from identity.service.folder import LedgerSettings, ServiceFolder, Settings
 from identity.tls import LOOPBACK
 from identity.wire import identity_pb2 as wire
 from wattloom.formats import relative_to
-from wattloom.terminal import fail, host_and_port, require_replaceable, tell, warn
+from wattloom.terminal import AsJson, fail, host_and_port, require_replaceable, tell, warn
 
 Service = Annotated[Path, typer.Argument(help="Folder of the identity service, such as service.")]
 Root = Annotated[
@@ -344,7 +344,7 @@ def list_certificates(
     only_valid: Annotated[
         bool, typer.Option(help="Leave out revoked, replaced and expired certificates.")
     ] = False,
-    as_json: Annotated[bool, typer.Option("--json", help="Print JSON instead of text.")] = False,
+    as_json: AsJson = False,
     passphrase_file: PassphraseFile = None,
 ) -> None:
     """List the issued certificates, in the order of the log."""

@@ -5,7 +5,7 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
-from contextlib import AsyncExitStack, closing
+from contextlib import AsyncExitStack
 from itertools import cycle
 from pathlib import Path
 from typing import Any, Final
@@ -140,7 +140,7 @@ class _Day:
         servers.start(HOMES_OF, Kind.SERVICE, "market", "serve", str(town.path))
         start_s = self._made.tomorrow.start
         opened = asyncio.ensure_future(await_session(self._utility, town.party("utility"), start_s))
-        with closing(town.records()) as records:
+        with town.records() as records:
             try:
                 while not (await asyncio.wait([opened], timeout=LOOK_S))[0]:
                     servers.require_running(HOMES_OF, Kind.SERVICE)
@@ -152,7 +152,7 @@ class _Day:
 
     async def _end_session(self) -> None:
         """Wait until the service has stored its plans, so this work is not counted in the next step."""
-        with closing(self._made.town.records()) as records:
+        with self._made.town.records() as records:
             while records.last_of(Duty.SESSION) is None:
                 self._servers.require_running(HOMES_OF, Kind.SERVICE)
                 await asyncio.sleep(LOOK_S)

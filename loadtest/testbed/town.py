@@ -93,7 +93,7 @@ def make_town(servers: Servers, traffic: Traffic) -> NoonTown:
     houses = _houses(traffic.homes)
     at_home, hosted = houses[: traffic.agents], houses[traffic.agents :]
     town.add_homes([each.household for each in houses], now_s=now_s)
-    with closing(town.records()) as records:
+    with town.records() as records:
         records.put_households(_moved_home(town, each.household) for each in at_home)
         for number in range(LOAD_DAYS + 1):
             slots = slice(number * SLOTS, number * SLOTS + (SLOTS // 2 if number == LOAD_DAYS else SLOTS))

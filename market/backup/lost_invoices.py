@@ -1,7 +1,6 @@
 """Invoices after a restore: hold them until the operator names the last number sent, then resume."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing
 from datetime import date, timedelta
 from pathlib import Path
 from types import MappingProxyType
@@ -71,7 +70,7 @@ def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap
     folder = town.invoices
     before = numbering.read_gap(folder)
     days = [local_time(at_s, town.settings.zone).date() for at_s in _runs(town, made_at_s, now_s)]
-    with closing(town.records()) as records:
+    with town.records() as records:
         homes = tuple(each.home for each in records.households())
     gap = replace(
         before,
@@ -113,7 +112,7 @@ def resume(
         require_at_least(last_invoice, known + (most_lost + 1) // 2, "the printed numbers lead up to")
     require_at_least(last_invoice, known, "the backup has" if known == own else "the copy has")
     require_at_least(last_invoice, gap.seen_number, "the ledger has a payment of")
-    with closing(town.records()) as records:
+    with town.records() as records:
         homes = {each.home for each in records.households()}
         entered = set() if gap.restored_homes is UNSET else homes.difference(gap.restored_homes)
         misnamed = misnamed_homes(town, records, [each for each in found if each.home in entered])
@@ -130,7 +129,7 @@ def resume(
         erased = {each.name for each in town.keys.iterdir()} - homes
         named = (homes - entered) | erased | {each.home for each in found}
         unknown_meters = _take_terms_and_weights(town, copy, named)
-    with closing(town.records()) as records:  # before the merge, after which no invoice counts as new
+    with town.records() as records:  # before the merge, after which no invoice counts as new
         decided_homes = late_decision_backup.restore_decisions(town, records, decisions, found)
         ended_requests = end_credit_requests(records, found, has_lost=last_invoice > known)
     doubt_waiting(folder, copy)
@@ -217,7 +216,7 @@ def _earnings_cents(folder: Path, copied: list[IssuedInvoice]) -> dict[str, int]
 
 def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:
     """Yield the due times of invoice runs that were not complete when the backup was taken."""
-    with closing(town.records()) as records:
+    with town.records() as records:
         last = records.last_entry()
         waiting = records.entries(WAITS)
         newest = records.last_of(Duty.INVOICES)

@@ -7,7 +7,7 @@ repeated.
 import asyncio
 import shutil
 from collections.abc import Sequence
-from contextlib import aclosing, closing
+from contextlib import aclosing
 from enum import StrEnum
 from pathlib import Path
 from typing import Final
@@ -159,7 +159,7 @@ def _root_of(town: Town) -> bytes:
 
 
 def _homes(town: Town) -> list[Household]:
-    with closing(town.records()) as records:
+    with town.records() as records:
         return homes_with_keys(town, records)
 
 

@@ -9,7 +9,7 @@ import asyncio
 import secrets
 import time
 from collections.abc import Collection, Iterable, Mapping
-from contextlib import aclosing, closing
+from contextlib import aclosing
 from enum import StrEnum
 from pathlib import Path
 from typing import Final, TypeVar
@@ -463,7 +463,7 @@ async def delegate_members(town: Town, root_registrar: AsyncClient) -> None:
     """Let the market's issuing CA manage all of its members, also those with keys elsewhere."""
     names = {file.parent.name for file in town.keys.glob("*/client.pem")}
     names |= {note.stem for pattern in ("*.handed", "*.lost") for note in town.keys.glob(pattern)}
-    with closing(town.records()) as records:
+    with town.records() as records:
         names |= {each.home for each in records.households()}
         names |= {f"meter-{each.lfdi}" for each in records.certified_meters()}
     parties = [town.party(name) for name in sorted(names) if town.is_ledger_name(name)]
@@ -522,7 +522,7 @@ async def renew_keys(
     ------
     RenewalRefused, ClientError : finished steps remain valid, and the next call does the rest
     """
-    with closing(town.records()) as records:
+    with town.records() as records:
         homes = homes_with_keys(town, records)
     if unknown := set(take_back) - {each.home for each in homes}:
         raise RenewalRefused(

@@ -145,7 +145,7 @@ def _require_blocks(town: Town) -> None:
     folder = town.ledger()
     if (folder.data_path / "data.mdb").exists():
         return
-    with closing(town.records()) as records:
+    with town.records() as records:
         if (last := records.last_entry()) is None:
             is_lost = town.has_billed_without_journal(records)
         else:
@@ -238,7 +238,7 @@ def resting_clock(town: Town) -> Clock:
     town.clock_guard().require()
     if not town.is_simulated or town.settings.ledger.gateways:
         return LiveClock()
-    with closing(town.records()) as records:
+    with town.records() as records:
         last = records.last_entry()
     return ReplayClock(town.ledger().genesis().genesis_time.seconds if last is None else last.at_s)
 

@@ -1,6 +1,5 @@
 """`wattloom bill audit --period`: audit a market's daily bills by the statements in its records."""
 
-from contextlib import closing
 from dataclasses import replace
 from datetime import date, timedelta
 from functools import partial
@@ -24,7 +23,7 @@ def audit_market(folder: Path, period: str, ledger: LedgerOptions) -> None:
     first, count = days_of(period)
     ledger = replace(ledger, town=folder, member=ledger.member or "auditor")
     unbilled, is_wrong = [], False
-    with closing(town.records()) as records:
+    with town.records() as records:
         for day in (first + timedelta(days=more) for more in range(count)):
             start_s = town.settings.slots_of(day).start
             if not (statements := records.statements(start_s, start_s + 1)):

@@ -8,6 +8,7 @@ import typer
 
 from chaincode.services.records import HOUR_S
 from market.commands.grid.desk import GridLedgerAccess, print_record
+from market.commands.options import day_option
 from market.grid import limits, parsing
 from market.grid.figures import GroupFigures, figures_of
 from market.local_time import SlotCalendar, time_zone
@@ -104,7 +105,7 @@ def show_limits(
     ledger: LedgerOptions,
     day: Annotated[
         datetime | None,
-        typer.Option(formats=["%Y-%m-%d"], help="Day to show, such as 2026-01-15. Default: tomorrow."),
+        day_option("Day to show, such as 2026-01-15. Default: tomorrow."),
     ] = None,
     zone: Annotated[
         str | None,

@@ -1,6 +1,5 @@
 """`wattloom grid status`, `event` and `audit`: homes' offers and deliveries, and their verification."""
 
-from contextlib import closing
 from typing import Annotated
 
 import msgspec
@@ -96,7 +95,7 @@ def event(name: ProgrammeName, start: Start, ledger: LedgerOptions, as_json: AsJ
         found = await operator.read_event(client, ref)
         if not (ledger.town / "keys" / "utility").is_dir():  # only the utility has copies of old days
             return EventReport(event=found, promises=await operator.list_promises(client, ref))
-        with closing(Town(ledger.town).records()) as records:
+        with Town(ledger.town).records() as records:
             promises = await operator.list_promises(WithArchive(client, records), ref)
         return EventReport(event=found, promises=promises)
 
@@ -139,7 +138,7 @@ def audit(ledger: LedgerOptions, days: Days = SHOWN_DAYS) -> None:
     settled = [each for each in reversed(_overview(desk, days).events) if each.phase is Phase.SETTLED]
 
     async def check(client: AsyncClient) -> list[list[str]]:
-        with closing(town.records()) as records:
+        with town.records() as records:
             return [await audit_event(client, records, town.settings, each) for each in settled]
 
     findings = desk.run(check)

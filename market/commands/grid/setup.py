@@ -1,7 +1,6 @@
 """`wattloom grid enrol`, `fund` and `refund`: a utility gives a grid operator its key and its money."""
 
 import asyncio
-from contextlib import closing
 from dataclasses import replace
 from decimal import Decimal
 from pathlib import Path
@@ -15,6 +14,7 @@ from chaincode.api.records import split_party
 from identity import digests, files
 from identity.credentials import ClientIdentity
 from market.commands.grid.desk import GridLedgerAccess
+from market.commands.options import Folder, open_market
 from market.grid import operator, parsing
 from market.storage.folder import GRID_OPERATOR, SETTINGS, Town
 from market.storage.ledger import endpoint_of
@@ -39,7 +39,7 @@ OperatorName = Annotated[str, typer.Option("--name", help="Name of the grid oper
 
 
 def enrol(
-    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
+    folder: Folder,
     to: Annotated[
         Path | None,
         typer.Option(
@@ -138,7 +138,7 @@ def _log_key(town: Town, name: str, certificate: bytes) -> None:
     from market.storage.records.change_log import ChangeSubject
 
     texts = {"name": name, "certificate": digests.client_id(certificate)}
-    with closing(town.records()) as records:
+    with town.records() as records:
         log_action(records, command_user(), ChangeSubject.GRID_OPERATOR, "", {}, texts)
 
 
@@ -206,8 +206,7 @@ def _log_payment(folder: Path, payment: Amount, *, is_refund: bool) -> None:
     texts = {"amount": f"{amount:.2f}" if amount == round(amount, 2) else f"{amount:f}"}
     texts["transfer"] = payment.reference
     try:
-        town = Town(folder)
-        with closing(town.records()) as records:
+        with open_market(folder) as (town, records):
             home = name if records.household(name) is not None or name in town.erased_homes() else ""
             named = {} if home else {"name": name}
             log_action(records, command_user(), ChangeSubject.DEPOSIT, home, {}, named | texts)

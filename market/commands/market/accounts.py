@@ -1,8 +1,6 @@
 """Commands of `wattloom market` for customers' accounts: their statements, and homes that share one."""
 
 from collections.abc import Sequence
-from contextlib import closing
-from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -13,6 +11,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.open_books import open_books
 from market.billing.bank.reasons import reason_in_words
 from market.billing.invoicing.ranges import find_number, with_printed
+from market.commands.options import Folder, HomeName
 from market.office.bank.accounts import join
 from market.office.bank.deposits import stored_deposits, with_deposits
 from market.office.changes.change_log import command_user
@@ -20,8 +19,6 @@ from market.office.customers.lookup import homes_customers
 from market.storage.folder import Town
 from market.units import money
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
-
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 
 def account(
@@ -46,7 +43,7 @@ def account(
         fail("name a home or --invoice, not both")
     numbers = [] if invoice is None else [find_number(town.invoices, invoice)]
     books = open_books(town.invoices, including=numbers) if home is None else Receivables(town.invoices, home)
-    with closing(town.records()) as records:
+    with town.records() as records:
         if home is not None and home not in books.tenancies and home not in homes_customers(town, records):
             fail(f"{home[:80]!r} has no customer; see `wattloom market homes {folder}`")
     if invoice is not None:
@@ -84,7 +81,7 @@ def join_accounts(
     town = Town(folder)
     if write:
         town.require_log()
-    with closing(town.records()) as records:
+    with town.records() as records:
         if write and not separate:
             hold_join(town, records, command_user(), homes, anyway=anyway)
         found = join(town, records, homes, separate=separate, anyway=anyway, save=write)
@@ -95,7 +92,7 @@ def join_accounts(
 
 def deposit(
     folder: Folder,
-    home: Annotated[str, typer.Argument(help="Name of a home, such as home0001.")],
+    home: HomeName,
     amount: Annotated[str, typer.Argument(help="Amount that has come to your bank account, such as 20.00.")],
     reference: Annotated[
         str,

@@ -1,15 +1,13 @@
 """`wattloom market approvals`: the requests that wait for a second person."""
 
-from contextlib import closing
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from market.commands.options import Folder, open_market
 from market.office.cells import printable
 from market.office.changes.change_log import command_user
 from market.office.today import bank_today
-from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from market.units import money
 from network.client import ClientError
@@ -21,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def approvals(
-    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
+    folder: Folder,
     number: Annotated[
         int | None, typer.Argument(help="Request to show in full, such as 17. Default: list all.")
     ] = None,
@@ -41,8 +39,7 @@ def approvals(
 
     if (approve and reject) or (number is None and (approve or reject)):
         fail("name one request by its number, with either --approve or --reject")
-    town = Town(folder)
-    with closing(town.records()) as records:
+    with open_market(folder) as (town, records):
         waiting = waiting_requests(records)
         if number is None:
             return show_json(waiting) if as_json else _list(waiting)

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Iterator
-from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
@@ -11,8 +10,8 @@ import typer
 from identity.certificates import Authority
 from identity.parsing import describe
 from identity.passphrases import PassphraseFile, read_passphrase
-from market.commands.market.backup import Folder
 from market.commands.market.keys import keep_root_certificate, while_stopped
+from market.commands.options import Folder
 from market.storage.folder import Town
 from wattloom.terminal import AsJson, fail, show_facts, show_progress, tell, warn
 
@@ -106,14 +105,14 @@ def _log(town: Town, taken_back: list[str] | None = None) -> str:
 
     chain = town.member("utility").chain
     ends = describe(chain[0]).not_after[:10]
-    with closing(town.records()) as records:
+    with town.records() as records:
         log_renewal(records, ends, chain[1], taken_back or ())
     return ends
 
 
 def _others_to_certify(town: Town) -> Iterator[str]:
     """Name the members whose keys are not in the market's folder, and say how they get new certificates."""
-    with closing(town.records()) as records:
+    with town.records() as records:
         meters = [each.serial for each in records.certified_meters() if each.revoked_s is None]
     if meters:
         yield "on each of these meters, delete client.key and client.pem, and restart it: " + ", ".join(

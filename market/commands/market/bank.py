@@ -1,7 +1,6 @@
 """Commands of `wattloom market` for money that comes back: statements, arrears, second debits, refunds."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Annotated, TypeVar
@@ -13,6 +12,7 @@ from market.billing.bank.delivery import read_file
 from market.billing.bank.items import Receivables, State
 from market.billing.bank.reasons import reason_in_words
 from market.billing.invoicing.ranges import find_numbers, name_invoices, with_printed
+from market.commands.options import Folder
 from market.office.bank.bank_files import as_bank
 from market.office.bank.service import BankService, BookingResult, LaterOrders
 from market.office.today import bank_today
@@ -24,7 +24,7 @@ from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
 T = TypeVar("T")
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
 Numbers = Annotated[list[str], typer.Argument(help="Invoice numbers, such as 17 or RE-2026-0001.")]
 Book = Annotated[bool, typer.Option("--write", help="Book it. Default: only show what would be booked.")]
 Write = Annotated[bool, typer.Option("--write", help="Write the bank file. Default: only show its payments.")]
@@ -210,7 +210,7 @@ def at_desk(folder: Path, act: Callable[[BankService], Awaitable[T]]) -> T:
     town = Town(folder)
     endpoint = endpoint_of(town)
     try:
-        with closing(town.records()) as records:
+        with town.records() as records:
             today = bank_today(town, records, endpoint.clock)
             return as_bank(town, endpoint, lambda client: act(GuardedBankDesk(town, records, client, today)))
     except ClientError as error:

@@ -1,7 +1,6 @@
 """`wattloom market bank-files` and `bookkeeping`."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import closing
 from datetime import date, datetime
 from functools import partial
 from pathlib import Path
@@ -11,6 +10,7 @@ import msgspec
 import typer
 
 from identity import files
+from market.commands.options import Folder, month_option
 from market.endpoint import LedgerClient
 from market.office.today import bank_today, market_today
 from market.storage.folder import Town
@@ -26,7 +26,6 @@ T = TypeVar("T")
 Named = Callable[[int], str]
 """Names an invoice by its running number."""
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 FILES = 12
 """Number of recent files listed; JSON has all."""
@@ -86,7 +85,7 @@ def bank_files(
 
     if release or write or not_handed_in:
         town.require_log()
-    with closing(town.records()) as records:
+    with town.records() as records:
         today = bank_today(town, records, endpoint_of(town).clock)
         if renew is not None:
             name = Path(renew).name
@@ -115,11 +114,7 @@ def bookkeeping(
     folder: Folder,
     month: Annotated[
         datetime | None,
-        typer.Option(
-            formats=["%Y-%m"],
-            metavar="YYYY-MM",
-            help="Month of the invoices' dates and the bank's bookings, such as 2026-05. Default: none.",
-        ),
+        month_option("Month of the invoices' dates and the bank's bookings, such as 2026-05. Default: none."),
     ] = None,
     to: Annotated[
         Path | None,
@@ -161,7 +156,7 @@ def bookkeeping(
             written.append(to / f"{export.month}-{name}.csv")
             files.replace(written[-1], content, mode=files.PRIVATE)
     if to is not None and year is not None:
-        with closing(town.records()) as records:
+        with town.records() as records:
             for statement in yearly_statements(town, records, year, market_today(town, records)):
                 written.append(to / statement.name)
                 files.replace(written[-1], statement.pdf, mode=files.PRIVATE)

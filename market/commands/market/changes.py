@@ -1,7 +1,6 @@
 """`wattloom market changes` and `verify-log`: the log of changes, its approvals and its notices."""
 
 import asyncio
-from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
@@ -9,7 +8,8 @@ import typer
 
 from chaincode.registry.change_logs import RecordedLogHead
 from identity import files
-from market.commands.market.customers import Folder, Semicolons
+from market.commands.market.customers import Semicolons
+from market.commands.options import Folder, open_market
 from market.local_time import local_time
 from market.office.cells import printable, spelled_out
 from market.office.changes import change_notices, log_verification
@@ -52,8 +52,7 @@ def changes(
     as_json: AsJson = False,
 ) -> None:
     """Show who has changed customers, bank accounts and tariffs, and approve new IBANs."""
-    town = Town(folder)
-    with closing(town.records()) as records:
+    with open_market(folder) as (town, records):
         if home is not None and not is_known(records, home):
             fail(f"{home}: is not a home of this market; see wattloom market homes {folder}")
         if letters is not None and letters.exists():
@@ -85,7 +84,7 @@ def verify_log(folder: Folder, as_json: AsJson = False) -> None:
         heads = asyncio.run(_read_heads(town))
     except ClientError as error:
         heads, problem = [], f"the hashes fit each other, but the ledger cannot be asked: {error}"
-    with closing(town.records()) as records:
+    with town.records() as records:
         try:
             found = log_verification.verify_log(records, heads or [])
         except log_verification.LogTampered as tampered:

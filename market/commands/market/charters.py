@@ -2,13 +2,14 @@
 
 import textwrap
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Annotated, NamedTuple
 
 import typer
 
 from chaincode.metering.joint_records import Charter
+from market.commands.options import Folder
 from market.office.changes.change_log import command_user, log_charter
 from market.office.partners import charters as office
 from market.office.partners.charter_words import charter_words, state_in_words
@@ -22,7 +23,7 @@ from wattloom.terminal import AsJson, fail, show_json, tell
 TIMEOUT_S = 20.0
 LINE_WIDTH = 100
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
 CharterId = Annotated[
     str, typer.Argument(metavar="ID", help="ID of the charter, as printed by `wattloom market charters`.")
 ]
@@ -42,7 +43,7 @@ def _desk(folder: Path, *, write: bool = False) -> Iterator[_Desk]:
     endpoint = endpoint_of(town)
     try:
         with (
-            closing(town.records()) as records,
+            town.records() as records,
             endpoint.blocking_client(town.member("utility"), patience_s=TIMEOUT_S) as utility,
         ):
             if write:

@@ -1,7 +1,6 @@
 """Deposits: a family's own money in its account on the ledger, which no invoice uses or pays out."""
 
 import re
-from contextlib import closing
 
 from chaincode.accounts.records import Account, Amount, Party, PaymentRef
 from chaincode.api import NotFound
@@ -37,7 +36,7 @@ def book_deposit(
     ------
     DepositRefused, ClientError
     """
-    with closing(town.records()) as records:
+    with town.records() as records:
         if records.household(home) is None and home not in town.erased_homes():
             raise DepositRefused(f"{home[:64]}: is no home of this market; check its name")
     if cents <= 0:
@@ -78,7 +77,7 @@ def book_deposit(
         town.require_log()
     balance_cents = as_bank(town, ledger.endpoint_of(town), book)
     if save:
-        with closing(town.records()) as records:
+        with town.records() as records:
             texts = {"amount": money(change_cents), "transfer": reference}
             log_action(records, command_user(), ChangeSubject.DEPOSIT, home, {}, texts)
     return balance_cents

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from market.billing.invoicing.ranges import find_number
-from market.storage.folder import Town
+from market.commands.options import Folder, HomeName, day_option, open_market
 from market.units import money
 from wattloom.terminal import AsJson, show_json, show_table, warn
 
@@ -18,8 +18,7 @@ if TYPE_CHECKING:
     from market.billing.invoicing.issued import IssuedInvoice
     from market.office.invoice_runs.single_documents import DocumentService
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
-Home = Annotated[str, typer.Argument(help="Name of a home, such as home0001.")]
+
 Number = Annotated[str, typer.Argument(help="Invoice number, such as 17 or RE-2026-0001.")]
 Amount = Annotated[str, typer.Argument(help="Amount without VAT, such as 12.50.")]
 Text = Annotated[str, typer.Option(help="Text of the invoice's line, such as 'Meter test'.")]
@@ -33,14 +32,14 @@ Vat = Annotated[
 ]
 Day = Annotated[
     datetime | None,
-    typer.Option(formats=["%Y-%m-%d"], help="Day of the service, such as 2026-03-10. Default: today."),
+    day_option("Day of the service, such as 2026-03-10. Default: today."),
 ]
 Write = Annotated[bool, typer.Option("--write", help="Write it. Default: a preview.")]
 
 
 def invoice_terms(
     folder: Folder,
-    home: Home,
+    home: HomeName,
     period: Annotated[
         Literal["month", "quarter", "year", "market"] | None,
         typer.Option(help="Invoice period, such as year; market: as in market.toml. Default: unchanged."),
@@ -78,7 +77,7 @@ def invoice_terms(
 
 def charge(
     folder: Folder,
-    home: Home,
+    home: HomeName,
     amount: Amount,
     text: Text,
     vat: Vat = "",
@@ -98,7 +97,7 @@ def charge(
 
 def credit(
     folder: Folder,
-    home: Home,
+    home: HomeName,
     amount: Amount,
     text: Text,
     vat: Vat = "",
@@ -142,8 +141,7 @@ def _desk(folder: Path) -> Iterator["DocumentService"]:
     from market.office.approvals.service import GuardedDocumentDesk
     from market.office.today import bank_today
 
-    town = Town(folder)
-    with closing(town.records()) as records:
+    with open_market(folder) as (town, records):
         yield GuardedDocumentDesk(town, records, bank_today(town, records, time.time))
 
 

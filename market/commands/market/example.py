@@ -3,7 +3,7 @@
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import replace
 from datetime import date, timedelta
 from functools import partial
@@ -281,7 +281,7 @@ def prepare_for_visit(examples: Sequence[Replayed], past: Past, urls: Sequence[s
     `urls` are the addresses of their portals, to which the invoices link.
     """
     for place, (each, name, url) in enumerate(zip(examples, NAMES, urls, strict=False)):
-        with closing(each.town.records()) as records:
+        with each.town.records() as records:
             homes = _sunny_first(each, records)
             if not is_peer_to_peer(each):  # sharing alone shows the visitor what the market brings
                 records.choose_orders(homes[0], allowed=False)
@@ -297,7 +297,7 @@ def _cool_neighbour(example: Replayed) -> None:
     """Let the agent of the visitor's neighbour cool its house and learn it, if the weather is known."""
     neighbours = cast_of(example)[1:]
     if neighbours and example.houses.outdoor_c(np.array([example.start_s])) is not None:
-        with closing(example.town.records()) as records:
+        with example.town.records() as records:
             home = records.change_household(
                 neighbours[0], heat_pump=HeatPump(cooling=Cooling()), learns_house=True
             )
@@ -318,7 +318,7 @@ def connect(examples: Sequence[Replayed]) -> list[Replayed]:
     The shown homes get one, their neighbours, and enough to witness. Other readings come unsigned.
     """
     first = examples[0]
-    with closing(first.town.records()) as records:
+    with first.town.records() as records:
         if records.last_entry() is not None or has_identity_service(first.town):
             return list(examples)
     count = math.ceil(WITNESSES / len(examples))
@@ -330,7 +330,7 @@ def connect(examples: Sequence[Replayed]) -> list[Replayed]:
 
 def cast_of(example: Replayed) -> list[str]:
     """Return the visitor's home, followed by the other hosted homes, those with least PV surplus first."""
-    with closing(example.town.records()) as records:
+    with example.town.records() as records:
         shown, *others = _sunny_first(example, records)
         hosted = {each.home for each in records.households() if each.is_hosted}
     return [shown, *(each for each in reversed(others) if each in hosted)]
@@ -386,7 +386,7 @@ def _sunny_first(example: Replayed, records: Records) -> list[str]:
 
 def cooled_homes(example: Replayed) -> list[str]:
     """Return the homes that cool, apart from the visitor's. A demo of an earlier release has none."""
-    with closing(example.town.records()) as records:
+    with example.town.records() as records:
         shown = _sunny_first(example, records)[0]
         pumps = {each.home: each.heat_pump for each in records.households() if each.home != shown}
     return [home for home, pump in pumps.items() if pump and pump.cooling]

@@ -1,12 +1,11 @@
 """`wattloom market held-readings`: the readings that wait for a clerk."""
 
-from contextlib import closing
 from datetime import datetime
-from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from market.commands.options import Folder, HomeNames, day_option, open_market, require_homes
 from market.local_time import name_days
 from market.office.changes.change_log import command_user
 from market.office.homes import held_readings as held
@@ -17,13 +16,11 @@ from wattloom.terminal import AsJson, fail, show_json, show_table, tell
 
 
 def held_readings(
-    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
-    homes: Annotated[
-        list[str] | None, typer.Argument(help="Names of homes, such as home0001. Default: all.")
-    ] = None,
+    folder: Folder,
+    homes: HomeNames = None,
     day: Annotated[
         datetime | None,
-        typer.Option(formats=["%Y-%m-%d"], help="Only this day, such as 2026-03-14. Default: all days."),
+        day_option("Only this day, such as 2026-03-14. Default: all days."),
     ] = None,
     accept: Annotated[
         bool,
@@ -43,10 +40,8 @@ def held_readings(
     """
     if accept and refuse:
         fail("give either --accept or --refuse")
-    town = Town(folder)
-    with closing(town.records()) as records:
-        if unknown := sorted({*(homes or ())} - records.households_of(homes or ()).keys()):
-            fail(f"{unknown[0]}: is not a home of this market; see `wattloom market homes {folder}`")
+    with open_market(folder) as (town, records):
+        require_homes(town, records, homes or ())
         take_again(town, records)
         found = _matching(held.list_held(town, records), homes or [], day)
         if as_json:

@@ -11,6 +11,7 @@ import typer
 
 from market.agents.bounds import BOUNDS
 from market.commands.market.split import show_months
+from market.commands.options import Folder, HomeName, day_option
 from market.households.household import HomeBattery, Household
 from market.local_time import local_time
 from market.meter_files.curves.plausibility import LARGEST_CONNECTION_KW
@@ -28,8 +29,6 @@ from market.storage.readings.silent_meters import SilentMeter, silent_meters
 from market.storage.readings.split_import import UnknownMeters
 from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_table, warn
-
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 NAMED: Final = 5
 """Meters in one line of the table; JSON has all."""
@@ -71,11 +70,7 @@ def add_home(
     ] = 2.5,
     since: Annotated[
         datetime | None,
-        typer.Option(
-            formats=["%Y-%m-%d"],
-            metavar="YYYY-MM-DD",
-            help="First day on which the home takes part, such as 2026-12-01. Default: tomorrow.",
-        ),
+        day_option("First day on which the home takes part, such as 2026-12-01. Default: tomorrow."),
     ] = None,
 ) -> None:
     """Add a home, for which the market plans and trades."""
@@ -87,7 +82,7 @@ def add_home(
     battery = None if battery_kwh is None else HomeBattery(capacity_kwh=battery_kwh, power_kw=battery_kw)
     town = Town(folder)
     town.require_full_supply("import the member's metering points with `wattloom market import-homes`")
-    with closing(town.records()) as records:
+    with town.records() as records:
         now_s = market_now_s(town, records)
     tomorrow = local_time(now_s, town.settings.zone).date() + timedelta(days=1)
     home = Household(
@@ -99,7 +94,7 @@ def add_home(
         since=tomorrow if since is None else since.date(),
     )
     town.add_homes([home], now_s=now_s)
-    with closing(town.records()) as records:
+    with town.records() as records:
         log_home(town, records, None, home)
     typer.echo(f"{name}: takes part from {home.since} on; its keys are in {folder / 'keys' / name}")
     if town.settings.trading.kind == "peer-to-peer":
@@ -112,14 +107,12 @@ def add_home(
 
 def change_home(
     folder: Folder,
-    name: Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")],
+    name: HomeName,
     until: Annotated[
         datetime | None,
-        typer.Option(
-            formats=["%Y-%m-%d"],
-            metavar="YYYY-MM-DD",
-            help="Last day of a home that moves out or withdraws its consent, such as 2026-12-31; up to 58 "
-            "days ago. Default: unchanged.",
+        day_option(
+            "Last day of a home that moves out or withdraws its consent, such as 2026-12-31; up to 58 "
+            "days ago. Default: unchanged."
         ),
     ] = None,
     meter: Annotated[

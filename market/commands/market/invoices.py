@@ -4,13 +4,13 @@ import asyncio
 import shlex
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from identity import files
+from market.commands.options import Folder
 from market.storage.folder import Town
 from market.units import money
 from network.client import ClientError, Refused
@@ -32,7 +32,7 @@ WAYS = {
 
 
 def invoices(
-    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
+    folder: Folder,
     write: Annotated[
         bool, typer.Option("--write", help="Write the invoices and the bank's files. Default: a preview.")
     ] = False,
@@ -72,7 +72,7 @@ def invoices(
         _require_folder_for_drafts(drafts, folder, is_preview=not (write or is_list or search))
     town = Town(folder)
     planned = list["IssuedInvoice"]()
-    with closing(town.records()) as records:
+    with town.records() as records:
         if is_list or search:
             listed = read_listed(town, find_invoices(town, records, search or ""))
             if as_json:

@@ -1,7 +1,6 @@
 """`wattloom market renew-keys` and `replace-key`."""
 
 import asyncio
-from contextlib import closing
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Annotated
 
@@ -11,7 +10,7 @@ from identity import files
 from identity.certificates import Authority
 from identity.credentials import load_pem, to_pem
 from identity.parsing import describe
-from market.commands.market.backup import Folder
+from market.commands.options import Folder
 from market.storage.folder import Town
 from wattloom.file_locks import lock_file
 from wattloom.terminal import AsJson, fail, show_facts, show_progress, tell, warn
@@ -67,7 +66,7 @@ def renew_keys(
     damaged = by[renewal.RenewalResult.DAMAGED_KEY]
     taken_back = [name for name in take_back or () if name not in damaged]
     ends = describe(town.member("utility").certificate).not_after[:10]
-    with closing(town.records()) as records:
+    with town.records() as records:
         log_renewal(records, ends, issuer.chain[0] if issuer else None, taken_back)
     facts: dict[str, object] = {"keys_end": ends, "renewed": len(by[renewal.RenewalResult.RENEWED])}
     named = {"in_browser": in_browser, "unknown_key": unknown, "damaged_key": damaged}

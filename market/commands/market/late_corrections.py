@@ -2,18 +2,16 @@
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import closing
 from datetime import datetime
-from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from market.billing.invoicing.late_amounts import LateCorrection
 from market.billing.invoicing.months import days_of
+from market.commands.options import Folder, HomeNames, month_option, open_market, require_homes
 from market.local_time import name_days
 from market.office.today import market_today
-from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from market.units import money
 from network.client import ClientError
@@ -21,16 +19,13 @@ from wattloom.terminal import AsJson, fail, show_json, show_table, tell
 
 
 def late_corrections(
-    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
-    homes: Annotated[
-        list[str] | None, typer.Argument(help="Names of homes, such as home0001. Default: all.")
-    ] = None,
+    folder: Folder,
+    homes: HomeNames = None,
     month: Annotated[
         datetime | None,
-        typer.Option(
-            formats=["%Y-%m"],
-            help="Only this month, such as 2026-03. Its closed days are also searched for readings that an "
-            "earlier release has not billed. Default: all months, without a search.",
+        month_option(
+            "Only this month, such as 2026-03. Its closed days are also searched for readings that an "
+            "earlier release has not billed. Default: all months, without a search."
         ),
     ] = None,
     confirm: Annotated[
@@ -48,10 +43,8 @@ def late_corrections(
 
     if confirm and settled:
         fail("give either --confirm or --settled")
-    town = Town(folder)
-    with closing(town.records()) as records:
-        if unknown := sorted({*(homes or ())} - records.households_of(homes or ()).keys()):
-            fail(f"{unknown[0]}: is not a home of this market; see `wattloom market homes {folder}`")
+    with open_market(folder) as (town, records):
+        require_homes(town, records, homes or ())
         today = market_today(town, records)
         for day in days_of(month.date()) if month else ():
             if day < town.earliest_day(today):

@@ -3,7 +3,6 @@
 import time
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import closing
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -16,7 +15,8 @@ from market.billing.invoicing.numbering import REMINDERS
 from market.billing.invoicing.ranges import name_invoices
 from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.reminders import read_reminders
-from market.commands.market.bank import Folder, at_desk
+from market.commands.market.bank import at_desk
+from market.commands.options import Folder, day_option
 from market.office.bank.reminders import (
     ListedReminder,
     ReminderRun,
@@ -113,7 +113,7 @@ def mail(
     town = Town(folder)
     found = list[Mailing]()
     problem = ""
-    with closing(town.records()) as records:
+    with town.records() as records:
         room = PostRoom(town, records, market_now_s(town, records) if town.is_simulated else int(time.time()))
         if redraw and not documents:
             fail("--redraw: name the documents, such as invoice-17")
@@ -161,19 +161,13 @@ def by_post(
     ] = None,
     printed_until: Annotated[
         datetime | None,
-        typer.Option(
-            formats=["%Y-%m-%d"],
-            metavar="DAY",
-            help="Mark all batches up to this day as printed, such as 2026-05-31. Default: none.",
-        ),
+        day_option("Mark all batches up to this day as printed, such as 2026-05-31. Default: none."),
     ] = None,
     since: Annotated[
         datetime | None,
-        typer.Option(
-            formats=["%Y-%m-%d"],
-            metavar="DAY",
-            help="First day to include, such as 2026-06-01; --to then writes printed batches too. "
-            "Default: all that wait, and the printed ones of 100 days.",
+        day_option(
+            "First day to include, such as 2026-06-01; --to then writes printed batches too. "
+            "Default: all that wait, and the printed ones of 100 days."
         ),
     ] = None,
     as_json: AsJson = False,
@@ -189,7 +183,7 @@ def by_post(
     if to is not None and not to.is_dir():
         fail(f"--to {to}: is no folder; make it first")
     damage = list[DamagedDocuments]()
-    with closing(town.records()) as records:
+    with town.records() as records:
         dispatch = Dispatch(town, records, bank_today(town, records, time.time))
         for batch in [post.find_batch(dispatch, name.removesuffix(".pdf")) for name in printed or ()]:
             post.mark_printed(dispatch, batch)

@@ -1,7 +1,6 @@
 """Commands of `wattloom market` for certified meters."""
 
 import json
-from contextlib import closing
 from datetime import datetime
 from pathlib import Path
 from typing import Annotated, Final
@@ -12,6 +11,7 @@ from chaincode.governance.messages import AddManufacturer, Status
 from identity import files
 from identity.credentials import ClientIdentity, load_pem, load_roots
 from identity.passphrases import PassphraseFile, read_passphrase
+from market.commands.options import Folder, day_option, open_market
 from market.local_time import local_time
 from market.office.changes.change_log import changing_manufacturers, command_user
 from market.office.homes.meter_administration import (
@@ -30,8 +30,6 @@ from market.storage.settings import MarketSettings
 from network.client import NotAnswered
 from network.consortium import governance
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
-
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 VOTE_PATIENCE_S: Final = 10
 ALL_INTERFACES: Final = ("0.0.0.0", "[::]")  # noqa: S104 - only compared
@@ -61,7 +59,7 @@ def trust_manufacturer(
     town = Town(folder)
     voter = None if admin is None else ClientIdentity.load(admin, password=read_passphrase(passphrase_file))
     root = load_pem(certificate)[0]
-    with closing(town.records()) as records, changing_manufacturers(town, records, command_user()):
+    with town.records() as records, changing_manufacturers(town, records, command_user()):
         name = enrolment.trust_manufacturer(town, root)
     typer.echo(f"meters of {name} can be enrolled")
     if town.settings.ledger.gateways:
@@ -106,7 +104,7 @@ def enrol_meter(
     """
     town = Town(folder)
     certificates = _with_homes(meters)
-    with closing(town.records()) as records:
+    with town.records() as records:
         enrolled = enrol_from_files(town, records, certificates, command_user())
     for home, meter in enrolled.items():
         typer.echo(
@@ -211,8 +209,7 @@ def _reachable(settings: MarketSettings, address: str) -> str:
 
 def meters(folder: Folder, as_json: AsJson = False) -> None:
     """List the certified meters, with the last day that each has signed, and whether it signs receipts."""
-    town = Town(folder)
-    with closing(town.records()) as records:
+    with open_market(folder) as (town, records):
         rows = meter_rows(town, records, listed_meters(town, records))
     if as_json:
         show_json(rows)
@@ -237,18 +234,15 @@ def revoke_meter(
     meter: Annotated[str, typer.Argument(help="Meter ID or LFDI of a certified meter, such as AT001.")],
     first: Annotated[
         datetime | None,
-        typer.Option(
-            "--from",
-            formats=["%Y-%m-%d"],
-            metavar="YYYY-MM-DD",
-            help="First day with wrong readings, such as 2026-06-10; up to 58 days ago. Default: all days "
+        day_option(
+            "First day with wrong readings, such as 2026-06-10; up to 58 days ago. Default: all days "
             "that it has signed stay.",
+            "--from",
         ),
     ] = None,
 ) -> None:
     """Revoke a certified meter for good; its home is billed by files or estimates again."""
-    town = Town(folder)
-    with closing(town.records()) as records:
+    with open_market(folder) as (town, records):
         found = enrolment.meter_named(records, meter)
         revoke_by_clerk(town, records, found, first.date() if first else None, command_user())
     typer.echo(f"the meter {found.meter} is revoked; bills follow the next morning")

@@ -5,12 +5,12 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
-from pathlib import Path
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 import typer
 
+from market.commands.options import Folder, PortalUrl
 from market.portal.people.permissions import ALL_PERMISSIONS, Permission
 from market.storage.folder import Town
 from wattloom.processes import check_interrupt, until_stopped
@@ -28,7 +28,7 @@ URL: Final = "http://localhost:8470"
 LAST_URL: Final = "portal.url"
 """The file in a town's folder that records the portal's last URL."""
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
 Address = Annotated[
     str, typer.Option(parser=host_and_port, metavar="HOST:PORT", help="Address on which the portal listens.")
 ]
@@ -123,13 +123,7 @@ def invite(
             "it. Default: a new account.",
         ),
     ] = "",
-    url: Annotated[
-        str,
-        typer.Option(
-            help="Public URL of the portal, such as https://energy.example.org. Default: the URL at which "
-            "it was last served."
-        ),
-    ] = "",
+    url: PortalUrl = "",
     permission: Annotated[
         list[Permission] | None,
         typer.Option(help="Permission of a new staff account; repeat it for several. Default: all."),
@@ -163,7 +157,7 @@ def invite(
         becomes, home, now_s=int(time.time()), account=lost, permissions=permission or ALL_PERMISSIONS
     )
     texts = {"role": becomes.value, "lost_account": lost, "permissions": ", ".join(permission or ())}
-    with closing(town.records()) as records:
+    with town.records() as records:
         log_invitations(records, command_user(), [home], "command", **texts)
     typer.echo(f"{(url or last_url(town)).rstrip('/')}/welcome/{code}")
 

@@ -82,7 +82,7 @@ def advance(
             found.advance(day.date(), is_stopped=stopped, show=lambda each: shown.show(str(each)))
         )
     typer.echo(f"it is {day:%A, %d %B %Y}, 09:00")
-    with closing(found.town.records()) as records:
+    with found.town.records() as records:
         for duty, name in ((Duty.BILL, "last bills"), (Duty.INVOICES, "last invoices")):
             if (entry := records.last_of(duty)) and records.kind_of(entry)[0] is not NoteKind.NO_INVOICES:
                 typer.echo(f"{name}: {entry.note}")

@@ -1,18 +1,18 @@
 """`wattloom market proof`: the proof of a home's day or month, as the portal hands it out."""
 
-from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from market.commands.options import Folder
 from market.storage.folder import Town
 from wattloom.terminal import fail
 
 
 def proof(
-    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
+    folder: Folder,
     home: Annotated[str, typer.Option(help="Name of the home, such as home0001.")],
     period: Annotated[str, typer.Option(help="A month such as 2026-03, or a day such as 2026-03-01.")],
     to: Annotated[Path, typer.Option(help="New file for the proof, such as proof.json.")],
@@ -45,7 +45,7 @@ def proof(
         )
         return
     start_s, end_s = (town.settings.slots_of(first + timedelta(days=more)).start for more in (0, days))
-    with closing(town.records()) as records:
+    with town.records() as records:
         statements = records.statements(start_s, end_s, home=home)
         choices = tariff_choices(town, records, home).get(home, ())
     if not statements:

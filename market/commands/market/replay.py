@@ -6,7 +6,6 @@ import gc
 import math
 import shlex
 from collections.abc import Sequence
-from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -192,7 +191,7 @@ def replay(
             exit_code=1,
         )
     last = replayed.first + timedelta(days=days - 1)
-    with closing(replayed.town.records()) as records:
+    with replayed.town.records() as records:
         households = records.households()
     if data is not None:
         tell(_changes(households))

@@ -4,12 +4,12 @@ import time
 from contextlib import ExitStack, closing, suppress
 from datetime import date, timedelta
 from functools import partial
-from pathlib import Path
 from typing import Annotated, Final
 
 import typer
 
 from market.commands.market import portal as portal_commands
+from market.commands.options import Folder
 from market.simulation.replay.practice import PRACTICE
 from market.storage.early_session import EarlySession, read_early_session, write_early_session
 from market.storage.folder import Town
@@ -20,8 +20,6 @@ from wattloom.processes import run_until_stopped
 from wattloom.terminal import fail, show_progress, tell, warn
 
 LOOK_S: Final = 0.5
-
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 
 def serve(
@@ -99,7 +97,7 @@ def session(folder: Folder) -> None:
     stopped = f"{folder}: its service is not running; start it with `wattloom market serve {folder}`"
     if not town.is_served():
         fail(stopped, exit_code=1)
-    with closing(town.records()) as records:
+    with town.records() as records:
         day = town.settings.calendar.day(market_now_s(town, records)) + timedelta(days=1)
     write_early_session(town, EarlySession(day=day))
     with show_progress() as shown:

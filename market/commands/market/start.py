@@ -96,7 +96,7 @@ def _first_page(town: Town) -> Iterator[str]:
             return
         code = accounts.invite(Role.STAFF, "", now_s=int(time.time()))
         try:
-            with closing(town.records()) as records:
+            with town.records() as records:
                 log_invitations(records, command_user(), [""], "command", role=Role.STAFF.value)
             yield f"/welcome/{code}"
         finally:

@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import msgspec
 import typer
 
 from identity.parsing import describe
+from market.commands.options import Folder, month_option
 from market.local_time import day_start_s, local_time
 from market.read_model.records import TradesBySource
 from market.storage.agenda import Duty
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from market.service.health.mechanisms import Mechanism
     from market.storage.readings.inbox import FileNote
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 ENTRIES = 12
 """Entries of the journal that `status` shows."""
@@ -121,7 +120,7 @@ def _mechanisms(town: Town, checks: Sequence[Check]) -> list["Mechanism"]:
     from market.service.health.mechanisms import mechanisms
 
     try:
-        with closing(town.records()) as records:
+        with town.records() as records:
             return mechanisms(town, records, records.households(), checks, market_now_s(town, records))
     except (SQLAlchemyError, WattloomError):  # a check reports it
         return []
@@ -136,7 +135,7 @@ def _start(town: Town) -> str:
 def _of_records(town: Town) -> dict[str, Any]:
     from market.service.health.work import failing_duties
 
-    with closing(town.records()) as records:
+    with town.records() as records:
         newest = records.last_entry()
         return {
             "homes": len(records.households()),
@@ -271,11 +270,7 @@ def bills(
     folder: Folder,
     month: Annotated[
         datetime | None,
-        typer.Option(
-            formats=["%Y-%m"],
-            metavar="YYYY-MM",
-            help="Month to show, such as 2026-03. Default: the month of the ledger's newest block.",
-        ),
+        month_option("Month to show, such as 2026-03. Default: the month of the ledger's newest block."),
     ] = None,
     home: Annotated[
         str | None,
@@ -298,7 +293,7 @@ def bills(
     zone = town.settings.zone
     known = {each.party_id.partition(".")[2]: each.party_id for each in views.homes()}
     try:
-        with closing(town.records()) as records:
+        with town.records() as records:
             lag = lag_of(town, records, views)
     except WattloomError as error:  # bills need no records
         lag = None

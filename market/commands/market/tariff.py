@@ -1,13 +1,13 @@
 """`wattloom market change-tariff`: preview a new tariff, and put it in place."""
 
 import time
-from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from market.commands.market.customers import Apply, Folder
+from market.commands.market.customers import Apply
+from market.commands.options import Folder
 from market.office.prices.tariff_preview import RecentBills, enter_tariff
 from market.office.today import bank_today
 from market.storage.folder import Town
@@ -29,7 +29,7 @@ def change_tariff(
     town = Town(folder)
     town.require_full_supply(f"add the new prices to {town.settings.tariff}, each with its valid_from")
     read_tariff(file)  # names a file that is missing or too large
-    with closing(town.records()) as records:
+    with town.records() as records:
         text = tariff_bytes(file)
         today = bank_today(town, records, time.time)
         found = enter_tariff(town, records, text, shown_as=str(file), today=today, apply=write)

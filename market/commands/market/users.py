@@ -3,11 +3,11 @@
 import time
 from collections.abc import Sequence
 from contextlib import closing
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from market.commands.options import Folder
 from market.local_time import local_time
 from market.office.cells import spelled_out
 from market.storage.folder import Town
@@ -16,8 +16,6 @@ from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 if TYPE_CHECKING:
     from market.portal.people.accounts import Accounts, OpenLink
     from market.portal.people.users import PortalUser
-
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 
 def users(
@@ -31,7 +29,7 @@ def users(
     from market.portal.people.inviting import end_misaddressed
     from market.portal.people.users import users_of
 
-    with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+    with _accounts(town := Town(folder)) as accounts, town.records() as records:
         end_misaddressed(town, records, accounts)
         found = users_of(accounts, search, now_s=int(time.time()))
     if as_json:
@@ -59,7 +57,7 @@ def remove_user(
     from market.portal.people.accounts import AccountError
     from market.portal.people.users import keeps_keys, log_removal
 
-    with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+    with _accounts(town := Town(folder)) as accounts, town.records() as records:
         if not dry_run:
             records.require_writable()
         try:
@@ -105,7 +103,7 @@ def confirm_user(
     from market.portal.people.accounts import Role
     from market.portal.people.users import confirm_colleague
 
-    with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+    with _accounts(town := Town(folder)) as accounts, town.records() as records:
         account = accounts.account(accounts.listed_name(name))
         if account is None or account.role is not Role.STAFF:
             fail(f"{name[:100]!r}: there is no such staff account; see `wattloom market users {folder}`")
@@ -121,7 +119,7 @@ def withdraw_link(
     from market.office.changes.change_log import command_user
     from market.portal.people.users import log_withdrawal
 
-    with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+    with _accounts(town := Town(folder)) as accounts, town.records() as records:
         records.require_writable()
         if (ended := accounts.withdraw_link(link)) is None:
             fail(f"{link[:40]!r}: no open link has this ID; see `wattloom market users {folder}`")

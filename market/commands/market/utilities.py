@@ -1,11 +1,10 @@
 """`wattloom market utilities`: the month's statements with the ledger's other members, and their booking."""
 
-from contextlib import closing
-from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from market.commands.options import Folder
 from market.local_time import name_days
 from market.office.changes.change_log import command_user, log_statement
 from market.office.partners.shared_energy import SharedEnergy, SharedEntry
@@ -31,7 +30,7 @@ TIMEOUT_S = 20.0
 
 
 def utilities(
-    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
+    folder: Folder,
     month: Annotated[
         str | None,
         typer.Option(metavar="YYYY-MM", help="Month (UTC), such as 2026-06. Default: the running month."),
@@ -74,7 +73,7 @@ def utilities(
     try:
         with endpoint.blocking_client(town.member(officer), patience_s=TIMEOUT_S) as client:
             if write and first is not None and paid_by is not None and cents is not None:
-                with closing(town.records()) as records:
+                with town.records() as records:
                     records.require_writable()
                     book_payment(client, own, first, paid_by, cents)
                     log_statement(records, command_user(), first, paid_by, cents)

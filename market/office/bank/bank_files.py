@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
-from contextlib import closing
 from datetime import date
 from typing import Final, TypeVar
 
@@ -122,7 +121,7 @@ def release(town: Town, numbers: Iterable[int], *, by: str = "") -> None:
     """Release payments held because of a restore, a return or `mark-paid`. May raise `BillingError`."""
     folder = town.invoices
     chosen = set(numbers)
-    with writing(folder, patience_s=TIMEOUT_S), closing(town.records()) as records:
+    with writing(folder, patience_s=TIMEOUT_S), town.records() as records:
         require_resumed(folder)
         held = state_of(town, records, market_today(town, records)).waiting
         fields = {*blocking_returns.FIELDS, MARKED.field}

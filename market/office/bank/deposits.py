@@ -61,7 +61,7 @@ def read_deposits(town: Town, views: Views, homes: Iterable[str] | None = None) 
 
 def stored_deposits(town: Town) -> tuple[list[Deposit], list[Message]]:
     """Open the read model, and return all deposits, with a warning if some may be missing."""
-    with closing(town.records()) as records:
+    with town.records() as records:
         try:
             with closing(ViewDatabase(town.views_url)) as database:
                 database.migrate()

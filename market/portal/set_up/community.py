@@ -71,7 +71,7 @@ def create_community(folder: Path, kind: CommunityKind, cells: Cells, *, ledger_
         town = Town.create(draft, settings, now_s=now_s)
         RecoveryCode(town.keys).create()
         write_example_prices(town, country)
-        with closing(town.records()) as records, closing(Accounts.of(town)) as accounts:
+        with town.records() as records, closing(Accounts.of(town)) as accounts:
             code = accounts.invite(Role.STAFF, "", now_s=now_s)
             try:
                 account = accounts.accept(code, author.name, cells.get("password", ""), now_s=now_s)

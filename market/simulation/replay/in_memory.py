@@ -5,7 +5,6 @@ It has the same agents, joint plans and contract arithmetic. Tests compare its b
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 
@@ -132,7 +131,7 @@ class SharingInMemory:
     ) -> None:
         self.replayed = replayed
         self.settings = replayed.town.settings
-        with closing(replayed.town.records()) as records:
+        with replayed.town.records() as records:
             self.homes = change_homes(records.households())
             self.store = MemoryStore(self.homes)
             for source in (Source.LIVE, Source.METER):

@@ -1,7 +1,6 @@
 """Give simulated homes certified meters of a made-up manufacturer. The service then runs them."""
 
 from collections.abc import Sequence
-from contextlib import closing
 from pathlib import Path
 
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose, Status
@@ -31,7 +30,7 @@ def certify_homes(
     maker = manufacturer or example_manufacturer(now_s=now_s)
     chains = {}
     trust_manufacturer(town, maker.chain[-1])
-    with closing(town.records()) as records:
+    with town.records() as records:
         for home in [each.home for each in records.households()] if names is None else names:
             serial = f"{town.settings.organisation}-{home}"[-64:].lstrip("-")
             meter = maker.issue_meter(serial, manufactured_at_s=now_s)

@@ -3,7 +3,7 @@
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 from itertools import product
@@ -397,7 +397,7 @@ def _extended(
 def _remember(made: Replayed, households: list[Household]) -> None:
     """Store the days before the replay as telemetry or meter readings, from which the agents forecast."""
     calendar = made.town.settings.calendar
-    with closing(made.town.records()) as records:
+    with made.town.records() as records:
         for number, homes in product(range(LOAD_DAYS), in_chunks(households)):
             slots = calendar.slots_of(made.measured.day + timedelta(days=number))
             telemetry = {}

@@ -7,7 +7,7 @@ import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
+from typing import Final, Self
 from weakref import WeakValueDictionary
 
 import msgspec
@@ -69,6 +69,12 @@ class Records(
             )
             raise databases.DatabaseUnusable(url=url, reason=reason)
         self._database.migrate()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
     def close(self) -> None:
         """Close the database."""

@@ -7,7 +7,6 @@ bank. No other service looks for that file, so no real market's clock can be mov
 import shutil
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing
 from dataclasses import dataclass
 from datetime import date, timedelta
 from pathlib import Path
@@ -117,7 +116,7 @@ class Practice:
 
     def today(self) -> date:
         """Return the day on which the clock stands."""
-        with closing(self.town.records()) as records:
+        with self.town.records() as records:
             return OPENS if records.last_entry() is None else market_today(self.town, records)
 
     def wish(self) -> Wish | None:
