@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import UNSET, Meta, Struct, inspect
 
-NEWEST_RULES: Final = 9
+NEWEST_RULES: Final = 10
 """The rules version of a new ledger. Rules 1 are those of release 861bf0a."""
 
 # Rules 2 (release 0.2.0)
@@ -285,6 +285,8 @@ SERVERS_PUBLISHED: Final = 9
 
 EARLY_EPOCHS: Final = 9
 """A ledger that has never had keys for receipts can open an epoch that begins within ten minutes."""
+
+# Rules 10
 
 # Marks for the fields of records
 
